@@ -239,7 +239,7 @@ if TYPE_CHECKING:
     from hasteward.builtin.status.promises import BrokenData as BrokenData
     from hasteward.builtin.status.promises import ClusterPolicyData as ClusterPolicyData
     from hasteward.builtin.status.promises import Promises as Promises
-    from hasteward.builtin.fleet.listing import Listings as Listings
+    from hasteward.builtin.fleet.contents import Listings as Listings
     from hasteward.scheduling.evidence import Evidence as Evidence
     from hasteward.scheduling.evidence import FailedRun as FailedRun
     from hasteward.scheduling.evidence import Obstacle as Obstacle

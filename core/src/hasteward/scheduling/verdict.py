@@ -32,7 +32,7 @@ _SUMMARIES = {
     DIFFERS: "backup differs when restored",
     SHRUNK: "backup has shrunk",
 }
-_WORST_FIRST = (HEALTH, "timer", "policy", TaskKind.BACKUP, TaskKind.NATIVE, GAP)
+_WORST_FIRST = (HEALTH, "timer", TaskKind.BACKUP, TaskKind.NATIVE, "policy", GAP)
 
 
 @dataclass(frozen=True, slots=True)

@@ -219,7 +219,6 @@ def test_the_metrics_keep_odd_names_as_text(desk: Workstation) -> None:
     ("words", "error"),
     [
         (("get", "status", "--fleet", "--max-age", "1w"), "--max-age: '1w' is not a duration"),
-        (("get", "status", "--output", "prometheus"), "get status has metrics only with --fleet"),
         (("get", "status", "--fleet", "--config", os.devnull), "no repository is configured"),
         (("backup", *BOX, "--backups-path", "near", "--schedule", "H 2 * * *"), "does not say when"),
         (("backup", *BOX, "--backups-path", "near", "--schedule", "nightly"), "is not a schedule"),

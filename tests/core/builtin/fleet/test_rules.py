@@ -89,13 +89,21 @@ def test_a_backup_is_late(backups: list[SnapshotEntry], due: datetime, deadline:
     [
         (backup(1, schedule=""), "no schedule is recorded"),
         (backup(1, schedule="every full moon"), "no schedule is recorded"),
-        (changed(backup(1), copied=True), "these are copies, which have no schedule"),
+        (changed(backup(1, schedule=""), copied=True), "these are copies, which have no schedule"),
     ],
 )
 def test_without_a_schedule_only_a_maximum_age_tells(entry: SnapshotEntry, why: str) -> None:
     assert judged(at(1), entry) == judged(at(20), entry) == [("unknown", why)]
     assert judged(at(2, 4), entry, max_age="26h") == [WELL]
     assert judged(at(2, 4) + SECOND, entry, max_age="26h") == [("late", "the last backup is older than 26h")]
+
+
+def test_copies_of_scheduled_backups_are_expected_within_eight_days() -> None:
+    copy = changed(backup(1), copied=True)
+
+    assert judged(at(10) - SECOND, copy) == [("unknown", "these are copies, which have no schedule")]
+    assert judged(at(10), copy)[0][0] == "late"
+    assert judged(at(20), copy, max_age="30d") == [WELL]
 
 
 def test_backups_that_cannot_count_are_named() -> None:

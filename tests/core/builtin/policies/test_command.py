@@ -90,8 +90,8 @@ def test_status_tells_what_was_done_and_what_comes_next(shelf: Any) -> None:
 
     assert cells(header)[6:] == ["LAST BACKUP", "VERIFIED", "NEXT RUN", "REASON"]
     # the clock says 03:04 on a Friday
-    assert cells(old)[6:] == ["9h, 2d (native)", "3d", "backup in 22h"]
-    assert cells(new)[6:] == ["-", "-", "backup in 22h"]
+    assert cells(old)[6:9] == ["9h, 2d (native)", "3d", "backup in 22h"]
+    assert cells(new)[6:9] == ["-", "-", "backup in 22h"]
     assert cells(free)[6:] == ["-", "-", "-"]
     assert "no operator has taken over db/new: " in shelf("get", "status").out
     wide = shelf("get", "status", "-o", "wide").out.splitlines()

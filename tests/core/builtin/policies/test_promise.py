@@ -9,7 +9,7 @@ from datetime import UTC, datetime, timedelta, timezone
 import pytest
 
 from hasteward.builtin.operator.policies.promised import gaps, promises
-from hasteward.builtin.operator.policies.rules import ClusterPolicy, Gap, Maintenance, Method
+from hasteward.builtin.operator.policies.rules import ClusterPolicy, Maintenance, Method, PolicyGap
 from hasteward.scheduling.promise import Breach, Promise, PromiseRecord, TaskKind, judge
 from hasteward.scheduling.schedule import Schedule
 
@@ -132,7 +132,7 @@ def test_a_failed_run_is_due_from_its_failure_at_the_latest(due: datetime | None
 
 
 def test_gaps_are_those_of_the_policy_and_the_repositories_that_are_known_to_be_gone() -> None:
-    policy = replace(POLICY, upkeep=(), gaps=(Gap("policy.gone", "it is gone"),))
+    policy = replace(POLICY, upkeep=(), gaps=(PolicyGap("policy.gone", "it is gone"),))
     own = Breach("policy", "", DUE, "policy.gone", "it is gone")
 
     assert list(gaps(policy, ["a"], DUE)) == [

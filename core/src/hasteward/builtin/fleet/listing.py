@@ -39,10 +39,6 @@ class Listing:
 _LISTING = TypeAdapter(Listing)
 
 
-class Listings:
-    """The repositories that a run has read."""
-
-
 def listing(run: Execution, request: RepositoryRequest) -> Listing:
     """The listing as it is now. The cache never stands in for a repository that cannot be reached."""
     file, fingerprint = _cache_file(request.location), _fingerprint(request.location)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
@@ -13,7 +14,7 @@ from hasteward.app.clusters import each
 from hasteward.app.report import known
 from hasteward.app.results import ClusterData
 from hasteward.builtin.fleet import rules
-from hasteward.builtin.fleet.listing import listing
+from hasteward.builtin.fleet.contents import AT_ONCE, RepositoryContents, contents_of
 from hasteward.builtin.fleet.results import (
     DAYS,
     FleetClusterData,
@@ -23,18 +24,18 @@ from hasteward.builtin.fleet.results import (
     RepositoryState,
 )
 from hasteward.builtin.fleet.rules import BackupState
-from hasteward.domain.errors import HastewardError
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.records import known_damage
-from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotType, entries
+from hasteward.domain.snapshot import Snapshot, SnapshotEntry
 from hasteward.domain.tags import tag_text
-from hasteward.domain.units import counted
+from hasteward.scheduling.evidence import Damaged, Evidence, Fact, Obstacle, Scheduled
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
     from hasteward.ports.request import RepositoryRequest
 
-#: each restic needs some 60 MiB to derive its key
-_AT_ONCE = 8
+Row = tuple[FleetClusterData, Evidence]
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,7 +43,8 @@ class Fleet:
     """`repositories` by name; an error stands for one whose settings are invalid.
 
     `tables` are the names of clusters in the configuration file, and `expected` the clusters that must have a
-    backup. An empty `engine` or `namespace` matches all. For `max_age`, see `rules.judge`.
+    backup. An empty `engine` or `namespace` matches all. For `max_age` and `copied_every`, see
+    `rules.judge`.
     """
 
     repositories: Mapping[str, RepositoryRequest | HastewardError]
@@ -51,48 +53,68 @@ class Fleet:
     engine: str = ""
     namespace: str = ""
     max_age: str = ""
+    copied_every: timedelta = rules.WEEKLY
 
     def read(self, run: Execution) -> FleetData:
         """Changes nothing. If a repository cannot be read, the others still are."""
-        read = each(list(self.repositories), lambda name: self._read(run, name), _AT_ONCE)
-        repositories = tuple(repository for repository, _ in read)
-        clusters = [one for _, found in read for one in found]
-        clusters += self._absent({one.cluster for one in clusters}, repositories)
-        shown = (
-            one
-            for one in clusters
-            if self.engine in {"", one.cluster.engine} and self.namespace in {"", one.cluster.namespace}
+        return self.survey(run)[0]
+
+    def survey(self, run: Execution) -> tuple[FleetData, list[Evidence]]:
+        """The same, with the evidence for the verdict."""
+
+        def summarize(name: str) -> tuple[tuple[FleetRepositoryData, Evidence], list[Row]]:
+            contents, now = contents_of(run, name, self.repositories[name]), run.clock.now()
+            try:
+                return _repository(contents, now), [
+                    self.cluster(contents, name, now) for name in contents.backups
+                ]
+            except Exception as failure:  # noqa: BLE001  one repository must not hide the others
+                return _repository(replace(contents, unread=known(failure).message), now), []
+
+        read = each(list(self.repositories), summarize, AT_ONCE)
+        repositories = tuple(data for (data, _), _ in read)
+        rows = [row for _, found in read for row in found]
+        rows += self._absent({data.cluster for data, _ in rows}, repositories)
+        rows = sorted(
+            (row for row in rows if self.shows(row[0].cluster)), key=lambda row: _worst_first(row[0])
         )
-        return FleetData(tuple(sorted(shown, key=_worst_first)), repositories)
+        evidence = [*(evidence for _, evidence in rows), *(evidence for (_, evidence), _ in read)]
+        return FleetData(tuple(data for data, _ in rows), repositories), evidence
 
-    def _read(self, run: Execution, name: str) -> tuple[FleetRepositoryData, list[FleetClusterData]]:
-        request = self.repositories[name]
-        if isinstance(request, HastewardError):
-            return FleetRepositoryData(name, "", "", RepositoryState.UNREAD, request.message), []
-        location = redact_location(request.location)
-        try:
-            listed = listing(run, request)
-            found, now = entries(listed.snapshots), run.clock.now()
-            retired = rules.retirements(listed.snapshots)
-            clusters = [
-                self._cluster(name, backups, retired.get(cluster, {}), now)
-                for cluster, backups in by_cluster(found).items()
-            ]
-        except Exception as failure:  # noqa: BLE001  one repository must not hide the others
-            return FleetRepositoryData(name, location, "", RepositoryState.UNREAD, known(failure).message), []
-        ready = FleetRepositoryData(name, location, listed.id, RepositoryState.READY, "")
-        return _repository(ready, listed.snapshots, found), clusters
+    def shows(self, cluster: ClusterData | ClusterRef) -> bool:
+        """Whether it matches `engine` and `namespace`."""
+        return self.engine in {"", cluster.engine} and self.namespace in {"", cluster.namespace}
 
-    def _cluster(
-        self,
-        repository: str,
-        backups: Sequence[SnapshotEntry],
-        retired: Mapping[str, datetime],
-        now: datetime,
-    ) -> FleetClusterData:
+    def cluster(self, contents: RepositoryContents, name: str, now: datetime) -> Row:
+        """What a repository says of the cluster with this full name."""
+        backups = contents.backups[name]
         tags = backups[0].snapshot.tags
         cluster = ClusterData(tags.engine, tags.namespace, tags.cluster)
-        worst, *others = rules.judge(backups, retired, now, self.max_age)
+        ref = _ref(cluster)
+        naming = contents.naming(ref, self.tables.get(cluster, "")) if ref else rules.Naming(contents.name)
+        retired = contents.retired.get(name, {})
+        judged = rules.judge(
+            backups, retired, now, self.max_age, naming=naming, copied_every=self.copied_every
+        )
+        facts = (
+            replace(fact, series=rules.series_name(series.series[0].snapshot.selection))
+            if len(judged) > 1 and isinstance(fact, Scheduled)
+            else fact
+            for series in judged
+            for fact in series.facts
+        )
+        data = self._described(cluster, contents.name, backups, judged, now)
+        return data, Evidence(ref or contents.name, tuple(facts))
+
+    def _described(
+        self,
+        cluster: ClusterData,
+        repository: str,
+        backups: Sequence[SnapshotEntry],
+        judged: Sequence[rules.Judgement],
+        now: datetime,
+    ) -> FleetClusterData:
+        worst, *others = judged
         reason = worst.reason
         if reason and others:
             reason += f" ({_which(worst.series[0].snapshot, others[0].series[0].snapshot)})"
@@ -126,24 +148,27 @@ class Fleet:
             trend=_trend([one.snapshot for one in sound if one.snapshot.time.date() >= first_day]),
         )
 
-    def _absent(
-        self, found: set[ClusterData], repositories: Sequence[FleetRepositoryData]
-    ) -> Iterator[FleetClusterData]:
+    def _absent(self, found: set[ClusterData], repositories: Sequence[FleetRepositoryData]) -> Iterator[Row]:
         state, why = BackupState.MISSING, "no repository has a backup of it"
         if any(one.state == RepositoryState.UNREAD for one in repositories):
             state, why = BackupState.UNKNOWN, "no repository that could be read has a backup of it"
         for cluster in self.expected:
             if cluster not in found:
-                yield FleetClusterData(cluster, "", self.tables.get(cluster, ""), state, why)
+                table, ref = self.tables.get(cluster, ""), _ref(cluster)
+                flags = f"-c {shlex.quote(table)}" if table or not ref else ref.flags
+                fact: Fact = Scheduled("backup", "", None, None, f"hasteward backup {flags}", why=why)
+                if state is BackupState.UNKNOWN:
+                    said = "repository.unread", "repository cannot be read", why
+                    fact = Obstacle("repository", *said, "hasteward get repositories", unread=True)
+                yield FleetClusterData(cluster, "", table, state, why), Evidence(ref or "", (fact,))
 
 
-def by_cluster(found: Sequence[SnapshotEntry]) -> dict[str, list[SnapshotEntry]]:
-    """The backups by `rules.name_of`. What was saved of a diverged member is no backup of its cluster."""
-    clusters = defaultdict(list)
-    for entry in found:
-        if entry.snapshot.tags.type == SnapshotType.BACKUP:
-            clusters[rules.name_of(entry.snapshot)].append(entry)
-    return clusters
+def _ref(cluster: ClusterData) -> ClusterRef | None:
+    """None for names that somebody else has written into tags."""
+    try:
+        return ClusterRef(cluster.engine, cluster.namespace, cluster.name)
+    except InvalidInput:
+        return None
 
 
 def _worst_first(one: FleetClusterData) -> tuple[int, str, str, str]:
@@ -159,7 +184,7 @@ def _which(meant: Snapshot, other: Snapshot) -> str:
     """What tells a series from another of its cluster."""
     if meant.tags.selection == other.tags.selection:
         return f"of the clusters with this name, that of snapshot {meant.short_id}"
-    return ", ".join(meant.selection) or "the whole cluster"
+    return rules.series_name(meant.selection)
 
 
 def _trend(backups: Sequence[Snapshot]) -> float | None:
@@ -189,16 +214,23 @@ def _days(proven: Sequence[SnapshotEntry], first: date) -> Iterator[FleetDayData
         yield FleetDayData(state, day[0].snapshot.size if day else None)
 
 
-def _repository(
-    ready: FleetRepositoryData, snapshots: Sequence[Snapshot], found: Sequence[SnapshotEntry]
-) -> FleetRepositoryData:
-    proven = [one.snapshot for one in found if one.proven]
-    checked = max((one.time for one in snapshots if one.tags.type == SnapshotType.CHECK), default=None)
-    data = replace(ready, backups=len(proven), size=sum(one.size or 0 for one in proven), checked=checked)
-    if damage := known_damage(snapshots):
-        hurt = counted(sum(one.damaged for one in found), "backup")
-        why = f"a check has found damage on {damage.found:%Y-%m-%d}; {hurt} cannot be restored"
-        return replace(data, state=RepositoryState.DAMAGED, reason=why, damage_found=damage.found)
-    return (
-        data if by_cluster(found) else replace(data, state=RepositoryState.EMPTY, reason="no backup has come")
+def _repository(contents: RepositoryContents, now: datetime) -> tuple[FleetRepositoryData, Evidence]:
+    name, facts = contents.name, list(contents.facts(now))
+    location = redact_location(contents.location)
+    data = FleetRepositoryData(name, location, contents.id, RepositoryState.UNREAD, contents.unread)
+    if contents.unread:
+        return data, Evidence(name, tuple(facts))
+    sizes = [entry.snapshot.size or 0 for entry in contents.entries if entry.proven]
+    data = replace(
+        data, state=RepositoryState.READY, backups=len(sizes), size=sum(sizes), checked=contents.checked
     )
+    if damage := known_damage(contents.snapshots):
+        why = next(fact.text for fact in facts if isinstance(fact, Damaged))
+        data = replace(data, state=RepositoryState.DAMAGED, reason=why, damage_found=damage.found)
+    elif not contents.backups:
+        data = replace(data, state=RepositoryState.EMPTY, reason="no backup has come")
+        command = f"hasteward get backups {contents.flags}".rstrip()
+        facts.append(
+            Obstacle("repository", "repository.empty", "repository is empty", data.reason, command, name)
+        )
+    return data, Evidence(name, tuple(facts))

@@ -12,7 +12,7 @@ from hasteward.app.document import Result
 from hasteward.app.execution import Execution
 from hasteward.app.results import ClusterData, PlanData
 from hasteward.builtin.fleet import rules
-from hasteward.builtin.fleet.request import by_cluster
+from hasteward.builtin.fleet.contents import by_cluster
 from hasteward.cli.clusters import clusters_of_plugins
 from hasteward.config.file import ConfigFile
 from hasteward.domain.errors import InvalidInput

@@ -1,13 +1,13 @@
-"""Decide from its snapshots whether the backups of a cluster come on time.
+"""What its snapshots say about the backups of a cluster.
 
-Each series is judged by the schedule that its newest scheduled backup records. A backup that was made by hand
-counts as a backup, but promises no next one. Nor does a copy: when it was copied is not recorded.
+Each series is expected by the schedule that its newest scheduled backup records. A backup that was made by
+hand counts as a backup, but promises no next one. When a copy was made is not recorded, so copies get longer.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from enum import StrEnum
@@ -20,13 +20,17 @@ from hasteward.domain.retention_policy import before
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotType
 from hasteward.domain.tags import tag_text
 from hasteward.domain.verdict import VerdictResult
+from hasteward.scheduling.evidence import Damaged, Fact, Gaps, Obstacle, Scheduled
 from hasteward.scheduling.promise import PATIENCE
 from hasteward.scheduling.schedule import Schedule
+from hasteward.scheduling.verdict import DAMAGED, DIFFERS, verdict
 
 #: how many backups show how long one usually waits for others
 _COMPARED = 5
 #: a backup may take this many times as long as the last one
-_SLOWER = 1.5
+SLOWER = 1.5
+#: how often copies are taken to be made if that is not known
+WEEKLY = timedelta(days=7)
 
 #: proven backups of one cluster with one selection, newest first
 Series = Sequence[SnapshotEntry]
@@ -43,20 +47,55 @@ class BackupState(StrEnum):
     RETIRED = "retired"
 
 
+#: the state for a reason of the verdict, by its code; a gap leaves backups on time
+_STATES = {
+    DAMAGED: BackupState.DAMAGED,
+    DIFFERS: BackupState.DAMAGED,
+    "backup.missing": BackupState.MISSING,
+    "backup.late": BackupState.LATE,
+    "copy.late": BackupState.LATE,
+}
+
+
+@dataclass(frozen=True, slots=True)
+class Naming:
+    """The name of a repository, and the flags for it and for a cluster."""
+
+    repository: str = ""
+    repository_flags: str = ""
+    cluster_flags: str = ""
+
+    @property
+    def flags(self) -> str:
+        """Those for both."""
+        return f"{self.cluster_flags} {self.repository_flags}".strip()
+
+
+_UNNAMED = Naming()
+
+
 @dataclass(frozen=True, slots=True)
 class Judgement:
-    """The state of `series`, which is empty if there is none. `due` is the time of its next backup."""
+    """The `facts` of `series`, which is empty if there is none, and their verdict as one state. `due` is the
+    time of its next backup.
+    """
 
     state: BackupState
     reason: str = ""
     series: Series = ()
     schedule: str = ""
     due: datetime | None = None
+    facts: tuple[Fact, ...] = ()
 
 
 def name_of(snapshot: Snapshot) -> str:
     """``ENGINE/NAMESPACE/NAME``."""
     return f"{snapshot.tags.engine}/{snapshot.cluster}"
+
+
+def series_name(selection: Sequence[str]) -> str:
+    """What tells a series from others of its cluster."""
+    return ", ".join(selection) or "the whole cluster"
 
 
 def retirements(snapshots: Iterable[Snapshot]) -> dict[str, dict[str, datetime]]:
@@ -88,24 +127,71 @@ def unretired(backups: Iterable[SnapshotEntry], retired: Mapping[str, datetime])
 
 
 def judge(
-    backups: Sequence[SnapshotEntry], retired: Mapping[str, datetime], now: datetime, max_age: str
+    backups: Sequence[SnapshotEntry],
+    retired: Mapping[str, datetime],
+    now: datetime,
+    max_age: str,
+    *,
+    naming: Naming = _UNNAMED,
+    copied_every: timedelta = WEEKLY,
 ) -> list[Judgement]:
     """Judge each series of a cluster that goes on, the worst first. `backups` are newest first. `max_age`,
     such as ``26h``, stands in for a schedule that is not recorded.
     """
-    dated = [one for one in backups if is_dated(one, now)]
+    none = Scheduled("backup", naming.repository, None, None, f"hasteward get backups {naming.flags}")
+    dated = [entry for entry in backups if is_dated(entry, now)]
     if not dated:
-        return [Judgement(BackupState.UNKNOWN, "its backups are dated in the future")]
+        why = "its backups are dated in the future"
+        clock = Obstacle(
+            "backup", "backup.clock", "a clock is wrong", why, none.next, none.repository, unread=True
+        )
+        return [Judgement(BackupState.UNKNOWN, why, facts=(clock,) if _scheduled(backups) else ())]
     current = unretired(dated, retired)
     if not current:
         return [Judgement(BackupState.RETIRED)]
-    every = _series(one for one in current if one.proven)
+    every = _series(entry for entry in current if entry.proven)
     if not every:
-        return [Judgement(BackupState.MISSING, "none of its snapshots is proven")]
+        unproven = replace(none, why="none of its snapshots is proven")
+        return [_concluded(Judgement(BackupState.UNKNOWN), [unproven], now)]
     scheduled = [series for series in every if _scheduled(series)]
     going_on = [old for old in scheduled if not any(_replaces(new, old) for new in scheduled)]
-    judged = [_with_damage(_timeliness(series, now, max_age)) for series in going_on or every[:1]]
-    return sorted(judged, key=lambda one: list(BackupState).index(one.state))
+    hint = f"only if its backups have ended on purpose: hasteward retire --late {naming.flags}"
+    judged = []
+    for series in going_on or every[:1]:
+        last = replace(none, last=series[0].snapshot.time, hint=hint)
+        expected = _expected(series, last, now, max_age, copied_every)
+        judged.append(_concluded(expected, soundness(series, naming), now))
+    return sorted(judged, key=lambda series: (list(BackupState).index(series.state), not series.reason))
+
+
+def newest_series(backups: Sequence[SnapshotEntry], selection: str, now: datetime) -> Series:
+    """The series with this tag `selection` that was continued last; empty if there is none."""
+    own = (entry for entry in backups if entry.snapshot.tags.selection == selection)
+    return next(iter(_series(entry for entry in own if entry.proven and is_dated(entry, now))), ())
+
+
+def soundness(series: Series, naming: Naming) -> Iterator[Fact]:
+    """A backup that differs counts until a later one is tried: the next one probably differs too."""
+    newest = series[0]
+    tried = next((entry for entry in series if entry.verdict), newest)
+    yield Gaps(naming.repository, newest.gaps, naming.flags)
+    if newest.damaged:
+        why = f"a check has found snapshot {newest.snapshot.short_id} to be damaged"
+        yield Damaged(naming.repository, why, naming.repository_flags)
+    elif differs(tried):
+        why = f"snapshot {tried.snapshot.short_id} differs from what was dumped"
+        yield Damaged(
+            naming.repository, why, f"{naming.flags} --snapshot {newest.snapshot.short_id}", differs=True
+        )
+
+
+def _concluded(judged: Judgement, more: Iterable[Fact], now: datetime) -> Judgement:
+    facts = (*judged.facts, *more)
+    found = [(_STATES.get(reason.obstacle, judged.state), reason.text) for reason in verdict(facts, now)]
+    state, why = min(
+        found, key=lambda row: list(BackupState).index(row[0]), default=(judged.state, judged.reason)
+    )
+    return replace(judged, state=state, reason=why, facts=facts)
 
 
 def _series(proven: Iterable[SnapshotEntry]) -> list[list[SnapshotEntry]]:
@@ -128,7 +214,9 @@ def _is_kin(one: Snapshot, other: Snapshot) -> bool:
 
 
 def _scheduled(series: Series) -> list[Snapshot]:
-    return [one.snapshot for one in series if one.snapshot.tags.schedule and not one.snapshot.copied]
+    """Its scheduled backups; copies only if there are no others."""
+    scheduled = [entry.snapshot for entry in series if entry.snapshot.tags.schedule]
+    return [backup for backup in scheduled if not backup.copied] or scheduled
 
 
 def _replaces(new: Series, old: Series) -> bool:
@@ -145,20 +233,28 @@ def _job(snapshot: Snapshot) -> str:
     return snapshot.tags.schedule_name or snapshot.tags.schedule
 
 
-def _timeliness(series: Series, now: datetime, max_age: str) -> Judgement:
+def _expected(
+    series: Series, last: Scheduled, now: datetime, max_age: str, copied_every: timedelta
+) -> Judgement:
+    """When the next backup is expected, with the state that the series has until then."""
     newest, scheduled = series[0].snapshot, _scheduled(series)
     timetable = _Timetable.of(scheduled[0]) if scheduled else None
-    if timetable is not None:
-        due, text = timetable.next(newest.time), timetable.schedule.text
-        if now < due + PATIENCE + _usual(scheduled, timetable):
-            return Judgement(BackupState.ON_TIME, "", series, text, due)
-        return Judgement(BackupState.LATE, f"a backup was due at {due:%Y-%m-%d %H:%M} UTC", series, text, due)
-    if not max_age:
-        why = "these are copies, which have no schedule" if newest.copied else "no schedule is recorded"
-        return Judgement(BackupState.UNKNOWN, why, series)
-    if newest.time < before(now, max_age):
-        return Judgement(BackupState.LATE, f"the last backup is older than {max_age}", series)
-    return Judgement(BackupState.ON_TIME, "", series)
+    if timetable and not scheduled[0].copied:
+        fact = replace(
+            last, due=timetable.next(newest.time), patience=PATIENCE + _usual(scheduled, timetable)
+        )
+        return Judgement(BackupState.ON_TIME, "", series, timetable.schedule.text, fact.due, (fact,))
+    last = replace(last, command="copy") if newest.copied else last
+    if max_age:
+        due, why = newest.time + (now - before(now, max_age)), f"the last backup is older than {max_age}"
+        fact = replace(last, due=due, patience=timedelta.resolution, why=why)
+        return Judgement(BackupState.ON_TIME, "", series, facts=(fact,))
+    unknown = "these are copies, which have no schedule" if newest.copied else "no schedule is recorded"
+    if not timetable:
+        return Judgement(BackupState.UNKNOWN, unknown, series)
+    why = f"the newest copy is of {newest.time:%Y-%m-%d}; if copies are that rare, give --max-age"
+    fact = replace(last, due=timetable.next(newest.time) + copied_every, patience=timedelta(days=1), why=why)
+    return Judgement(BackupState.UNKNOWN, unknown, series, facts=(fact,))
 
 
 def _usual(scheduled: Sequence[Snapshot], timetable: _Timetable) -> timedelta:
@@ -170,20 +266,7 @@ def _usual(scheduled: Sequence[Snapshot], timetable: _Timetable) -> timedelta:
     waits = {(due := timetable.latest(one.time)): one.time - due for one in scheduled[:_COMPARED]}
     last = scheduled[0]
     took = last.ended - last.made if last.ended and last.made else timedelta()
-    return (min(waits.values()) if len(waits) > 1 else timedelta()) + took * _SLOWER
-
-
-def _with_damage(judged: Judgement) -> Judgement:
-    """A backup that differs counts until a later one is tried: the next one probably differs too."""
-    newest = judged.series[0]
-    tried = next((one for one in judged.series if one.verdict), newest)
-    if newest.damaged:
-        why = f"a check has found snapshot {newest.snapshot.short_id} to be damaged"
-    elif differs(tried):
-        why = f"snapshot {tried.snapshot.short_id} differs from what was dumped"
-    else:
-        return judged
-    return replace(judged, state=BackupState.DAMAGED, reason=why)
+    return (min(waits.values()) if len(waits) > 1 else timedelta()) + took * SLOWER
 
 
 @dataclass(frozen=True, slots=True)

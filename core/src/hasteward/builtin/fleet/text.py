@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import shlex
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Collection, Iterator
+from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING
 
@@ -13,6 +14,7 @@ from hasteward.builtin.fleet.rules import BackupState
 from hasteward.cli.render.prometheus import gauge
 from hasteward.cli.render.units import age, moment, table
 from hasteward.domain.units import counted, size
+from hasteward.scheduling.verdict import GAP
 
 if TYPE_CHECKING:
     from hasteward.app.results import ClusterData
@@ -22,13 +24,27 @@ _HEADER = ("NAMESPACE", "CLUSTER", "REPOSITORY", "STATUS", "PROVEN", "VERIFIED",
 _WIDE = ("ENGINE", "HOST", "SCHEDULE", "DUE")
 
 
-def fleet(data: FleetData, now: datetime, paint: Paint, *, wide: bool) -> Iterator[str]:
+def fleet(
+    data: FleetData,
+    now: datetime,
+    paint: Paint,
+    *,
+    wide: bool,
+    gaps: Collection[tuple[ClusterData | None, str]] = (),
+) -> Iterator[str]:
     """One line per cluster, one per repository that needs attention, and a sum. Retired clusters are only
-    counted, unless `wide`.
+    counted, unless `wide`. `gaps` are the clusters with an open gap, each with its repository.
     """
+    shown = (
+        replace(row, state=GAP)
+        if (row.cluster, row.repository) in gaps and row.state not in ALARMING
+        else row
+        for row in data.clusters
+    )
+    data = replace(data, clusters=tuple(sorted(shown, key=lambda row: row.state not in {*ALARMING, GAP})))
     checked = {one.name: one.checked for one in data.repositories}
     marks: dict[str, Callable[[str], str]] = {BackupState.ON_TIME: paint.good, BackupState.RETIRED: paint.dim}
-    marks |= dict.fromkeys(ALARMING, paint.bad)
+    marks |= dict.fromkeys((*ALARMING, GAP), paint.bad)
 
     def past(time: datetime | None) -> str:
         return "-" if time is None else moment(time) if wide else age((now - time).total_seconds())

@@ -1,4 +1,4 @@
-"""Show the health of all clusters."""
+"""Show whether all clusters are healthy and protected."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "get status",
-            "Show the health of all clusters.",
+            "Show whether all clusters are healthy and protected.",
             f"{__name__}.command:COMMAND",
             section="Look around",
             suggest_for=("status", "clusters", "get clusters"),

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 from hasteward.cli.command import Command, Work
 from hasteward.cli.shared import ALL_NAMESPACES, ENGINE, NAMESPACE, REPOSITORY, WATCH
 from hasteward.config.setting import Kind, lasting, per_run
-from hasteward.domain.errors import ExitCode, InvalidInput
+from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
@@ -27,7 +27,7 @@ PUBLISHED = per_run(
 MAX_AGE = lasting(
     "max_age",
     Kind.TEXT,
-    "With --fleet: where no schedule is recorded, a cluster is late if its last backup is older, as in 26h.",
+    "Where no schedule is recorded, a cluster is late if its last backup is older, as in 26h.",
     metavar="TIME",
 )
 
@@ -41,43 +41,44 @@ def _work(inputs: Inputs) -> Work:
         from hasteward.builtin.fleet.settings import fleet_of
 
         return Work(FleetRequest(fleet_of(inputs)), text, every=60, timeless=timeless)
-    if inputs.settings.text("output") == "prometheus":
-        raise InvalidInput(
-            "get status has metrics only with --fleet", hint="add it", code="output.no_metrics"
-        )
+    from hasteward.builtin.status.machine import Machine
+
     request = StatusRequest(
         inputs.access,
         engine=inputs.settings.text("engine"),
         namespace=inputs.listed_namespace(),
         options=inputs.engine_options(),
         published=inputs.settings.flag("published"),
+        machine=partial(Machine, inputs),
     )
-    return Work(request, text, timeless=timeless)
+    work = Work(request, text, timeless=timeless)
+    # each round lists the repositories
+    return replace(work, every=60) if inputs.settings.file.tables.get("jobs") else work
 
 
 COMMAND = Command(
     _work,
-    "Finds the clusters of all installed engines, and triages them like `hasteward triage`. Changes nothing."
-    " If a cluster cannot be read, the others are still shown. The engines' own options are taken from their"
-    " variables and the configuration file. For clusters with a BackupPolicy, it also shows the last backup"
-    " and the last drill, from annotations that the operator writes, and the next run of the policy. It"
-    " names each backup, copy, verify, prune and check that is overdue, also while the operator is down.",
+    "Exit status 0 means that all clusters are healthy, and that all that is scheduled is protected. It"
+    " triages the clusters of the configuration file and of Kubernetes, and judges the last run of each job,"
+    " the ages of backups, drills and copies, gaps, damage and free space. Each reason comes with a next"
+    " command. What no backup covers is listed, and does not change the exit status. Changes nothing. If a"
+    " cluster cannot be read, the others are still shown. Policies are judged by the operator's annotations,"
+    " also while it is down. The engines' own options are taken from their variables and the file.",
     settings=(ENGINE, NAMESPACE, ALL_NAMESPACES, WATCH, PUBLISHED, FLEET, MAX_AGE, *REPOSITORY),
     exit_codes={
         ExitCode.INVALID: "a value is invalid, or the engine is not installed",
         ExitCode.DEPENDENCY: "the API cannot be reached, or no cluster or repository could be read",
         ExitCode.PARTIAL: "some clusters or repositories could not be read, the others are well",
-        ExitCode.UNHEALTHY: "a cluster is not healthy or its health is unknown, or a policy is not kept,"
-        " or (--fleet) a backup is late, is damaged or never came",
+        ExitCode.UNHEALTHY: "a cluster is not healthy, or something that is scheduled is not protected",
     },
     notes={
         "engine": "Only clusters of this engine.",
         "namespace": "Only clusters of this namespace.",
         "backups_path": "With --fleet: only this repository.",
-        "stall_timeout": "With --fleet: seconds to wait for a repository; 20 unless this flag is given.",
+        "stall_timeout": "Seconds to wait for a repository; 20 unless this flag is given.",
     },
     needs_repository=False,
     metrics="hasteward.builtin.status.text:metrics",
     data="hasteward.builtin.status.request:StatusData",
-    examples=("hasteward get status -A --watch", "hasteward get status --fleet"),
+    examples=("hasteward get status", "hasteward get status -A --watch", "hasteward get status --fleet"),
 )

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable
-from dataclasses import dataclass
+from collections import defaultdict
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass, replace
 from datetime import datetime
 
 from hasteward.app.document import Result
@@ -12,7 +13,7 @@ from hasteward.app.results import ClusterData
 from hasteward.domain.cluster import ClusterRef
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.request import Access
-from hasteward.scheduling.evidence import Evidence, Obstacle
+from hasteward.scheduling.evidence import Evidence, Obstacle, Scheduled
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,3 +89,25 @@ def read_promises(run: Execution, access: Access, clusters: tuple[FoundCluster, 
             evidence for answer in answers for evidence in answer.evidence or map(_evidence, answer.broken)
         ),
     )
+
+
+def timetables(found: Sequence[Evidence]) -> Mapping[ClusterRef, ClusterPolicyData]:
+    """The last and the next run of each cluster whose backups are scheduled without a policy."""
+    scheduled: dict[ClusterRef, list[Scheduled]] = defaultdict(list)
+    for known in found:
+        if isinstance(known.subject, ClusterRef):
+            scheduled[known.subject] += (fact for fact in known.facts if isinstance(fact, Scheduled))
+    return {
+        cluster: _timetable(facts)
+        for cluster, facts in scheduled.items()
+        if any(fact.command == "backup" for fact in facts)
+    }
+
+
+def _timetable(facts: Sequence[Scheduled]) -> ClusterPolicyData:
+    def last(command: str) -> datetime | None:
+        return max((fact.last for fact in facts if fact.last and fact.command == command), default=None)
+
+    due, command = min(((fact.due, fact.command) for fact in facts if fact.due), default=(None, ""))
+    times = ClusterPolicyData(last_backup=last("backup"), last_verified=last("verify"))
+    return replace(times, managed=True, next_run=due, next_command=command)

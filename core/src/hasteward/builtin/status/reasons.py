@@ -13,6 +13,8 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.scheduling.evidence import Evidence, Fact
 from hasteward.scheduling.verdict import rank, verdict
 
+UNLISTED = "status.unlisted"
+
 
 @dataclass(frozen=True, slots=True)
 class ReasonData(Result):

@@ -1,8 +1,9 @@
-"""Triage all clusters, and summarize each."""
+"""Triage all clusters, gather what else is known of them, and ask for the verdict."""
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+import shlex
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import datetime
@@ -14,10 +15,12 @@ from hasteward.app.report import known
 from hasteward.app.results import ClusterData
 from hasteward.app.rights import connect
 from hasteward.builtin.fleet.results import FleetData
-from hasteward.builtin.status.promises import BrokenData, ClusterPolicyData, read_promises
+from hasteward.builtin.status.promises import BrokenData, ClusterPolicyData, read_promises, timetables
+from hasteward.builtin.status.reasons import UNLISTED, ReasonData, UncoveredData, reasons_of
 from hasteward.builtin.triage.request import data_of
 from hasteward.builtin.triage.verdict import TriageState, verdict
 from hasteward.domain.capability import Capability
+from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.container import LABEL_PREFIX
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
 from hasteward.domain.events import Event, Warned
@@ -27,12 +30,14 @@ from hasteward.hookspecs import ENGINE_GROUP
 from hasteward.plugins import INSTALL_AN_ENGINE, Engine
 from hasteward.ports.discovery import FoundCluster, annotated_time
 from hasteward.ports.kubernetes import PODS
-from hasteward.ports.request import Access
+from hasteward.ports.request import Access, ClusterRequest
+from hasteward.scheduling.evidence import Evidence, Fact, Obstacle, Scheduled, Triaged, Uncovered
+from hasteward.scheduling.verdict import HEALTH
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
     from hasteward.builtin.fleet.request import Fleet
-    from hasteward.domain.cluster import ClusterRef
+    from hasteward.builtin.status.machine import Machine
     from hasteward.domain.option import Value
 
 
@@ -41,7 +46,9 @@ class ClusterStatusData(Result):
     """A cluster. `state` is healthy, unhealthy or split-brain; unknown if triage could not tell, unread if it
     has failed, untriaged if the engine does not support it. `reason` is empty for a healthy cluster.
 
-    `members` and `healthy` are numbers, null without a triage. `policy` is null if the cluster has none.
+    `members` and `healthy` are numbers, null without a triage. `policy` is null if the cluster has none; for
+    backups that a job or a crontab makes, it has the times and no name. `table` is the name that the
+    configuration file or a plugin gives the cluster.
 
     With ``--published``, `triaged` is the time of the operator's last triage, and `annotations` are those of
     ours on the cluster's object, without their prefix.
@@ -56,6 +63,7 @@ class ClusterStatusData(Result):
     policy: ClusterPolicyData | None = None
     triaged: datetime | None = None
     annotations: dict[str, str] = field(default_factory=dict)
+    table: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,6 +80,8 @@ class UnlistedData(Result):
 class StatusData(Result):
     """All clusters, by namespace and name. `time` is the time of the triage.
 
+    `reasons` are all that needs attention, the worst first. `uncovered` does not change the exit status.
+
     `broken` are the promises of policies that are not kept. `unjudged` says why prunes and checks could not
     be judged; it is empty if they could.
 
@@ -84,18 +94,18 @@ class StatusData(Result):
     broken: tuple[BrokenData, ...] = ()
     unjudged: str = ""
     fleet: FleetData | None = None
+    reasons: tuple[ReasonData, ...] = ()
+    uncovered: tuple[UncoveredData, ...] = ()
 
     @property
     def status(self) -> ExitCode:
-        """UNHEALTHY takes precedence over clusters that could not be triaged."""
-        if self.fleet is not None:
-            return self.fleet.status
-        states = {one.state for one in self.clusters}
-        if self.broken or states & {TriageState.UNHEALTHY, TriageState.SPLIT_BRAIN, TriageState.UNKNOWN}:
+        """What is known to be wrong takes precedence over what could not be read."""
+        if not all(reason.unread for reason in self.reasons):
             return ExitCode.UNHEALTHY
-        if TriageState.UNREAD in states or any(one.asked for one in self.unlisted):
-            return ExitCode.PARTIAL if self.clusters else ExitCode.DEPENDENCY
-        return ExitCode.OK
+        if not self.reasons:
+            return ExitCode.OK
+        read = self.fleet.status is not ExitCode.DEPENDENCY if self.fleet else self.clusters
+        return ExitCode.PARTIAL if read else ExitCode.DEPENDENCY
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,14 +117,15 @@ class FleetRequest:
 
     def perform(self, run: Execution) -> StatusData:
         """Read the repositories. Neither Kubernetes nor a database is asked."""
-        found = self.fleet.read(run)
-        return StatusData((), (), run.clock.now(), fleet=found)
+        (found, evidence), now = self.fleet.survey(run), run.clock.now()
+        return StatusData((), (), now, fleet=found, reasons=reasons_of(evidence, now))
 
 
 @dataclass(frozen=True, slots=True)
 class StatusRequest:
     """Triage all clusters, up to `at_once` at a time. An empty `engine` or `namespace` matches all.
-    With `published`, take the operator's last triage instead.
+    With `published`, take the operator's last triage instead. With `machine`, its clusters and jobs are
+    judged too, and Kubernetes is not needed.
     """
 
     command: ClassVar[str] = "get status"
@@ -124,9 +135,33 @@ class StatusRequest:
     options: Mapping[str, Mapping[str, Value]] = field(default_factory=dict)
     at_once: int = 4
     published: bool = False
+    machine: Callable[[], Machine] | None = None
 
     def perform(self, run: Execution) -> StatusData:
         """Triage them. If one cannot be read, the others are still triaged."""
+        machine = self.machine() if self.machine else None
+        named = dict(machine.named) if machine else {}
+        try:
+            data, evidence = self._kubernetes(run)
+            evidence += machine.evidence([known.subject for known in evidence]) if machine else ()
+        except HastewardError as error:
+            absent = error.code == "kubeconfig.missing" and self.access == Access()
+            evidence = machine.evidence(None) if machine and (absent or named) else []
+            if not named and not any(
+                isinstance(fact, Scheduled) for known in evidence for fact in known.facts
+            ):
+                raise
+            unlisted = (
+                ()
+                if absent
+                else (UnlistedData("Kubernetes", asked=True, reason=error.message, next=error.hint),)
+            )
+            data = StatusData((), unlisted, run.clock.now())
+        rows = self._with_named(run, data.clusters, named)
+        return _judged(replace(data, clusters=rows), evidence)
+
+    def _kubernetes(self, run: Execution) -> tuple[StatusData, list[Evidence]]:
+        """The clusters that the engines list, with evidence on each."""
         engines, unable = self._engines(run)
         connect(run.kubernetes(self.access), self.namespace)
         search = Search(self.access, self.namespace, self.options)
@@ -136,13 +171,38 @@ class StatusRequest:
 
         def look(row: tuple[Engine, FoundCluster, ClusterPolicyData | None]) -> ClusterStatusData:
             engine, cluster, policy = row
-            status = _published(cluster) if self.published else _look(run, search, engine, cluster)
+            request = search.request(engine, cluster)
+            status = _published(cluster) if self.published else _look(run, request, engine, cluster)
             return replace(status, policy=policy)
 
         rows = [(engine, cluster, promises.policy_of(cluster)) for engine, cluster in found]
         clusters = tuple(each(rows, look, self.at_once))
         unlisted = (*(self._unlisted(engine, why) for engine, why in unread), *unable)
-        return StatusData(clusters, unlisted, now, promises.broken, promises.unjudged)
+        evidence = [
+            Evidence(cluster.cluster, () if policy else _uncovered(cluster)) for _, cluster, policy in rows
+        ]
+        data = StatusData(clusters, unlisted, now, promises.broken, promises.unjudged)
+        return data, [*evidence, *promises.evidence]
+
+    def _with_named(
+        self, run: Execution, listed: Sequence[ClusterStatusData], named: Mapping[str, ClusterRequest]
+    ) -> tuple[ClusterStatusData, ...]:
+        """A named cluster on a host, or in another Kubernetes, is only a namesake of one that is listed."""
+        by_cluster = {row.cluster: row for row in listed}
+        same = {
+            name: row
+            for name, request in named.items()
+            if (row := by_cluster.get(ClusterData.of(request.cluster)))
+            if request.via is None and request.access == self.access
+        }
+
+        def look(name: str) -> ClusterStatusData:
+            request = named[name]
+            found = FoundCluster(request.cluster, untriaged="no operator has triaged it" * self.published)
+            row = same.get(name) or _look(run, request, run.plugins.engine(request.cluster.engine), found)
+            return replace(row, table=name)
+
+        return (*(row for row in listed if row not in same.values()), *each(list(named), look, self.at_once))
 
     def _engines(self, run: Execution) -> tuple[list[Engine], list[UnlistedData]]:
         """The engines that can list their clusters, and those that cannot."""
@@ -171,6 +231,43 @@ class StatusRequest:
         return UnlistedData(engine.info.name, asked=True, reason=unread.reason, next=hint)
 
 
+def _uncovered(found: FoundCluster) -> tuple[Uncovered, ...]:
+    if found.annotation("exclude").lower() == "true":
+        return ()
+    return (Uncovered(str(found.cluster), "it has no BackupPolicy", "hasteward get policies"),)
+
+
+def _judged(data: StatusData, evidence: Sequence[Evidence]) -> StatusData:
+    """Add the verdict, the times of jobs, and a line for each cluster that is only known by its backups."""
+    scheduled, rows, evidence = timetables(evidence), [], list(evidence)
+    listed = {row.cluster for row in data.clusters}
+    others = (cluster for cluster in map(ClusterData.of, scheduled) if cluster not in listed)
+    only_backups = (
+        ClusterStatusData(cluster, TriageState.UNTRIAGED, "only its backups are known") for cluster in others
+    )
+    for row in (*data.clusters, *only_backups):
+        cluster = ClusterRef(row.cluster.engine, row.cluster.namespace, row.cluster.name)
+        flags = shlex.join(["-c", row.table]) if row.table else cluster.flags
+        facts: list[Fact] = [Triaged(row.state, row.reason, flags)]
+        if row.table and not row.policy:
+            facts.append(Uncovered(str(cluster), "no backup of it is scheduled", "hasteward get jobs"))
+        evidence.append(Evidence(cluster, tuple(facts)))
+        rows.append(replace(row, policy=row.policy or scheduled.get(cluster)))
+    for engine in data.unlisted:
+        if engine.asked:
+            said = UNLISTED, f"clusters of {engine.engine} are not listed", engine.reason
+            evidence.append(Evidence("", (Obstacle(HEALTH, *said, "hasteward doctor", unread=True),)))
+    uncovered = {
+        (fact.name, fact.text if known.subject == "" else ""): UncoveredData(fact.name, fact.text, fact.next)
+        for known in evidence
+        for fact in known.facts
+        if isinstance(fact, Uncovered) and known.subject not in scheduled
+    }
+    rows.sort(key=lambda row: (row.cluster.namespace, row.cluster.name, row.cluster.engine))
+    reasons = reasons_of(evidence, data.time)
+    return replace(data, clusters=tuple(rows), reasons=reasons, uncovered=tuple(uncovered.values()))
+
+
 def _published(found: FoundCluster) -> ClusterStatusData:
     written = found.annotations.items()
     ours = {name.removeprefix(LABEL_PREFIX): text for name, text in written if name.startswith(LABEL_PREFIX)}
@@ -183,17 +280,19 @@ def _published(found: FoundCluster) -> ClusterStatusData:
     return ClusterStatusData(ClusterData.of(found.cluster), state, reason, triaged=triaged, annotations=ours)
 
 
-def _look(run: Execution, search: Search, engine: Engine, found: FoundCluster) -> ClusterStatusData:
-    status = _triaged(run, search, engine, found)
+def _look(run: Execution, request: ClusterRequest, engine: Engine, found: FoundCluster) -> ClusterStatusData:
+    status = _triaged(run, request, engine, found)
     if found.untriaged_without_exec and status.state in {TriageState.UNKNOWN, TriageState.UNREAD}:
         with suppress(HastewardError):
-            if not run.kubernetes(search.access).may("create", PODS, found.cluster.namespace, "exec"):
+            if not run.kubernetes(request.access).may("create", PODS, found.cluster.namespace, "exec"):
                 reason = "this role may not query its servers; --published shows the operator's triage"
                 return ClusterStatusData(status.cluster, TriageState.UNTRIAGED, reason)
     return status
 
 
-def _triaged(run: Execution, search: Search, engine: Engine, found: FoundCluster) -> ClusterStatusData:
+def _triaged(
+    run: Execution, request: ClusterRequest, engine: Engine, found: FoundCluster
+) -> ClusterStatusData:
     about = ClusterData.of(found.cluster)
     if found.problem:
         return ClusterStatusData(about, TriageState.UNREAD, found.problem)
@@ -203,7 +302,7 @@ def _triaged(run: Execution, search: Search, engine: Engine, found: FoundCluster
         spec = engine.require(Capability.TRIAGE)
     except InvalidInput as error:
         return ClusterStatusData(about, TriageState.UNTRIAGED, error.message)
-    context = replace(run.context(search.request(engine, found)), reporter=_Warnings(run, found.cluster))
+    context = replace(run.context(request), reporter=_Warnings(run, found.cluster))
     try:
         report = spec.triage(context=context, cluster=found.cluster)
     except Exception as failure:  # noqa: BLE001  it must not stop the triage of other clusters

@@ -7,8 +7,10 @@ from typing import TYPE_CHECKING
 from hasteward.hookspecs import CommandSpec, hookimpl
 
 if TYPE_CHECKING:
+    from hasteward.builtin.fleet.contents import Listings
     from hasteward.cli.inputs import Inputs
     from hasteward.domain.retention_policy import ConfiguredRetention
+    from hasteward.scheduling.evidence import Evidence
 
 
 @hookimpl
@@ -37,3 +39,13 @@ def configured_retention(inputs: Inputs) -> tuple[ConfiguredRetention, ...]:
     from hasteward.builtin.hosts.jobs.retention import retentions
 
     return tuple(retentions(inputs))
+
+
+@hookimpl
+def evidence(inputs: Inputs, listings: Listings) -> tuple[Evidence, ...]:
+    """Whether the jobs have done what is scheduled."""
+    if not inputs.settings.file.tables.get("jobs"):
+        return ()
+    from hasteward.builtin.hosts.jobs.evidence import job_evidence
+
+    return tuple(job_evidence(inputs, listings))

@@ -2,26 +2,34 @@
 
 from __future__ import annotations
 
+import threading
 from collections import Counter, defaultdict
 from collections.abc import Collection, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
 
+from hasteward.builtin.fleet.contents import Listings
+from hasteward.builtin.hosts.jobs.evidence import job_evidence
 from hasteward.builtin.hosts.jobs.history import JobAttempt, JobHistory, kind_of, next_time
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.ports.request import ClusterRequest
+from hasteward.scheduling.evidence import Evidence, Fact, FailedRun, Promised, Scheduled
 from hasteward.scheduling.metrics import Metrics
-from hasteward.scheduling.promise import Breach, Promise, PromiseRecord, TaskKind, judge
+from hasteward.scheduling.promise import Promise, PromiseRecord, TaskKind
+from hasteward.scheduling.verdict import breaks_promise, verdict
 
 if TYPE_CHECKING:
     from hasteward.app.results import Envelope
     from hasteward.builtin.hosts.jobs.results import Job
     from hasteward.builtin.hosts.jobs.tables import Jobs, PlannedJob
+    from hasteward.cli.inputs import Inputs
     from hasteward.ports.context import Clock
     from hasteward.scheduling.queue import Queue
     from hasteward.scheduling.tasks import Subject
+
+_STALL_SECONDS = 60.0
 
 
 class Gauges:
@@ -31,6 +39,21 @@ class Gauges:
         self._metrics = Metrics(clock)
         self.registry = self._metrics.registry
         self._subjects: set[Subject] = set()
+        #: what the repositories have shown, and when they are read again; None is at once
+        self._stored: Sequence[Evidence] = ()
+        self._stale: datetime | None = None
+        self._reader = threading.Thread()
+
+    def read_repositories(self, inputs: Inputs, now: datetime) -> None:
+        """Look for gaps, damage and space, after a job and each hour. No job waits for that."""
+
+        def read() -> None:
+            self._stored = list(job_evidence(inputs, Listings(inputs.execution, _STALL_SECONDS)))
+
+        if now >= (self._stale or now) and not self._reader.is_alive():
+            self._stale = now + timedelta(hours=1)
+            self._reader = threading.Thread(target=read, name="repositories", daemon=True)
+            self._reader.start()
 
     def queue(self, queue: Queue) -> None:
         """Count the waiting and running jobs."""
@@ -42,6 +65,7 @@ class Gauges:
         kind, seconds, succeeded = kind_of(job.command), answer.duration_ms / 1000, answer.success
         at = answer.timestamp + timedelta(seconds=seconds)
         self._metrics.task_ended(kind, succeeded=succeeded)
+        self._stale = None
         if not isinstance(job.cluster, ClusterRequest):
             return
         cluster, size = job.cluster.cluster, getattr(answer.data, "size", None)
@@ -53,8 +77,14 @@ class Gauges:
             self._metrics.verify_ended(cluster, succeeded=succeeded, at=at)
 
     def update(self, file: Jobs, planned: Sequence[PlannedJob], busy: Collection[str], now: datetime) -> None:
-        """Judge each job by its history, as the operator judges a promise. `busy` are the keys under way."""
-        broken: defaultdict[Subject, list[Breach]] = defaultdict(list)
+        """Ask for the verdict. A job's history counts like the operator's record of a promise. `busy` are the
+        keys under way.
+        """
+        facts: defaultdict[Subject, list[Fact]] = defaultdict(list)
+        for known in self._stored:
+            facts[known.subject] += (
+                fact for fact in known.facts if not isinstance(fact, FailedRun | Scheduled)
+            )
         for one in planned:
             subject: Subject = one.repository
             with suppress(HastewardError):
@@ -63,17 +93,19 @@ class Gauges:
             due = next_time(one.job.schedule, last, now)
             due = due and (last.failing_since or due)
             record = PromiseRecord(due, queued=due if one.key in busy else None, error=last.error)
-            broken[subject] += filter(None, [judge(Promise(kind, one.repository), record, now)])
+            facts[subject].append(Promised(Promise(kind, one.repository), record, "hasteward get jobs"))
             if isinstance(subject, ClusterRef):
                 names = {"backup": "proven" if one.repository else "native", "verify": "verified"}
                 name = names.get(one.job.command)
                 self._metrics.set_times(subject, **({name: last.succeeded} if name else {}))
+        broken = {subject: verdict(own, now) for subject, own in facts.items()}
         for subject in self._subjects | broken.keys():
             self._metrics.judged(subject, broken.get(subject, ()))
             if isinstance(subject, ClusterRef) and subject not in broken:
                 self._metrics.forget(subject)
             elif isinstance(subject, ClusterRef):
-                late = (one.since for one in broken[subject] if one.promise == TaskKind.BACKUP)
+                unkept = filter(breaks_promise, broken[subject])
+                late = (reason.since for reason in unkept if reason.promise == TaskKind.BACKUP)
                 self._metrics.backup_due(subject, min(late, default=None))
         self._subjects = set(broken)
         self._metrics.stepped()

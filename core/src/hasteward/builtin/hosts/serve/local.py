@@ -59,7 +59,7 @@ class LocalRequest:
             if self.port is not None:
                 stack.callback(Listener(self.port, {"/metrics": metrics(service.gauges.registry)}).close)
             try:
-                service.serve()
+                service.serve(measured=self.port is not None)
             except KeyboardInterrupt as interrupt:
                 run.recorder.emit(
                     StepDone("stop", f"stopped by {getattr(interrupt, 'signal_name', 'SIGINT')}")
@@ -86,9 +86,11 @@ class _Service:
         self._runs: dict[threading.Thread, tuple[set[str], set[str]]] = {}
         self._problem = ""
 
-    def serve(self) -> None:
+    def serve(self, *, measured: bool) -> None:
         self._run.recorder.emit(PhaseStarted("serve", f"the jobs of {self._file.path}"))
         while True:
+            if measured:
+                self.gauges.read_repositories(Inputs(self._settings, self._run), self._run.clock.now())
             self._run.clock.sleep(self._step(self._run.clock.now()))
             self._read_again()
 

@@ -1,0 +1,183 @@
+"""`get status` judges the jobs of the configuration file by their history and their repositories."""
+
+from __future__ import annotations
+
+import shlex
+import shutil
+from collections import defaultdict
+from dataclasses import replace
+from pathlib import Path
+from typing import Any
+
+import pytest
+from toy_cli import Cli
+
+from hasteward import InvalidInput, RunFailed
+from hasteward.app.front import RepositoryRequest
+from hasteward.app.world import Secret
+from hasteward.testing import FakeRepository, VirtualClock
+
+HOUR, DAY = 3600, 86400
+FILE = """
+backups_path = "near"
+[clusters.box]
+engine = "toy"
+namespace = "db"
+[repositories.near]
+backups_path = "rest:http://127.0.0.1:1/near"
+[repositories.far]
+backups_path = "rest:http://127.0.0.1:1/far"
+[jobs.backup]
+schedule = "0 3 * * *"
+"""
+VERIFY = '[jobs.verify]\nschedule = "0 4 * * 0"\nscratch_namespace = "drills"\n'
+COPY = '[jobs.copy]\nschedule = "0 5 1 * *"\nto = ["far"]\n'
+
+
+class Server(Cli):
+    def __init__(self, capture: pytest.CaptureFixture[str], file: Path) -> None:
+        super().__init__(capture)
+        self.file, self.time = file, VirtualClock()
+        self.clock = lambda: self.time
+        self.stores: dict[str, FakeRepository] = defaultdict(FakeRepository)
+
+    def _repository(self, request: RepositoryRequest, secret: Secret) -> FakeRepository:
+        return self.stores[request.location.rpartition("/")[2]]
+
+    def status(self, *more: str) -> tuple[int, list[str]]:
+        done = self("get", "status", "-o", "json", *more)
+        return done.code, [reason["code"] for reason in done.data["reasons"]]
+
+    def follow_advice(self) -> None:
+        command = self("get", "status", "-o", "json").data["reasons"][0]["next"]
+        done = self(*shlex.split(command)[1:])
+        assert done.code == 0, done.err
+
+    def back_up_after(self, days: int) -> None:
+        self.time.sleep(days * DAY)
+        assert self("run", "backup").code == 0
+
+
+@pytest.fixture
+def server(
+    capsys: pytest.CaptureFixture[str],
+    clean_environment: None,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+) -> Server:
+    made = Server(capsys, tmp_path / "config.toml")
+    made.file.write_text(FILE)
+    monkeypatch.setenv("HASTEWARD_CONFIG", str(made.file))
+    monkeypatch.setenv("TZ", "UTC")
+    made.back_up_after(0)
+    return made
+
+
+def test_a_backup_is_late_an_hour_after_its_time(server: Server) -> None:
+    server.time.sleep(DAY)
+    assert server.status() == (0, [])
+
+    server.time.sleep(HOUR)
+    assert server.status() == (20, ["backup.late"])
+    assert 'about="backup",code="backup.late"} 1' in server("get", "status", "-o", "prometheus").out
+    assert server.status("-n", "other") == (0, [])
+
+    server.follow_advice()
+    assert server.status() == (0, [])
+
+
+def test_the_schedule_of_the_file_counts_and_not_the_recorded_one(server: Server) -> None:
+    server.file.write_text(FILE.replace("0 3 * * *", "0 3 1 * *"))
+    server.time.sleep(9 * DAY)
+
+    assert server.status() == (0, [])
+
+
+def test_a_failed_job_is_one_reason_with_its_cause(server: Server) -> None:
+    def full() -> None:
+        raise RunFailed("the shelf is full", code="toy.full")
+
+    server.time.sleep(2 * DAY)
+    healthy, server.toy.trouble = server.toy.trouble, full
+    assert server("run").code == 5
+    server.toy.trouble = healthy
+
+    assert server.status() == (20, ["toy.full"])
+    assert (
+        "backup failed (repository near)\n  the shelf is full\n  last good backup: "
+        in server("get", "status").out
+    )
+    server.follow_advice()
+    assert server.status() == (0, [])
+
+
+def test_a_job_that_succeeded_does_not_stand_in_for_its_backup(server: Server) -> None:
+    server.stores["near"].listed.clear()
+    assert server.status() == (20, ["backup.missing"])
+
+    server.stores["near"].exists = False
+    assert server.status() == (5, ["repository.unread"] * 2)
+
+
+def test_a_drill_is_expected_and_is_known_without_the_history(server: Server, tmp_path: Path) -> None:
+    server.file.write_text(FILE + VERIFY)
+    assert server.status() == (20, ["verify.missing"])
+
+    server.follow_advice()
+    shutil.rmtree(tmp_path / "home/.local/state")
+    assert server.status() == (0, [])
+
+    server.back_up_after(8)
+    assert server.status() == (20, ["verify.late"])
+
+
+def test_a_copy_is_judged_by_the_schedule_of_its_job(server: Server) -> None:
+    server.file.write_text(FILE + COPY)
+    assert server.status() == (20, ["copy.missing"])
+
+    server.stores["far"].listed += [
+        replace(snapshot, copied=True) for snapshot in server.stores["near"].listed
+    ]
+    server.back_up_after(20)
+    assert server.status() == server.status("--fleet") == (0, [])
+
+    server.back_up_after(20)
+    assert server.status() == server.status("--fleet") == (20, ["copy.late"])
+
+
+def test_a_cluster_that_has_dropped_out_of_the_file_is_still_expected(server: Server) -> None:
+    server.file.write_text('backups_path = "rest:http://127.0.0.1:1/near"')
+    server.time.sleep(2 * DAY)
+    assert server.status() == (20, ["backup.late"])
+
+    assert server("retire", "-c", "box").code == 0
+    assert server.status() == (0, [])
+
+
+def test_a_cluster_without_a_job_is_listed_and_is_no_alarm(server: Server) -> None:
+    server.file.write_text(f'{FILE}clusters = ["box"]\n[clusters.wiki]\nengine = "toy"\nnamespace = "db"')
+
+    done = server("get", "status", "--published")
+
+    assert done.code == 0
+    assert [line for line in done.out.splitlines() if line.startswith("not covered")] == [
+        "not covered toy/db/wiki: no backup of it is scheduled"
+    ]
+
+
+def test_a_job_that_cannot_be_read_is_a_reason(server: Server) -> None:
+    server.file.write_text(f"{FILE}[jobs.bakcup]")
+
+    assert server.status() == (20, ["config.unknown_name"])
+
+
+def test_kubernetes_is_only_needed_where_there_is_nothing_else(server: Server) -> None:
+    def none(_call: Any) -> None:
+        raise InvalidInput("no Kubernetes cluster is configured", code="kubeconfig.missing")
+
+    server.kubernetes.on_call = none
+    assert server.status("--published") == (0, [])
+    assert server.status("--published", "--kubeconfig", "typo") == (5, ["status.unlisted"])
+
+    server.file.write_text("")
+    assert server("get", "status").code == 3
