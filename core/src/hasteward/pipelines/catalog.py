@@ -52,6 +52,7 @@ def find(
     selections: Selections | None = None,
     tell: Callable[[Event], None] = lambda _: None,
     now: datetime | None = None,
+    listed: Sequence[SnapshotEntry] | None = None,
 ) -> SnapshotEntry:
     """The snapshot that `reference` means: ``latest`` (the newest proven one that matches and is not known to
     be damaged or incomplete), ``latest-verified`` (the newest of those that is verified) or the beginning of
@@ -59,9 +60,10 @@ def find(
 
     If several of `wanted` match snapshots of the same job, the first one is preferred. `tell` receives
     warnings. Raises InvalidInput if there is no such snapshot, if the id is ambiguous, or if the
-    snapshot does not match `wanted`; Unproven if all that ``latest`` could mean are damaged.
+    snapshot does not match `wanted`; Unproven if all that ``latest`` could mean are damaged. `listed` are the
+    repository's entries, if the caller has them.
     """
-    found = entries(repository.snapshots(), now)
+    found = entries(repository.snapshots(), now) if listed is None else listed
     what = " or ".join(dict.fromkeys(one.path or f"{one.namespace}/{one.cluster}" for one in wanted))
     if reference not in {LATEST, LATEST_VERIFIED}:
         return _by_id(found, reference, wanted, what, tell)

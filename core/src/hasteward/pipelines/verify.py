@@ -14,6 +14,7 @@ from collections import deque
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import asdict, dataclass, field, replace
+from itertools import takewhile
 
 from hasteward import __version__
 from hasteward.domain.capability import Capability
@@ -24,7 +25,7 @@ from hasteward.domain.inventory import differences
 from hasteward.domain.manifest import Manifest, Section
 from hasteward.domain.plan import Plan, Step
 from hasteward.domain.selection import WHOLE, Selection
-from hasteward.domain.snapshot import SnapshotEntry, SnapshotType
+from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotFilter, SnapshotType, entries
 from hasteward.domain.verdict import VerdictResult, subject, verdict_path
 from hasteward.pipelines.approval import guarded
 from hasteward.pipelines.catalog import LATEST, find
@@ -98,17 +99,22 @@ def verify(
     repository.open()
     layout = engine.layout(context.options)
     wanted = wanted_snapshot(layout, cluster, request.instance, request.selection)
-    tell = context.reporter.emit
+    tell, now = context.reporter.emit, context.clock.now()
+    listed = entries(repository.snapshots(), now)
     entry = find(
         repository,
         request.snapshot,
         wanted,
         selections=engine.info.selections,
         tell=tell,
-        now=context.clock.now(),
+        now=now,
+        listed=listed,
     )
     if entry.predecessor and request.snapshot == LATEST:
         tell(Warned("snapshot.successor", succession(entry.snapshot, entry.predecessor)))
+    for newer in _left_untried(listed, entry) if request.snapshot == LATEST else ():
+        text = f"a newer backup of {', '.join(newer.selection) or 'the whole cluster'} is left untried"
+        tell(Warned("verify.other_series", f"{text}; --snapshot {newer.short_id} tries it"))
     manifest = read_manifest(repository, entry)
     require_format(entry.snapshot, manifest, engine.info.name, layout)
     with guarded(context, hold=snapshot_hold(repository, entry.snapshot)) as holding, ExitStack() as stack:
@@ -116,6 +122,17 @@ def verify(
         result = _Drill(engine, holding, cluster, repository, entry, manifest, record).run(request.options)
         seconds = round(context.clock.monotonic() - begun, 3)
         return replace(result, seconds=seconds, verdict=record.commit())
+
+
+def _left_untried(listed: Sequence[SnapshotEntry], taken: SnapshotEntry) -> list[Snapshot]:
+    """The newest backup of each other series, if it is newer than `taken` and has no verdict."""
+    own = taken.snapshot
+    alike = SnapshotFilter(own.tags.engine, type=own.tags.type, path=own.path)
+    newer = list(takewhile(lambda entry: entry.snapshot.id != own.id, listed))
+    proven = (entry for entry in reversed(newer) if entry.proven and alike.matches(entry.snapshot))
+    newest = {entry.snapshot.tags.selection: entry for entry in proven}
+    newest.pop(own.tags.selection, None)
+    return [entry.snapshot for entry in newest.values() if entry.verdict is None]
 
 
 class _Record:

@@ -60,11 +60,10 @@ def _text(data: VerifyData, paint: Paint) -> Iterable[str]:
     from hasteward.cli.human import dry_run
     from hasteward.domain.units import duration
 
-    if data.verdict is None:
-        yield from dry_run(data.plan, paint)
-        return
     about = f"Snapshot {data.snapshot[:8]}"
     match data.verdict:
+        case None:
+            yield from dry_run(data.plan, paint)
         case "verified":
             took = duration(data.restore_seconds)
             yield f"{about} is {paint.good('verified')}: restored in {took}, and nothing differs"
@@ -73,6 +72,7 @@ def _text(data: VerifyData, paint: Paint) -> Iterable[str]:
         case _:
             yield f"{about} {paint.bad('differs')} from what was dumped:"
             yield from (f"  {text}" for text in data.differences)
+    yield from (f"Of {other}" for other in data.others)
 
 
 def _pair(text: str) -> tuple[str, str]:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any, ClassVar
 
@@ -21,10 +22,41 @@ if TYPE_CHECKING:
     from hasteward.app.execution import Execution
 
 
+def _differing(snapshot: str, differences: Sequence[str]) -> ErrorData | None:
+    if not differences:
+        return None
+    more = f", and {len(differences) - 1} more" if differences[1:] else ""
+    text = f"snapshot {snapshot[:8]} differs: {differences[0]}{more}"
+    return error_data(Unproven(text, code="verify.differs"))
+
+
+@dataclass(frozen=True, slots=True)
+class SeriesDrillData(Result):
+    """The drill of another series of the cluster. `error` says why it could not be tried, else it is null."""
+
+    selection: tuple[str, ...]
+    snapshot: str
+    verdict: str | None
+    differences: tuple[str, ...]
+    error: ErrorData | None
+
+    @property
+    def failure(self) -> ErrorData | None:
+        """Its error, or that it differs."""
+        return self.error or _differing(self.snapshot, self.differences)
+
+    def __str__(self) -> str:
+        ending = f"snapshot {self.snapshot[:8]} is {self.verdict or 'to be tried'}"
+        name = ", ".join(self.selection) or "the whole cluster"
+        return f"another series ({name}): {self.failure.message if self.failure else ending}"
+
+
 @dataclass(frozen=True, slots=True)
 class VerifyData(Result):
     """`verdict` is ``verified``, ``sealed`` or ``differs``, and null in a dry run. `differences` lists what
     differs from the stored dump. `restoreSeconds` is the duration of the restore alone.
+
+    A job drills each series of the cluster. Then this is the worst drill, and `others` are the rest.
     """
 
     cluster: ClusterData
@@ -35,6 +67,7 @@ class VerifyData(Result):
     seconds: float
     dry_run: bool
     plan: PlanData | None
+    others: tuple[SeriesDrillData, ...] = ()
 
     @property
     def status(self) -> ExitCode:
@@ -43,14 +76,9 @@ class VerifyData(Result):
 
     @property
     def errors_within(self) -> tuple[ErrorData, ...]:
-        """That it differs, with the first difference."""
-        more = f", and {len(self.differences) - 1} more" if self.differences[1:] else ""
-        return tuple(
-            error_data(
-                Unproven(f"snapshot {self.snapshot[:8]} differs: {first}{more}", code="verify.differs")
-            )
-            for first in self.differences[:1]
-        )
+        """That it differs, with the first difference; and what has failed of the others."""
+        own = _differing(self.snapshot, self.differences)
+        return tuple(filter(None, (own, *(other.failure for other in self.others))))
 
     def summarize(self) -> dict[str, Any]:
         """The facts for the operator."""

@@ -11,8 +11,9 @@ import json
 import os
 import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import cached_property, partial
 from typing import Any
 
 from hasteward.adapters.restic.location import local_path
@@ -264,7 +265,8 @@ class Jobs:
             limits = () if job.verb.about_cluster else found
             zone = self._top.text("time_zone")
             work = job.verb.work(Inputs(settings, run, limits=limits, time_zone=zone, job=job.name))
-            request, text = work.request, work.text
+            request = self._each_series(planned, work.request) if job.command == "verify" else work.request
+            text = work.text
         except HastewardError as error:
             request, text = error, _nothing
 
@@ -298,6 +300,36 @@ class Jobs:
         settings = planned.settings
         layout = self._run.plugins.engine(settings.text("engine")).layout(settings.options())
         return Inputs(settings, self._run).selection().tag(layout)
+
+    def _each_series(self, verify: PlannedJob, request: Request) -> Request:
+        """Extend the request of a verify job to all that the backup jobs save, unless it names a snapshot."""
+        from hasteward.builtin.verify.request import VerifyRequest
+        from hasteward.builtin.verify.series import VerifySeriesRequest
+
+        if not isinstance(request, VerifyRequest) or (request.snapshot, request.instance) != ("latest", None):
+            return request
+        backups = [backup for backup in self._backups if backup.cluster == verify.cluster]
+        # a repository that none of them writes to has their copies
+        backups = [backup for backup in backups if backup.repository == verify.repository] or backups
+        scheduled, only = {}, None
+        for backup in backups:
+            shared = backup.job.options.keys() & request.cluster.options.keys()
+            with suppress(HastewardError):
+                scheduled[self.selection_of(backup)] = {key: backup.job.options[key].value for key in shared}
+        with suppress(HastewardError):
+            plain = self._planned(replace(verify.job, options={}), verify.clusters, None)
+            only = own if (own := self.selection_of(verify)) != self.selection_of(plain) else None
+        return VerifySeriesRequest(request, scheduled, only)
+
+    @cached_property
+    def _backups(self) -> list[PlannedJob]:
+        """The backups into repositories. A job that is wrong fails by itself, and stops no other."""
+        found: list[PlannedJob] = []
+        for table in self._jobs.values():
+            with suppress(HastewardError):
+                if table.text("command", table.name) == "backup":
+                    found += [planned for planned in self._entries_of(table) if planned.repository]
+        return found
 
     def ref(self, table: Table) -> ClusterRef | None:
         """The cluster of a table; None if the file does not name one."""
