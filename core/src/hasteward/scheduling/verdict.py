@@ -144,15 +144,15 @@ def _unkept(fact: Promised, now: datetime) -> Iterator[Reason]:
 def _late(fact: Scheduled, now: datetime) -> Iterator[Reason]:
     what, due = fact.command, fact.due
     if due is not None and now >= due + fact.patience:
-        state, text = "late", f"a {what} was due at {due.astimezone(UTC):%Y-%m-%d %H:%M} UTC"
+        state, summary = "late", f"{what} is late"
+        text = f"a {what} was due at {due.astimezone(UTC):%Y-%m-%d %H:%M} UTC"
     elif due is None and fact.last is None:
-        state, text = "missing", f"a {what} is scheduled, but there is none yet"
+        state, summary = "missing", f"no {what} yet"
+        text = f"a {what} is scheduled, but none was found"
     else:
         return
     text = (fact.why or text) + (f" ({fact.series})" if fact.series else "")
-    reason = Reason(
-        what, fact.repository, due or now, f"{what}.{state}", text, f"{what} is {state}", fact.next
-    )
+    reason = Reason(what, fact.repository, due or now, f"{what}.{state}", text, summary, fact.next)
     yield replace(reason, hint=fact.hint, last_good=fact.last, item=fact.series)
 
 

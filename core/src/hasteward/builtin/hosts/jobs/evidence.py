@@ -136,7 +136,10 @@ class _Survey:
         subject = scope.clusters[0] if planned.job.verb.about_cluster else name
         facts: list[Fact] = [*job.failure()]
         if contents is None or contents.unread:
-            facts += job.scheduled(job.done) if job.last or contents is None else ()
+            may_have_run = contents is not None and job.last is None
+            facts += (
+                replace(fact, due=self._now) if may_have_run else fact for fact in job.scheduled(job.done)
+            )
             # it is not known that the backups of this cluster can be restored
             facts += contents.facts(self._now) if contents and command == "backup" else ()
         elif scope.selection is not None:
