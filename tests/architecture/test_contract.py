@@ -22,6 +22,7 @@ BESIDE_CAPABILITIES = {
     "cluster_retention",
     "worker",
     "send",
+    "remind",
     "named_clusters",
     "options",
     "layout",

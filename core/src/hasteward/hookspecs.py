@@ -143,6 +143,13 @@ class PluginSpec:
         raise NotImplementedError
 
     @hookspec
+    def remind(self, inputs: Inputs, standing: frozenset[str]) -> None:
+        """Tell again what is still wrong. If ``notify`` is set, it is called whenever the timer or ``serve
+        --local`` finds no job due. `standing` is as in `RunOutcome`. MUST be cheap, and MUST NOT raise.
+        """
+        raise NotImplementedError
+
+    @hookspec
     def named_clusters(self, inputs: Inputs) -> Iterable[NamedCluster]:
         """Clusters that ``--cluster``, jobs and the console know by name, as those of the configuration file.
         `inputs.settings` has the options of plugins. Called for every command that names a cluster.
@@ -331,7 +338,8 @@ class EngineSpec(PluginSpec):
 
     @hookspec
     def survey(self, directories: tuple[str, ...]) -> tuple[LocalCluster, ...]:
-        """List the servers of this engine that run on this machine, for ``hasteward config init``.
+        """List the servers of this engine that run on this machine: for ``hasteward config init``, and to
+        name those that no backup covers. MUST be cheap.
 
         `directories` are those that the user wants backed up; an engine that saves directories lists them
         too. MUST NOT change anything or log in: core calls `checks` on each. Optional.

@@ -87,9 +87,9 @@ def test_the_others_are_done_one_message_and_one_screen_say_it_and_a_kill_loses_
     backups = office.data("get", "backups", "-A")["backups"]
     assert len({one["cluster"] for one in backups if one["proven"]}) == 27
     ((subject, text),) = mail.received
-    assert subject.endswith(f": 3 failed; {len(left) - 3} done")
-    assert text.count("  error: ") == 3
-    assert text.count("    next: ") >= 3
+    assert ": backup failed, and 2 more - " in subject
+    assert text.count("Cause: ") == 3
+    assert text.count("    next: ") >= 1
     assert [one["state"] for one in office.data("get", "runs")["runs"]] == ["failed", "killed", "done"]
     records = "".join(one.read_text() for one in (tmp_path / "state").rglob("*") if one.is_file())
     for secret in (PASSWORD, "canary-of-another-server", standalone_kit.PASSWORD):

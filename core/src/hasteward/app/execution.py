@@ -57,6 +57,7 @@ from hasteward.ports.request import (
 
 if TYPE_CHECKING:
     from hasteward.adapters.restic.process import Launcher
+    from hasteward.app.run_parts import Assignment
     from hasteward.ports.repository import Repository
 
 
@@ -90,6 +91,10 @@ def _repositories_of(request: Any) -> tuple[RepositoryRequest, ...]:
     held = (getattr(request, one.name) for one in fields(request)) if is_dataclass(request) else ()
     parts = (part for one in held for part in (one if isinstance(one, tuple) else (one,)))
     return tuple(one for one in parts if isinstance(one, RepositoryRequest))
+
+
+def _run_parts(data: Any) -> Iterable[RunPart] | None:
+    return getattr(data, "run_parts", None)
 
 
 class Execution:
@@ -126,6 +131,10 @@ class Execution:
         self.part_of = ""
         #: for the observers of an engine: the options of the cluster, if the run is not the process's command
         self.engine_options: Mapping[str, Value] = {}
+        #: for `RunOutcome`, from a front that knows more than the result: names, jobs and their history
+        self.describe: Callable[[Assignment, Envelope], Assignment] = lambda work, _answer: work
+        self.parts_within: Callable[[Any], Iterable[RunPart] | None] = _run_parts
+        self.standing: Callable[[], frozenset[str]] = frozenset
         #: the file for the run report; "" if there is none
         self.report_file = ""
         #: where the repository's password came from; "" if there are several repositories
@@ -412,6 +421,7 @@ class Execution:
                     message=error.message if error else "",
                     report=finished.report(),
                     parts=self._parts(finished),
+                    standing=self.standing(),
                 )
                 self._observers.finished(outcome)
         except KeyboardInterrupt:
@@ -421,22 +431,19 @@ class Execution:
             self._write(finished.report())
 
     def _parts(self, finished: Finished) -> tuple[RunPart, ...]:
-        info, within = self._info, getattr(finished.data, "run_parts", None)
-        title = f"{info.verb}: {info.cluster}" if info.cluster else info.verb
-        whole = RunPart(dumps((info.verb, info.engine, info.namespace, info.cluster)), title)
-        if within is None and finished.status != ExitCode.OK:
-            errors = errors_of(finished.error, finished.data)
-            text = [title] if errors else [title, f"  it ended with exit code {finished.status:d}"]
-            for error in errors:
-                text += [
-                    f"  error: {error.message}",
-                    *(f"    {one}" for one in self.recorder.advice(error.hint)),
-                ]
-            whole = replace(whole, error=errors[0].code if errors else "run.failed", text=tuple(text))
+        from hasteward.app.run_parts import Assignment, parts_of
+
+        info, answer = self._info, finished.answer()
+        cluster, log = (info.engine, info.namespace, info.cluster), f"hasteward get runs {info.id}"
+        work = Assignment(dumps((info.verb, *cluster)), cluster, info.cluster, self.recorder.advice, log)
+        within = None if finished.data is None else self.parts_within(finished.data)
+        if within is not None:  # they say what has failed and what was found
+            answer = replace(answer, success=True, warnings=())
+        parts = *parts_of(self.describe(work, answer), answer), *(within or ())
         clean = self.recorder.clean
         return tuple(
-            replace(one, title=clean(one.title), text=tuple(map(clean, one.text)))
-            for one in (whole, *(within or ()))
+            replace(part, title=clean(part.title), topic=clean(part.topic), text=tuple(map(clean, part.text)))
+            for part in parts
         )
 
     def release(self) -> None:

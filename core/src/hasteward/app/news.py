@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import zlib
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
@@ -19,7 +20,7 @@ _EXPLAINED, _NAMED = 3, 10
 _LONGEST_TITLE, _LONGEST_CAUSE, _LONGEST_LINE = 70, 110, 600
 #: a week, also for a job that starts a little earlier than a week ago
 _REPEAT = timedelta(days=7, hours=-2)
-_NEXT = "next: "
+_NEXT = "    next: "
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,7 +35,7 @@ class Message:
 def reason_part(subject: ClusterRef | str, reason: Reason) -> RunPart:
     """A reason of the verdict about a cluster, or about what has this name. Its key ends with its `item`."""
     about = "backup" if reason.promise in {GAP, "native"} else reason.promise
-    title = _titled(subject, reason.summary)
+    title = titled(subject, reason.summary)
     # there is one command, and its output has the further ones
     hints = (line for line in reason.hint.splitlines() if not re.search(r"(^|: )hasteward \w", line))
     text = [title, f"Cause: {reason.text}", *(f"hint: {line}" for line in hints)]
@@ -45,13 +46,14 @@ def reason_part(subject: ClusterRef | str, reason: Reason) -> RunPart:
     elif about == "backup":
         text.append(f"Last good backup: {'none' if reason.obstacle == 'backup.missing' else 'none known'}")
     key = f"{subject} {reason.promise} {reason.repository} {reason.item}"
-    return RunPart(key, title, reason.obstacle, (*text, _NEXT + reason.next), _titled(subject, about))
+    return RunPart(key, title, reason.obstacle, (*text, _NEXT + reason.next), titled(subject, about))
 
 
 def notice_part(subject: ClusterRef | str, code: str, summary: str, text: str, command: str) -> RunPart:
     """Something that is told once, and is no alarm. `summary` has a few words, as that of a reason."""
-    title = _titled(subject, summary)
-    return RunPart(f"{subject} {code} {text}", title, code, (title, text, _NEXT + command), kind="notice")
+    title = titled(subject, summary)
+    key = f"{subject} {code} {zlib.crc32(text.encode(errors='replace'))}"  # secrets are not hidden in keys
+    return RunPart(key, title, code, (title, text, _NEXT + command), kind="notice")
 
 
 @dataclass(frozen=True, slots=True)
@@ -198,7 +200,8 @@ def send(plugins: Plugins, url: str, message: Message, seconds: float) -> None:
     raise RunFailed(f"no plugin sends messages by {scheme(url)}", code="notify.url")
 
 
-def _titled(subject: ClusterRef | str, words: str) -> str:
+def titled(subject: ClusterRef | str, words: str) -> str:
+    """Which data, then what about it."""
     name = subject if isinstance(subject, str) else f"{subject.namespace}/{subject.name}"
     return f"{name}: {words}" if name else words
 
@@ -214,12 +217,15 @@ def _headline(titles: Sequence[str], remark: str = "") -> str:
 
 
 def _explained(parts: Sequence[RunPart]) -> Iterator[Sequence[str]]:
-    """The first few in full, but none whose command is there already."""
-    by_command: dict[tuple[str, ...], RunPart] = {}
+    """The first part of the first few topics in full. A command that they share comes once, after them."""
+    by_topic: dict[str, RunPart] = {}
     for part in parts:
-        by_command.setdefault(part.text[-1:], part)
-    first = list(by_command.values())[:_EXPLAINED]
-    yield from (part.text for part in first)
+        by_topic.setdefault(part.topic or part.title, part)
+    first = list(by_topic.values())[:_EXPLAINED]
+    if first[1:] and len({part.text[-1:] for part in first}) == 1:
+        yield from (*(part.text[:-1] for part in first), first[0].text[-1:])
+    else:
+        yield from (part.text for part in first)
     yield from _listed("Also", [part for part in parts if part not in first])
 
 
@@ -238,4 +244,4 @@ def _cut(text: str, longest: int) -> str:
 def _line(text: str) -> str:
     """One line, whatever a name or a server has put into it. A command is never cut."""
     text = "".join(letter if letter.isprintable() else " " for letter in text)
-    return text if text.lstrip().startswith(_NEXT) else _cut(text, _LONGEST_LINE)
+    return text if text.lstrip().startswith("next: ") else _cut(text, _LONGEST_LINE)

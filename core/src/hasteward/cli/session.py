@@ -21,7 +21,9 @@ from hasteward.ports.request import (
 )
 
 if TYPE_CHECKING:
+    from hasteward.app.results import Envelope
     from hasteward.app.run import Request
+    from hasteward.app.run_parts import Assignment
 
 #: set by `Runs.start` to the id that it has recorded for this run
 RECORD_VARIABLE = "HASTEWARD_RECORD"
@@ -62,6 +64,7 @@ class Session(Inputs):
             about=self._about,
             run_id=os.environ.pop(RECORD_VARIABLE, ""),
         )
+        execution.describe = self._described
         super().__init__(settings, execution, arguments)
         self.use(settings)
         self.journal.detail(f"run {self.execution.run.id}: hasteward {command}")
@@ -126,6 +129,11 @@ class Session(Inputs):
         )
         given = self.settings.text("namespace") if "namespace" in self.settings else ""
         return engine, self.namespace if cluster else given, cluster
+
+    def _described(self, work: Assignment, answer: Envelope) -> Assignment:
+        from hasteward.cli.assignment import described, of_command
+
+        return of_command(described(work, self.settings, self.console.complete), self.settings, answer)
 
     def _traced(self, world: World) -> World:
         """With ``--verbose``, log every call to Kubernetes and restic."""

@@ -107,7 +107,7 @@ def test_serve_runs_what_is_due_with_metrics_and_a_message_and_stops_cleanly(
         )
         assert f"hasteward_backup_total{{{labels}}} 1.0" in shown
     ((subject, _),) = mailbox.received
-    assert "backup: away, repository store failed" in subject
+    assert subject.startswith("away: backup failed")
     assert [(one["cluster"], one["exitCode"] is None) for one in office.data("get", "jobs")["jobs"]] == [
         ("good", False),
         ("away", False),

@@ -283,17 +283,18 @@ def test_one_mail_tells_of_a_failure_none_repeats_it_and_one_says_that_it_is_ove
     machine("run", "--failed")
     machine("run")
 
-    crate = "backup: crate, repository /nowhere/store"
     assert [subject for subject, _ in mailbox.received] == [
-        f"{HOST}: {crate} failed; backup: box, repository /nowhere/store done",
-        f"{HOST}: {crate} well again",
+        f"crate: backup failed - {HOST}",
+        f"crate: backup well again - {HOST}",
     ]
     assert mailbox.received[0][1].splitlines() == [
-        crate,
-        "  error: the key broke",
+        "crate: backup failed",
+        "Cause: the key broke",
+        "Repository: /nowhere/store",
+        "Last good backup: 2026-01-05 12:00 UTC",
         f"    next: hasteward run backup --failed --config {machine.file}",
         "",
-        f"The whole log: hasteward get runs {run}",
+        f"Run: {run}",
     ]
 
 
@@ -316,7 +317,7 @@ def test_a_wrong_file_is_told_once(machine: Machine, mailbox: Mailbox) -> None:
 
     assert [machine("run", "--due").code for _ in range(2)] == [3, 3]
     ((subject, text),) = mailbox.received
-    assert subject == f"{HOST}: run failed"
+    assert subject == f"run failed - {HOST}"
     assert "line 9: [jobs.backup] has no setting 'shedule'; did you mean 'schedule'?" in text
 
 
@@ -328,7 +329,7 @@ def test_an_interrupted_run_is_not_called_well(machine: Machine, mailbox: Mailbo
     machine.breaks("box", error=KeyboardInterrupt())
 
     assert machine("run").code == 130
-    assert [subject for subject, _ in mailbox.received] == [f"{HOST}: run failed"]
+    assert [subject for subject, _ in mailbox.received] == [f"run failed - {HOST}"]
 
 
 def test_odd_names_stay_text_and_secrets_stay_out(

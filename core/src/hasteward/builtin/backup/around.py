@@ -50,7 +50,8 @@ class Surrounded:
         try:
             with self._programs(run):
                 data = run.perform(self.request)
-            ending = "" if data.status == ExitCode.OK else ending
+            if data.status == ExitCode.OK and all(gap.accepted for gap in data.gaps):
+                ending = ""
             return data
         finally:
             self._ping(run, ending)

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Collection, Mapping
 from functools import partial
+from typing import TYPE_CHECKING
 
 from hasteward.cli.shared.around import HOOK_TIMEOUT
 from hasteward.config.setting import Setting, setting_of
 from hasteward.domain.option import Kind, OptionSpec, Value
 from hasteward.hookspecs import CommandSpec, ObserverSpec, hookimpl
+
+if TYPE_CHECKING:
+    from hasteward.cli.inputs import Inputs
 
 #: they belong to a machine and not to a single run, so they have only variables and keys in the file
 _option = partial(OptionSpec, has_flag=False)
@@ -82,3 +86,11 @@ def observers(options: Mapping[str, Value], log: Callable[[str], None]) -> Mappi
     from hasteward.builtin.notices.configured import configured
 
     return dict(configured(options, log))
+
+
+@hookimpl
+def remind(inputs: Inputs, standing: Collection[str]) -> None:
+    """Send the messages that are due."""
+    from hasteward.builtin.notices.configured import send_due
+
+    send_due(inputs, standing)

@@ -3,12 +3,16 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Iterable, Iterator, Mapping
-from typing import Any
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from typing import TYPE_CHECKING, Any
 
 from hasteward.cli.catalog import installed
-from hasteward.domain.errors import InvalidInput
+from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.hookspecs import ObserverSpec
+
+if TYPE_CHECKING:
+    from hasteward.builtin.notices.messages import Messages
+    from hasteward.cli.inputs import Inputs
 
 
 def configured(options: Mapping[str, Any], log: Callable[[str], None]) -> Iterator[tuple[str, ObserverSpec]]:
@@ -35,13 +39,27 @@ def configured(options: Mapping[str, Any], log: Callable[[str], None]) -> Iterat
             url = checked_url(notice, "notice_url (HASTEWARD_NOTICE_URL)")
             yield "notice", Notice(url, commands, always, seconds)
     if options.get("notify"):
-        from hasteward.app.news import checked_urls, require_sender
-        from hasteward.builtin.notices.messages import Messages
+        yield "notify", _messages(options)
 
-        urls = checked_urls(options["notify"], "notify (HASTEWARD_NOTIFY)")
-        plugins, always = installed().plugins(), options["notify_when"] == "always"
-        require_sender(plugins, "notify (HASTEWARD_NOTIFY)")
-        yield "notify", Messages(urls, commands, always, options["notice_timeout"], plugins)
+
+def send_due(inputs: Inputs, standing: Collection[str]) -> None:
+    """Send the weekly reminder, and what could not be delivered. A failure is a warning."""
+    run, options = inputs.execution, {value.setting.name: value.value for value in inputs.settings.all()}
+    try:
+        if "run" in (messages := _messages(options)).verbs:
+            messages.tell((), standing, run.clock.now())
+    except HastewardError as error:
+        run.warn("observer.failed", f"notify: {error.message}")
+
+
+def _messages(options: Mapping[str, Any]) -> Messages:
+    from hasteward.app.news import checked_urls, require_sender
+    from hasteward.builtin.notices.messages import Messages
+
+    urls = checked_urls(options["notify"], "notify (HASTEWARD_NOTIFY)")
+    plugins, always = installed().plugins(), options["notify_when"] == "always"
+    require_sender(plugins, "notify (HASTEWARD_NOTIFY)")
+    return Messages(urls, _observed(options["hook_verbs"]), always, options["notice_timeout"], plugins)
 
 
 def _observed(names: Iterable[str]) -> list[str]:

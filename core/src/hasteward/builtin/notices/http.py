@@ -6,9 +6,11 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 
 from hasteward.adapters.ping import ping, post
+from hasteward.builtin.notices.memory import remembered
 from hasteward.domain.errors import ExitCode
 from hasteward.domain.run import RunInfo, RunOutcome
 from hasteward.hookspecs import ObserverSpec, hookimpl
+from hasteward.scheduling.verdict import FULL
 
 #: jobs are included, because they make backups
 _PINGED = frozenset({"backup", "run"})
@@ -36,8 +38,17 @@ class Ping(ObserverSpec):
 
     @hookimpl
     def run_finished(self, run: RunInfo, outcome: RunOutcome) -> None:
-        """Send the ping for success or failure. A refused run is a failure."""
-        self._ping(run, "" if outcome.status == ExitCode.OK else "/fail")
+        """Send the ping for success or failure. A refused run is a failure, and so is one with an open gap.
+
+        A monitor shows only the last ping, so the success of one job must not hide the alarm of another.
+        """
+        if run.dry_run:
+            return
+        with remembered(self.url, run.started) as memory:
+            memory.news = news = memory.news.after(outcome.parts).sent(run.started)
+        alarms = [*outcome.parts, *news.alarms((), outcome.standing, run.started)]
+        unprotected = any(part.is_alarm and part.error != FULL for part in alarms)
+        self._ping(run, "/fail" if unprotected or outcome.status != ExitCode.OK else "")
 
     def _ping(self, run: RunInfo, suffix: str) -> None:
         if run.verb in _PINGED and not run.dry_run:
@@ -46,7 +57,7 @@ class Ping(ObserverSpec):
 
 @dataclass(frozen=True, slots=True)
 class Notice(ObserverSpec):
-    """Sends the run report as JSON, after failed runs only, unless `always` is set."""
+    """Sends the run report as JSON, if the run has failed or found an alarm, or `always`."""
 
     whole_runs_only = True
     url: str = field(repr=False)
@@ -62,6 +73,6 @@ class Notice(ObserverSpec):
     @hookimpl
     def run_finished(self, run: RunInfo, outcome: RunOutcome) -> None:
         """Send the report."""
-        wanted = self.always or outcome.status != ExitCode.OK
+        wanted = self.always or outcome.status != ExitCode.OK or any(part.is_alarm for part in outcome.parts)
         if wanted and run.verb in self.verbs and not run.dry_run:
             post(self.url, outcome.report.encode(), self.seconds)

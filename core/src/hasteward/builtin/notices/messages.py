@@ -1,15 +1,15 @@
-"""Tell people of a run on this machine, if something has changed."""
+"""Tell people of a run on this machine, if something has changed or is still wrong after a week."""
 
 from __future__ import annotations
 
-import contextlib
 import platform
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
+from datetime import datetime
 
-from hasteward.app.news import News, send
-from hasteward.app.state import StateFile
-from hasteward.domain.errors import DependencyError, ExitCode, RunFailed
+from hasteward.app.news import send
+from hasteward.builtin.notices.memory import remembered
+from hasteward.domain.errors import ExitCode, RunFailed
 from hasteward.domain.run import RunInfo, RunOutcome, RunPart
 from hasteward.hookspecs import ObserverSpec, hookimpl
 from hasteward.plugins import Plugins, built_in
@@ -19,7 +19,7 @@ _START_SECONDS = 60
 
 
 def origin() -> str:
-    """How the title of a message begins."""
+    """Who sends a message, for its title."""
     return f"hasteward on {platform.node()}"
 
 
@@ -42,39 +42,41 @@ class Messages(ObserverSpec):
     @hookimpl
     def run_finished(self, run: RunInfo, outcome: RunOutcome) -> None:
         """Send the message."""
-        problems = []
-        for url in self.urls if run.verb in self.verbs and not run.dry_run else ():
-            try:
-                self._tell(url, run, outcome)
-            except RunFailed as error:
-                problems.append(error.message)
-        if problems:
-            raise RunFailed("; ".join(problems))
-
-    def _tell(self, url: str, run: RunInfo, outcome: RunOutcome) -> None:
-        file, whole, jobs = StateFile("messages", url), outcome.parts[:1], outcome.parts[1:]
+        whole, within = outcome.parts[:1], outcome.parts[1:]
+        if run.dry_run:
+            return
+        if run.verb not in self.verbs:
+            # else we would go on reminding of a gap that is accepted
+            if accepted := [part for part in within if part.kind == "accepted"]:
+                self.tell(accepted, (), run.started)
+            return
         if outcome.status == ExitCode.INTERRUPTED:  # it is neither "done" nor "well again"
             whole = tuple(part for part in whole if part.error)
-        with contextlib.ExitStack() as stack:
-            # without a memory, every failure is news
-            with contextlib.suppress(DependencyError):
-                stack.enter_context(file.locked())
-            news = _news(file).after((*whole, *jobs))
-            try:
-                if news.untold or (self.always and (jobs or whole)):
-                    # the run as a whole says nothing if it has jobs
-                    log = [f"The whole log: hasteward get runs {run.id}"]
-                    send(self.plugins, url, news.message(origin(), jobs or whole, log), self.seconds)
-                    news = news.sent()
-            finally:
-                with contextlib.suppress(DependencyError):
-                    file.write(news)
+        # the run as a whole says nothing if it has jobs
+        done = within if within and run.verb == "run" else whole
+        self.tell((*whole, *within), outcome.standing, run.started, done if self.always else (), run.id)
 
-
-def _news(file: StateFile) -> News:
-    found = file.read()
-    try:
-        untold = (RunPart(**one | {"text": tuple(one["text"])}) for one in found["untold"])
-        return News(dict(found["told"]), tuple(untold))
-    except (KeyError, TypeError, ValueError):
-        return News()
+    def tell(
+        self,
+        parts: Sequence[RunPart],
+        standing: Collection[str],
+        now: datetime,
+        anyway: Sequence[RunPart] = (),
+        run_id: str = "",
+    ) -> None:
+        """Send what is news, and how the parts of `anyway` have ended. Raises RunFailed."""
+        problems, closing = [], [f"Run: {run_id}"] if run_id else []
+        for url in self.urls:
+            with remembered(url, now) as memory:
+                news = memory.news.after(parts)
+                alarms = news.alarms(parts, standing, now)
+                memory.news = news = news.reminding(alarms, now)
+                try:
+                    if news.untold or anyway:
+                        message = news.message(origin(), [*alarms, *anyway], closing)
+                        send(self.plugins, url, message, self.seconds)
+                        memory.news = news.sent(now)
+                except RunFailed as error:
+                    problems.append(error.message)
+        if problems:
+            raise RunFailed("; ".join(problems))

@@ -17,8 +17,8 @@ from hasteward.domain.events import Event, PhaseStarted, Planned, Progress, Step
 #: seconds between two progress lines of a phase
 _JSONL_SECONDS = 1.0
 _LOG_SECONDS = 10.0
-#: warnings about hooks, messages and our own state, which no result and no message would tell
-_UNTOLD = ("observer.", "plugin.", "hook.", "state.")
+#: warnings about hooks, messages and our own state, and about a repository in danger: no result has them
+_UNTOLD = ("observer.", "plugin.", "hook.", "state.", "repository.space", "repository.damaged")
 
 
 class EventPrinter(Recorder):

@@ -6,10 +6,12 @@ import os
 from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime
+from functools import partial
 
 from hasteward.app.state import unwritable
 from hasteward.builtin.hosts.jobs.history import JobHistory, next_time
 from hasteward.builtin.hosts.jobs.locks import JobLocks
+from hasteward.builtin.hosts.jobs.parts import job_parts, remind, standing
 from hasteward.builtin.hosts.jobs.request import JobsRequest, Shared
 from hasteward.builtin.hosts.jobs.tables import Jobs, PlannedJob
 from hasteward.builtin.hosts.jobs.text import jobs
@@ -43,6 +45,8 @@ def work(inputs: Inputs) -> Work:
     except HastewardError:
         run.begin()  # so that the error hook and the messages tell of a wrong file
         raise
+    if by_schedule and not planned:
+        remind(inputs, file)
     return work_on(inputs, file, planned, by_schedule=by_schedule)
 
 
@@ -87,6 +91,8 @@ def work_on(
                 )
         raise
     entries = [file.entry(one, inputs, by_schedule=by_schedule) for one in planned]
+    run.parts_within = partial(job_parts, inputs, file, list(zip(planned, entries, strict=True)))
+    run.standing = partial(standing, file)
     parallel = chosen.integer("parallel") or 1
     request = JobsRequest([one.job for one in entries], file.path, parallel, chosen.flag("verbose"), shared)
     return Work(request, jobs(entries, quiet=chosen.flag("quiet")))

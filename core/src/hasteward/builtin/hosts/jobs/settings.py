@@ -14,7 +14,7 @@ DUE = per_run(
     "Only what is due by its schedule, or to be retried. Nothing while another run of the file is at work.",
 )
 FAILED = per_run("failed", Kind.BOOLEAN, "Only what failed the last time.")
-QUIET = per_run("quiet", Kind.BOOLEAN, "Print only what has failed. `get runs` has the log.", short="-q")
+QUIET = per_run("quiet", Kind.BOOLEAN, "Print only failures and gaps. `get runs` has the log.", short="-q")
 PARALLEL = lasting(
     "parallel",
     Kind.INTEGER,

@@ -7,6 +7,7 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from hasteward.app.run_parts import gaps_of
 from hasteward.cli.command import Text
 from hasteward.cli.paint import Paint
 from hasteward.cli.render.console import one_line, pasted
@@ -34,19 +35,19 @@ class JobView:
 
 
 def jobs(entries: Sequence[JobView], *, quiet: bool = False) -> Callable[[JobsData, Paint], Iterable[str]]:
-    """The answers of failed jobs, or in a dry run of all, then one line per job. `quiet` leaves out those
-    that are done.
+    """The answers of jobs that have failed or have a gap, or in a dry run of all, then one line per job.
+    `quiet` leaves out the others.
     """
 
     def text(data: JobsData, paint: Paint) -> Iterable[str]:
         for entry, done in zip(entries, data.jobs, strict=True):
-            if done.answer and (data.dry_run or not done.answer.success):
+            if done.answer and (data.dry_run or not _is_well(done.answer)):
                 yield paint.bold(str(entry.job))
                 yield from _told(entry.text, entry.complete, entry.keys, done.answer, paint)
         rows = [
             (one.name, one.command, one.cluster, one.repository, *_ending(one, paint, dry_run=data.dry_run))
             for one in data.jobs
-            if not (quiet and one.answer and one.answer.success)
+            if not (quiet and one.answer and _is_well(one.answer))
         ]
         if rows:
             header = ("JOB", "COMMAND", "CLUSTER", "REPOSITORY", "STATUS", "TOOK")
@@ -57,6 +58,10 @@ def jobs(entries: Sequence[JobView], *, quiet: bool = False) -> Callable[[JobsDa
             yield "Nothing to do."
 
     return text
+
+
+def _is_well(answer: Envelope) -> bool:
+    return answer.success and all(gap.accepted for gap in gaps_of(answer))
 
 
 def explanation(
@@ -74,9 +79,14 @@ def _told(
     """The text output of the job's command. That of a result includes the errors within it."""
     lines = _errors(answer, paint) if answer.data is None else text(answer.data, paint)
     told = [f"  {pasted(line, complete)}" for line in lines]
-    hints = " ".join(line for line in told if line.lstrip().startswith("hint: "))
+    return told + [f"    {line}" for line in key_hints(told, keys)]
+
+
+def key_hints(lines: Iterable[str], keys: Mapping[str, str]) -> list[str]:
+    """A job has no flags, so these say how to write the ones in the hints among the lines."""
+    hints = " ".join(line for line in lines if line.lstrip().startswith("hint: "))
     flags = [flag for flag in dict.fromkeys(re.findall(r"--[\w-]+", hints)) if flag in keys]
-    return told + [f"    hint: in the job's table, {flag} is the key {keys[flag]}" for flag in flags]
+    return [f"hint: in the job's table, {flag} is the key {keys[flag]}" for flag in flags]
 
 
 def _errors(answer: Envelope, paint: Paint) -> Iterator[str]:
@@ -90,6 +100,8 @@ def _ending(done: JobData, paint: Paint, *, dry_run: bool) -> tuple[str, str]:
         return paint.dim("would run" if dry_run else "not started"), ""
     took = seconds(done.answer.duration_ms / 1000)
     match done.answer.exit_code:
+        case ExitCode.OK if not _is_well(done.answer):
+            return paint.warn("done with a gap"), took
         case ExitCode.OK:
             return paint.good("would run" if dry_run else "done"), took
         case ExitCode.PARTIAL:

@@ -21,6 +21,7 @@ from hasteward.builtin.backup.closing import close_leftovers
 from hasteward.builtin.hosts.jobs.choice import SCHEDULE, due, work_on
 from hasteward.builtin.hosts.jobs.history import JobHistory, next_time
 from hasteward.builtin.hosts.jobs.locks import JobLocks
+from hasteward.builtin.hosts.jobs.parts import remind
 from hasteward.builtin.hosts.jobs.request import Shared
 from hasteward.builtin.hosts.jobs.results import Job
 from hasteward.builtin.hosts.jobs.scheduler import Scheduler
@@ -135,6 +136,8 @@ class _Service:
         free = [one for one in self._planned if one.key not in busy]
         if chosen := self._startable(due(free, now)):
             self._start(chosen)
+        else:
+            remind(Inputs(self._settings, self._run), self._file)
         times = (next_time(one.job.schedule, JobHistory(one.key).last(), now) for one in free)
         return min([_PACE_SECONDS, *((one - now).total_seconds() for one in times if one and one > now)])
 
