@@ -121,3 +121,6 @@ def test_a_designated_primary_is_called_so_and_warned_of_if_it_does_not_stream(
     (fresh.data / "standby.signal").touch()
     api.servers = {"pg-1": fresh.start()}
     assert planned(api) == (chosen, ["dump.stale"])
+
+    api.cluster["spec"]["externalClusters"] = [{"name": "origin", "plugin": {"name": "archive"}}]
+    assert planned(api) == (chosen, []), "an archive feeds it"

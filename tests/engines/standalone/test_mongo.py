@@ -737,6 +737,30 @@ def application(server: Mongo, keeper: Steward, role: str = "dbOwner") -> Stewar
     return replace(keeper, options=options, approval=Approval(), runs=500)
 
 
+def test_a_database_that_the_login_no_longer_sees_is_a_gap_and_a_dropped_one_is_none(
+    server: Mongo, keeper: Steward
+) -> None:
+    app, roles = application(server, keeper), [{"role": "read", "db": name} for name in ("hidden", "brief")]
+    for role in roles:
+        server.client[role["db"]].rows.insert_one({})
+    server.client.apps.command("grantRolesToUser", "app", roles=roles)
+    assert app.gaps() == {}
+
+    server.client.apps.command("revokeRolesFromUser", "app", roles=roles[:1])
+    server.client.drop_database("brief")
+
+    assert list(app.gaps()) == [("dump.excluded", "hidden")]
+    assert app.reporter.warnings().count("backup.dropped") == 1
+
+
+def test_a_member_whose_oplog_has_ended_hours_ago_is_stale(keeper: Steward) -> None:
+    behind = datetime.now(UTC) - keeper.context().clock.now()
+    keeper.runs += int(behind.total_seconds() / 60) + 10
+    assert keeper.gaps() == {}
+    keeper.runs += 120
+    assert list(keeper.gaps()) == [("dump.stale", "lag")]
+
+
 def test_the_owner_of_one_database_restores_and_undoes_by_copies(server: Mongo, keeper: Steward) -> None:
     app = application(server, keeper)
     server.client.shop.command("collMod", "totals", validator={"absent": {"$exists": True}})

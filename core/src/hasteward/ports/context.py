@@ -145,8 +145,10 @@ class TreeSink(Protocol):
     """Lets restic read directories of this machine itself, file by file, instead of a dump."""
 
     def save(self, paths: Sequence[str], exclude: Sequence[str] = ()) -> None:
-        """Save the absolute `paths`, without what matches restic's patterns in `exclude`. Call it once, after
-        the plan was approved, and write nothing to the sink. Raises RunFailed if a file could not be read.
+        """Save the absolute `paths`, without what matches restic's patterns in `exclude`. Call it after the
+        plan was approved, and write nothing to the sink. Raises RunFailed if a file could not be read.
+
+        Only the last call makes the backup; each earlier one leaves an unproven snapshot.
         """
 
 
@@ -170,6 +172,9 @@ class DumpOptions:
     `earlier` gives the manifests of the cluster's proven backups that may hold these names of the layout's
     selection, newest first. Each costs a read of the repository.
 
+    `expected` gives the databases that the last backup of the series had, or had lost by a gap. For one that
+    is left out and is not known to be dropped, the engine MUST emit a `Gap`.
+
     An engine whose catalog has ``databases`` SHOULD `announce` their names before the first byte. The next
     backup then need not read this one's manifest to see which were dropped.
     """
@@ -179,6 +184,7 @@ class DumpOptions:
     selection: Selection = WHOLE
     flag_incomplete: Callable[[Sequence[str]], None] = field(default=_unflagged, compare=False)
     earlier: Callable[[Sequence[str]], Iterator[Manifest]] | None = field(default=None, compare=False)
+    expected: Callable[[], Collection[str]] = field(default=tuple, compare=False)
     announce: Callable[[Sequence[str]], None] = field(default=_unflagged, compare=False)
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 from pathlib import Path
 from typing import Any
 
@@ -73,6 +74,38 @@ def test_float_columns_that_a_dump_rounds_are_named_by_backup_and_restore(shop: 
     assert warned(steward, "restore.rounded") == [
         "the snapshot has six digits of the FLOAT columns of geo: p.rough"
     ]
+
+
+def test_each_table_that_is_unreadable_or_not_transactional_is_a_gap_until_it_is_excluded(
+    shop: Any, steward: Any
+) -> None:
+    shop.sql(
+        "CREATE DATABASE old; USE old; CREATE TABLE `a.b` (n INT) ENGINE MyISAM;"
+        "CREATE SEQUENCE s ENGINE Aria;"
+        "CREATE TABLE torn (n INT) ENGINE MyISAM; CREATE TABLE cache (n INT) ENGINE MEMORY; FLUSH TABLES"
+    )
+    Path(shop.sql("SELECT @@datadir").strip(), "old", "torn.MYI").write_bytes(b"")
+
+    gaps = steward.gaps(databases=("old",))
+
+    assert {key: gap.missing for key, gap in gaps.items()} == {
+        ("dump.unread_table", "old.torn"): True,
+        ("dump.no_transactions", "old.a.b"): False,
+    }
+    steward.gaps(databases=("old",), exclude_table_data=[shlex.split(gap.hint)[-1] for gap in gaps.values()])
+    assert steward.reporter.warnings() == []
+
+
+def test_a_stale_replica_is_a_gap_and_a_login_that_cannot_tell_says_so(shop: Any, steward: Any) -> None:
+    shop.sql(f"CREATE DATABASE tiny; {standalone_kit.BACKUP_USER}; SET GLOBAL read_only = 1")
+    try:
+        shop.sql("CHANGE MASTER TO MASTER_HOST = '127.0.0.1', MASTER_DELAY = 7200")
+        assert list(steward.gaps(databases=("tiny",))) == [("dump.stale", "delay"), ("dump.stale", "pause")]
+        Path(str(steward.options["secret_file"])).write_text("x")
+        steward.gaps(databases=("tiny",), db_user="keeper")
+        assert steward.reporter.warnings() == ["dump.lag_unknown"]
+    finally:
+        shop.sql("RESET SLAVE ALL; SET GLOBAL read_only = 0; DROP USER keeper@localhost")
 
 
 def test_the_grants_of_the_manual_give_the_same_backup_as_root_makes(shop: Any, steward: Any) -> None:

@@ -48,7 +48,24 @@ def test_a_database_that_is_dropped_meanwhile_is_left_out_and_all_others_are_sav
         ["brief"],
     )
     assert "brief" not in keeper.repository.files[saved.snapshot].decode()
-    assert "dump.gone" in keeper.reporter.warnings()
+    assert keeper.reporter.warnings() == ["dump.gone"]
+
+
+def test_a_database_that_is_closed_or_renamed_meanwhile_is_a_gap_and_our_own_are_none(
+    app: Postgres, keeper: Any
+) -> None:
+    for name in ("closed", "unwanted", "hasteward_old_x"):
+        app.psql(f"CREATE DATABASE {name} STRATEGY file_copy ALLOW_CONNECTIONS false")
+
+    def rename(argv: Sequence[str]) -> None:
+        if "--help" in argv and "app" in app.names():
+            app.psql("ALTER DATABASE app RENAME TO moved")
+
+    keeper.host = Watched(keeper.host, rename)
+    gaps = keeper.gaps(exclude_databases=("unwanted",))
+
+    assert [(gap.database, gap.missing) for gap in gaps.values()] == [("closed", True), ("app", True)]
+    assert keeper.reporter.warnings() == ["dump.excluded"] * 2
 
 
 def test_unlogged_tables_are_told_though_another_database_has_gone(app: Postgres, keeper: Any) -> None:
@@ -65,11 +82,11 @@ def test_rows_that_no_dump_holds_are_named_at_backup_and_before_a_restore(app: P
         "ALTER EXTENSION hstore ADD TABLE jobs; ALTER EXTENSION hstore ADD TABLE empty",
         "app",
     )
-    keeper.backup()
-    (said,) = [
-        event.text for event in keeper.reporter.events if "extension hstore" in getattr(event, "text", "")
-    ]
-    assert said.endswith("to include them: ALTER EXTENSION hstore DROP TABLE public.jobs")
+    assert (keeper.gaps(exclude_table_data=("app.public.jobs",)), keeper.reporter.warnings()) == ({}, [])
+    assert {key: gap.hint for key, gap in keeper.gaps().items()} == {
+        ("dump.extension_rows", "app.public.jobs"): "ALTER EXTENSION hstore DROP TABLE public.jobs;"
+        " or leave out its rows: --exclude-table-data app.public.jobs"
+    }
 
     keeper.restore()
 

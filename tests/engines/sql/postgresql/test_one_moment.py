@@ -245,14 +245,19 @@ def test_a_login_needs_only_its_own_database_and_no_excluded_rows(app: Postgres,
 
 def test_the_backup_of_a_standby_is_verified_without_its_unlogged_rows(app: Postgres, keep: Any) -> None:
     app.psql("CREATE UNLOGGED TABLE cache (id serial); INSERT INTO cache DEFAULT VALUES", "app")
+    app.psql(f"CREATE ROLE reader LOGIN BYPASSRLS PASSWORD {literal(PASSWORD)} IN ROLE pg_read_all_data, app")
     seed = app.folder / "seed"
     app.program("pg_basebackup", "-U", "postgres", "-D", str(seed), "--checkpoint=fast", "--no-sync")
     (seed / "standby.signal").touch()
     shutil.chown(seed / "standby.signal", app.user)
     standby = Postgres(app.programs, seed=seed)
     try:
-        keeper = keep(standby)
-        keeper.backup(databases=("app",))
+        keeper, cut_off = keep(standby), ("dump.stale", "source")
+        assert list(keeper.gaps(databases=("app",))) == [cut_off, ("dump.unlogged", "app.public.cache")]
+        standby.psql("ALTER SYSTEM SET restore_command = 'false'; SELECT pg_reload_conf()")
+        reader = keep(standby)
+        assert reader.gaps(databases=("app",), exclude_table_data=("cache",), db_user="reader") == {}
+        assert "dump.lag_unknown" not in reader.reporter.warnings()
     finally:
         standby.stop()
         shutil.rmtree(seed)

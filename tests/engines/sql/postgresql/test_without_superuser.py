@@ -50,7 +50,7 @@ def customer(keeper: Any) -> Any:
 def test_the_owner_backs_up_verifies_restores_and_undoes(rented: Postgres, customer: Any) -> None:
     before = rented.content("shop")
 
-    customer.backup()
+    assert customer.gaps() == {}
 
     assert customer.approval.plans[-1].notes[-1] == (
         "not dumped without a superuser: the passwords of roles; database admin (Customer may not connect to"
@@ -70,6 +70,32 @@ def test_the_owner_backs_up_verifies_restores_and_undoes(rented: Postgres, custo
     assert rented.psql("TABLE m", "copy") == "1|a\n2|b"
     customer.undo()
     assert "copy" not in rented.names()
+
+
+def test_a_database_that_can_no_longer_be_read_stays_a_gap_until_its_hint_is_followed(
+    rented: Postgres, customer: Any
+) -> None:
+    rented.psql('GRANT SELECT ON secret TO "Customer"', "neighbour")
+    assert customer.gaps() == {}
+    rented.psql("REVOKE CONNECT ON DATABASE neighbour FROM PUBLIC")
+
+    (gap,) = customer.gaps().values()
+
+    assert (gap.subject, gap.missing) == ("neighbour", True)
+    assert list(customer.gaps().values()) == [gap]
+    rented.psql(gap.hint.partition(" (")[0])
+    assert customer.gaps() == {}
+
+
+def test_a_reader_of_all_data_lacks_every_closed_database_but_the_providers(
+    rented: Postgres, customer: Any
+) -> None:
+    rented.psql(
+        'GRANT pg_read_all_data TO "Customer"; ALTER TABLE secret ENABLE ROW LEVEL SECURITY', "neighbour"
+    )
+    assert [subject for _, subject in customer.gaps()] == ["admin", "neighbour"]
+    rented.psql("ALTER DATABASE admin RENAME TO rdsadmin")
+    assert customer.gaps(exclude_table_data=("public.secret",)) == {}
 
 
 def test_the_owner_brings_back_lost_roles(rented: Postgres, customer: Any) -> None:

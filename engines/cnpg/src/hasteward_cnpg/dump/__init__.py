@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from hasteward import ClusterRef, DumpOptions, DumpProof, DumpSink, EngineContext, Warned
+from hasteward import ClusterRef, DumpOptions, DumpProof, DumpSink, EngineContext
 from hasteward_cnpg.analyse import analyse
 from hasteward_cnpg.collect import collect
 from hasteward_cnpg.collect.login import login_of
@@ -26,16 +26,16 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     login = login_of(pod_of(cluster, choice.member))
     found = read_globals(context, login)
     release = Release(choice.server.version, choice.server.version_number)
-    databases = select(context, login, release.major, found, options.selection)
+    databases = select(context, login, release.major, found, options.selection, expected=options.expected)
     unlogged: list[str] = []
     if choice.server.in_recovery:
-        unlogged = unlogged_tables(context, login, databases.names)
+        unlogged = unlogged_tables(context, login, databases.names, databases.excludes)
     if unlogged and options.instance is None:
         because = f"only it has the rows of unlogged tables ({', '.join(unlogged)})"
         choice = primary_instead(context, cluster, evidence, analysis, because)
         login = login_of(pod_of(cluster, choice.member))
-    if stale := staleness(evidence, analysis, choice):
-        context.reporter.emit(Warned("dump.stale", f"the dump may lack recent commits: {stale}"))
+    for gap in staleness(cluster, evidence, analysis, choice, context.clock.now()):
+        context.reporter.emit(gap)
     plan = dump_plan(
         cluster,
         member=choice.member,
@@ -46,6 +46,7 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     )
     if not context.approve(plan):
         return DumpProof(choice.member, choice.server.version, (), planned_only=True)
+    options.announce(databases.names)
     if databases.incomplete:
         options.flag_incomplete(databases.incomplete)
     source = Source(

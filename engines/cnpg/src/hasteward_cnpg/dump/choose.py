@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
 from dataclasses import dataclass
+from datetime import datetime
 
 from hasteward import (
     Absent,
     Authority,
     ClusterRef,
     EngineContext,
+    Gap,
     Health,
     InvalidInput,
     Known,
@@ -23,6 +26,7 @@ from hasteward_cnpg.analyse.members import server_of
 from hasteward_cnpg.evidence import Evidence, ServerFacts
 from hasteward_cnpg.facts.capacity import LEAST_MEMORY, human, producer_limit
 from hasteward_cnpg.resources import pod_of
+from hasteward_sql.gaps import ARCHIVE_SECONDS, stale
 from hasteward_sql.postgresql.collect.capacity import free_memory
 
 _DESIGNATED = "the designated primary of a replica cluster"
@@ -86,15 +90,28 @@ def choose(
     return _choice(named, f"{role}: no suitable replica{because}", free, primary)
 
 
-def staleness(evidence: Evidence, analysis: Analysis, choice: Choice) -> str:
-    """Why the chosen member may have old data although it is not lagging; "" if nothing says so."""
-    last = f" (last replayed transaction {choice.server.last_replay})" if choice.server.last_replay else ""
-    if held := _held_back(choice.server):
-        return f"{choice.member} {held}{last}"
+def staleness(
+    cluster: ClusterRef, evidence: Evidence, analysis: Analysis, choice: Choice, now: datetime
+) -> Iterator[Gap]:
+    """Why the chosen member may have old data although it is not lagging."""
+    server, triage = choice.server, f"hasteward triage {cluster.flags}"
+    last = f" (last replayed transaction {server.last_replay})" if server.last_replay else ""
+    if held := _held_back(server):
+        yield stale("pause" if server.replay_paused else "delay", f"{choice.member} {held}{last}", triage)
     designated = server_of(evidence.member(analysis.designated))
-    if designated is not None and (designated.receiver is None or designated.receiver.status != "streaming"):
-        return f"the designated primary {analysis.designated} does not stream from its source{last}"
-    return ""
+    if designated is None or (designated.receiver is not None and designated.receiver.status == "streaming"):
+        return
+    archived = isinstance(evidence.cluster, Known) and evidence.cluster.value.source_archives
+    if not archived or _idle_seconds(designated, now) > ARCHIVE_SECONDS:
+        why = f"the designated primary {analysis.designated} does not stream from its source{last}"
+        yield stale("source", why, triage)
+
+
+def _idle_seconds(server: ServerFacts, now: datetime) -> float:
+    """For how long it has replayed no transaction, at least."""
+    if server.last_replay:
+        return (now - datetime.fromisoformat(server.last_replay)).total_seconds()
+    return server.uptime or 0
 
 
 def _held_back(server: ServerFacts) -> str:

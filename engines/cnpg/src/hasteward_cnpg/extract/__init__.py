@@ -56,6 +56,7 @@ from hasteward_cnpg.resources import CAPTURE_FILE, LABEL_SCRATCH, OURS, SUPERUSE
 from hasteward_sql.postgresql.collect.catalog import Globals, read_globals
 from hasteward_sql.postgresql.collect.client import Login, one_line, query
 from hasteward_sql.postgresql.dump import Source, choose_databases, write
+from hasteward_sql.postgresql.dump.selection import report_closed
 from hasteward_sql.postgresql.facts.release import Release
 
 #: the section with the tar; the note before it repeats the catalog
@@ -223,6 +224,7 @@ def _dump(
         context.reporter.emit(Warned("extract.prepared", text))
     shared = _as_on_the_member(read_globals(context, login), found)
     choice = choose_databases(shared)
+    report_closed(context, shared, choice)
     release = Release(str(server["text"]), int(server["number"]))
     scratch = Source(login, release, in_recovery=False)
     writer, catalog = write(context, scratch, sink, shared, choice)

@@ -9,11 +9,11 @@ from hasteward import (
     Answer,
     ClusterRef,
     EngineContext,
+    Gap,
     InvalidInput,
     Known,
     Reading,
     Unread,
-    Warned,
     attempt,
     noted,
 )
@@ -108,7 +108,8 @@ def on_member(context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, 
         evidence = _read(context, cluster, facts, Known(secret, "the Secret"))
         require_login(cluster, facts, [evidence.members[ordinal]])
         if (state := state_of(evidence, evidence.members[ordinal])).fault:
-            context.reporter.emit(Warned("dump.behind", f"{name} may lack recent data: it {state.text}"))
+            text = f"{name} may lack recent data: it {state.text}"
+            context.reporter.emit(Gap("dump.behind", text, hint="back up the primary: omit -i"))
     return mysql.connect(context, pod_of(cluster, name), user="root", password=secret)
 
 

@@ -14,11 +14,11 @@ from hasteward import (
     DumpProof,
     DumpSink,
     EngineContext,
+    Gap,
     Known,
     RunFailed,
     SourceLost,
     Unproven,
-    Warned,
     noted,
     why_not,
 )
@@ -46,7 +46,7 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     chosen = choose_member(cluster, evidence, analyse(evidence), options.instance)
     root_password = require_password(context, cluster, evidence.cluster)
     if chosen.doubt:
-        context.reporter.emit(Warned("dump.uncompared", chosen.doubt))
+        context.reporter.emit(Gap("dump.uncompared", chosen.doubt, hint=f"hasteward triage {cluster.flags}"))
     try:
         server = mysql.connect(context, pod_of(cluster, chosen.member), user="root", password=root_password)
         proof = mysql.dump(
@@ -56,6 +56,7 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
             sink,
             options.selection,
             flag_incomplete=options.flag_incomplete,
+            announce=options.announce,
         )
         proof = _with_others(context, proof, server, other_members(cluster, facts, server))
     except (RunFailed, Unproven) as error:
@@ -86,7 +87,13 @@ def _without_galera(
     else:
         server = on_member(context, cluster, facts, options.instance)
     proof = mysql.dump(
-        context, cluster, server, sink, options.selection, flag_incomplete=options.flag_incomplete
+        context,
+        cluster,
+        server,
+        sink,
+        options.selection,
+        flag_incomplete=options.flag_incomplete,
+        announce=options.announce,
     )
     proof = _with_others(context, proof, server, other_members(cluster, facts, server))
     if not proof.planned_only:

@@ -34,7 +34,8 @@ _ACCOUNTS = ("mysql.sys", "mysql.session", "mysql.infoschema", "mariadb.sys", "P
 #: a pseudo-account of MariaDB that can have grants
 PUBLIC = "PUBLIC"
 _PUBLIC_SINCE = (10, 11)
-_TRANSACTIONAL = ("InnoDB", "", "MEMORY")
+#: storage engines that have a snapshot, are read-only, or keep no lasting rows of their own
+_CONSISTENT = ("INNODB", "ROCKSDB", "S3", "", "MEMORY", "BLACKHOLE", "MRG_MYISAM", "FEDERATED")
 
 
 @dataclass(frozen=True, slots=True)
@@ -111,7 +112,8 @@ class Schema:
     @property
     def unsafe(self) -> tuple[str, ...]:
         """Tables whose storage engine has no consistent snapshot in a transaction."""
-        return tuple(name for name, engine in self.tables.items() if engine not in _TRANSACTIONAL)
+        tables = (name for name in self.content if name not in self.sequences)
+        return tuple(name for name in tables if self.tables[name].upper() not in _CONSISTENT)
 
 
 @dataclass(frozen=True, slots=True)

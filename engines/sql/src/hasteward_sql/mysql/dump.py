@@ -29,6 +29,7 @@ from hasteward_sql.mysql.binlog import NoPosition
 from hasteward_sql.mysql.catalog import MARK, Schema
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.dumper import check_program, ignored, rounded_columns
+from hasteward_sql.mysql.gaps import table_gaps
 from hasteward_sql.mysql.locks import naming_locks
 from hasteward_sql.mysql.manifest import Catalog, SchemaEntry
 from hasteward_sql.mysql.rights import check_rights, shown_rights
@@ -52,8 +53,9 @@ def dump(
     selection: Selection | None = None,
     *,
     flag_incomplete: Flag = None,
+    announce: Flag = None,
 ) -> DumpProof:
-    """Show the plan, then write every section to `sink`. `flag_incomplete` is as in `DumpOptions`."""
+    """Show the plan, then write every section to `sink`. The keywords are as in `DumpOptions`."""
     selection = selection or Selection()
     with naming_locks(context, server), locked(context, server, reading=True) as held:
         check_rights(held, server, selection)
@@ -62,6 +64,8 @@ def dump(
         warn_of_selection(held, server, source.available, selection)
         if not held.approve(_plan(cluster, server, source)):
             return DumpProof(server.where, server.version, (), planned_only=True)
+        if announce:
+            announce(list(source.schemas))
         proof = _write(held, server, sink, source, flag_incomplete)
         if held is not context:
             held.check_lease()
@@ -130,23 +134,11 @@ def _warn(context: EngineContext, server: Server, source: Source, dumps: Iterabl
                 f" missing or of another moment: {some_of(saved.changed)}"
             )
             context.reporter.emit(Warned("dump.counts", text))
-        if schema.unsafe:
-            tables = ", ".join(schema.unsafe)
-            text = (
-                f"tables of {schema.name} are not transactional and may be dumped in the middle of a"
-                f" change: {tables}"
-            )
-            context.reporter.emit(Warned("dump.no_transactions", text))
-        for table, why in schema.unread.items():
-            text = f"table {table} of {schema.name} cannot be read and is not in the dump: {why}"
-            context.reporter.emit(Warned("dump.unread_table", text))
         if empty := ignored(server, schema, only_rows=True):
             text = f"an option file (ignore-table-data) leaves out rows of {schema.name}: {', '.join(empty)}"
             context.reporter.emit(Warned("dump.without_rows", text))
-        if schema.versioned and not saved.history:
-            tables = ", ".join(schema.versioned)
-            text = f"only the current rows of system-versioned tables of {schema.name} are dumped: {tables}"
-            context.reporter.emit(Warned("dump.versioned", text))
+        for gap in () if server.scratch else table_gaps(server, saved, source.selection.exclude_table_data):
+            context.reporter.emit(gap)
 
 
 def _catalog(context: EngineContext, server: Server, done: Attempts) -> Catalog:

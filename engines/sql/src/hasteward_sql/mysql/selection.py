@@ -39,15 +39,16 @@ def warn_of_selection(
     names, (chosen, empty) = [schema.name for schema in schemas], select(schemas, selection)
     unmatched = [f"--exclude-database {name}" for name in selection.exclude_databases if name not in names]
     patterns = selection.exclude_table_data
-    unmatched += [f"--exclude-table-data {pattern}" for pattern in patterns if not matching(chosen, pattern)]
+    idle = (pattern for pattern in patterns if not matching(chosen, pattern, unread=True))
+    unmatched += [f"--exclude-table-data {pattern}" for pattern in idle]
     for option in unmatched:
         context.reporter.emit(Warned("dump.unmatched", f"{option} matches nothing"))
     if selection:
         _warn_of_keys(context, server, [schema.name for schema in chosen], empty)
 
 
-def matching(schemas: Sequence[Schema], pattern: str) -> set[tuple[str, str]]:
-    """The tables that a shell pattern matches, as TABLE or as SCHEMA.TABLE.
+def matching(schemas: Sequence[Schema], pattern: str, *, unread: bool = False) -> set[tuple[str, str]]:
+    """The tables that a shell pattern matches, as TABLE or as SCHEMA.TABLE; also `unread` ones.
 
     The dump program ignores the case of the names that it leaves out, so tables whose names differ only in
     case go together.
@@ -55,6 +56,7 @@ def matching(schemas: Sequence[Schema], pattern: str) -> set[tuple[str, str]]:
     found = set()
     for schema in schemas:
         tables = [name for name in schema.tables if name not in schema.sequences]
+        tables += schema.unread if unread else ()
         hits = {
             table.lower()
             for table in tables

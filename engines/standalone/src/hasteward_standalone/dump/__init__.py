@@ -20,10 +20,18 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     match wanted.db_type:
         case DbType.MYSQL | DbType.MARIADB:
             from hasteward_sql import mysql
+            from hasteward_sql.mysql.gaps import report_staleness
 
             server = mysql_server(context, cluster, wanted, where)
+            report_staleness(context, server)
             return mysql.dump(
-                context, cluster, server, sink, options.selection, flag_incomplete=options.flag_incomplete
+                context,
+                cluster,
+                server,
+                sink,
+                options.selection,
+                flag_incomplete=options.flag_incomplete,
+                announce=options.announce,
             )
         case DbType.FILES:
             from hasteward_standalone.dump import files

@@ -6,6 +6,7 @@ import contextlib
 import hashlib
 import re
 from collections import Counter
+from datetime import datetime
 from typing import Any
 
 from hasteward import (
@@ -15,6 +16,7 @@ from hasteward import (
     DumpProof,
     DumpSink,
     EngineContext,
+    Gap,
     InvalidInput,
     Plan,
     Refused,
@@ -28,6 +30,7 @@ from hasteward import (
     some_of,
 )
 from hasteward_sql import SIZED
+from hasteward_sql.gaps import LAG_SECONDS, or_without_database, stale
 from hasteward_standalone.collect.mongo.archive import OPLOG, Documents, Kind, Name, Piece, Prelude, Writer
 from hasteward_standalone.collect.mongo.client import Client
 from hasteward_standalone.collect.mongo.journal import (
@@ -48,6 +51,7 @@ from hasteward_standalone.collect.mongo.selection import Selector, matches
 #: why mongodump refuses --oplog
 _NO_REPLICA_SET = re.compile(r"oplog.*no documents|--oplog.*mongos")
 _NO_RIGHT = re.compile(r"oplog.*not authorized")
+_DENIED = re.compile(r"Unauthorized|not authorized|not allowed")
 _NO_MOMENT = "writes during the dump are in it only in part"
 
 
@@ -77,6 +81,7 @@ def dump(
     if not context.approve(Plan(title, steps, notes=tuple(notes))):
         return DumpProof(str(client), listing.version, (), planned_only=True)
     end_orphans(context, client.place)
+    options.announce(databases)
     if incomplete := sorted({name.database for name in state.incomplete} & set(databases)):
         options.flag_incomplete(incomplete)
     proof = write(context, client, sink, listing, selection)
@@ -88,7 +93,23 @@ def dump(
             hint="wait until it has ended, and run the same command again",
             code="lock.held",
         )
+    for name in sorted({*options.expected()} - proof.catalog["databases"].keys()):
+        if selection.holds(name) and _is_hidden(context, client, name):
+            text = f"database {name} is not in the backup: this login may no longer read it"
+            hint = or_without_database(f"grant the role backup, or the role read on {name}", name)
+            context.reporter.emit(Gap("dump.excluded", text, name, missing=True, database=name, hint=hint))
     return proof
+
+
+def _is_hidden(context: EngineContext, client: Client, database: str) -> bool:
+    """A server lists only what the login may read. Asked by name, it denies that, but not a dropped one."""
+    try:
+        client.listing(context, f"--db={database}")
+    except RunFailed as error:
+        if not _DENIED.search(error.message):
+            raise
+        return True
+    return False
 
 
 def _require_settled(context: EngineContext, client: Client, state: State, selection: Selection) -> None:
@@ -167,8 +188,13 @@ def write(
 
     # collections that are not interleaved give the same bytes each time, which the repository stores once
     options = ["--numParallelCollections=1", *(["--oplog"] if listing.has_oplog else [])]
+    begun = context.clock.now()
     with contextlib.closing(selector):
         client.dump(context, take, *options, *_only(listing, selection))
+    # even an idle primary writes to the oplog every ten seconds
+    if contents.reached and (begun - contents.reached).total_seconds() > LAG_SECONDS:
+        why = f"the oplog of this member ends at {contents.reached:%Y-%m-%d %H:%M} UTC"
+        context.reporter.emit(stale("lag", why, "let it catch up"))
     context.reporter.emit(StepDone("dump", f"archive: {sink.position} bytes, digest compared"))
     section = Section("archive", "", 0, sink.position, Algorithm.SHA256, digest.hexdigest())
     return DumpProof(str(client), listing.version, (section,), contents.catalog(selector))
@@ -182,13 +208,15 @@ class _Contents:
         self._views: set[Name] = set()
         self._written: set[str] = set()
         self._first = True
+        #: the time of the last entry of the oplog
+        self.reached: datetime | None = None
 
     def note_writes(self, oplog: Documents) -> None:
         """The oplog begins with the last write before the dump, or with a transaction that was open then."""
         for entry in entries_of(oplog):
             if not self._first or {"partialTxn", "prepare"} & entry.get("o", {}).keys():
                 self._written.update(operation.name.database for operation in operations([entry]))
-            self._first = False
+            self._first, self.reached = False, entry["ts"].as_datetime()
 
     def note(self, piece: Piece) -> None:
         if isinstance(piece, Prelude):

@@ -11,14 +11,17 @@ from hasteward import (
     Known,
     Plan,
     Refused,
+    RunFailed,
     Step,
+    Warned,
 )
 from hasteward_sql.formatting import human
 from hasteward_sql.postgresql.collect.capacity import free_memory
 from hasteward_sql.postgresql.collect.catalog import read_counts, read_globals
-from hasteward_sql.postgresql.collect.replica import unlogged_tables
+from hasteward_sql.postgresql.collect.replica import read_replay, unlogged_tables
 from hasteward_sql.postgresql.collect.server import Server
 from hasteward_sql.postgresql.dump import Choice, Source, choose_databases, select, write
+from hasteward_sql.postgresql.dump.gaps import staleness
 from hasteward_sql.postgresql.dump.selection import require_not_swapped
 from hasteward_sql.postgresql.facts.capacity import producer_limit
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES
@@ -30,11 +33,17 @@ def dump(
     """Show the plan and write every section to `sink`."""
     login = server.login
     found = read_globals(context, login)
-    databases = select(context, login, server.release.major, found, options.selection)
+    databases = select(
+        context, login, server.release.major, found, options.selection, expected=options.expected
+    )
     _refuse_empty(context, server, choose_databases(found))
-    unlogged = unlogged_tables(context, login, databases.names) if server.in_recovery else []
+    unlogged = []
+    if server.in_recovery:
+        unlogged = unlogged_tables(context, login, databases.names, databases.excludes)
+        _report_staleness(context, server)
     if not context.approve(_plan(cluster, server, databases)):
         return DumpProof(str(login), server.release.text, (), planned_only=True)
+    options.announce(databases.names)
     if databases.incomplete:
         options.flag_incomplete(databases.incomplete)
     free = free_memory(context, login.place, str(login.place))
@@ -47,6 +56,14 @@ def dump(
     writer, catalog = write(context, source, sink, found, databases, unlogged=unlogged)
     require_not_swapped(context, login, found, databases)
     return DumpProof(str(login), server.release.text, writer.sections, catalog)
+
+
+def _report_staleness(context: EngineContext, server: Server) -> None:
+    try:
+        for gap in staleness(read_replay(context, server.login)):
+            context.reporter.emit(gap)
+    except RunFailed as error:  # a managed service may withhold these functions
+        context.reporter.emit(Warned("dump.lag_unknown", f"the standby's lag is unknown: {error.message}"))
 
 
 def _refuse_empty(context: EngineContext, server: Server, databases: Choice) -> None:

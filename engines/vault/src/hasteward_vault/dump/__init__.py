@@ -16,6 +16,7 @@ from hasteward import (
     DumpProof,
     DumpSink,
     EngineContext,
+    Gap,
     InvalidInput,
     Known,
     PodRef,
@@ -91,7 +92,8 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     if not doubt:
         _still_leads(context, cluster, member)
     else:
-        context.reporter.emit(Warned("dump.not_proven_newest", doubt))
+        text = f"{member.name} may lack recent data: {doubt}"
+        context.reporter.emit(Gap("dump.not_proven_newest", text, hint=f"hasteward triage {cluster.flags}"))
     catalog = _catalog(evidence, analysis, member, meta)
     return DumpProof(member.name, status.version, writer.sections, catalog)
 

@@ -17,6 +17,7 @@ from hasteward_sql.postgresql.facts.quoting import literal
 #: such tables with data, and the transaction that added each to its extension
 MEMBERS = """
 (SELECT coalesce(json_agg(json_build_object('table', c.oid::regclass::text, 'extension', quote_ident(extname),
+ 'name', ARRAY[(SELECT nspname FROM pg_namespace WHERE oid = relnamespace), relname],
  'since', d.xmin::text) ORDER BY c.oid), '[]')
  FROM pg_depend d JOIN pg_extension x ON d.refclassid = 'pg_extension'::regclass AND x.oid = d.refobjid
  JOIN pg_class c ON d.classid = 'pg_class'::regclass AND c.oid = d.objid

@@ -6,16 +6,28 @@ logged up to 32 values ahead (SEQ_LOG_VALS), so a standby shows values that the 
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from typing import Any
 
 from hasteward import EngineContext, RunFailed
+from hasteward_sql.postgresql.collect.catalog import USER_SCHEMA
 from hasteward_sql.postgresql.collect.client import Login, query, query_each
-from hasteward_sql.postgresql.facts.encoding import printable
+from hasteward_sql.postgresql.facts.without_rows import Name, shown
 
-_UNLOGGED = """
-SELECT coalesce(json_agg(format('%I.%I', n.nspname, c.relname) ORDER BY 1), '[]')
+_UNLOGGED = f"""
+SELECT coalesce(json_agg(ARRAY[nspname, relname] ORDER BY nspname, relname), '[]')
   FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
- WHERE c.relpersistence = 'u' AND c.relkind = 'r'
+ WHERE c.relpersistence = 'u' AND c.relkind = 'r' AND {USER_SCHEMA}
+"""  # noqa: S608 - made of constants
+#: the status of the receiver is null for a role without pg_read_all_stats
+_REPLAY = """
+SELECT json_build_object('time', to_char(reached AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI'),
+ 'age', extract(epoch FROM now() - reached), 'paused', pg_is_wal_replay_paused(),
+ 'delay', (SELECT setting::int / 1000 FROM pg_settings WHERE name = 'recovery_min_apply_delay'),
+ 'streams', EXISTS (SELECT FROM pg_stat_wal_receiver WHERE coalesce(status, 'streaming') = 'streaming'),
+ 'archive', current_setting('restore_command') <> '',
+ 'backlog', coalesce(pg_last_wal_receive_lsn() - pg_last_wal_replay_lsn(), 0))
+FROM pg_control_checkpoint(), greatest(pg_last_xact_replay_timestamp(), checkpoint_time) reached
 """
 
 #: only used sequences: setval(..., false) is logged exactly and therefore right on a replica
@@ -28,18 +40,29 @@ SELECT coalesce(json_agg(json_build_array(schemaname, sequencename, last_value)
 Position = tuple[str, str, int]
 
 
-def unlogged_tables(context: EngineContext, login: Login, databases: Sequence[str]) -> list[str]:
-    """``database: schema.table`` of every unlogged table."""
+def read_replay(context: EngineContext, login: Login) -> dict[str, Any]:
+    """How a standby is fed, and how far it has got. Durations are seconds, the backlog is bytes."""
+    return dict(query(context, login, _REPLAY))
+
+
+def unlogged_tables(
+    context: EngineContext,
+    login: Login,
+    databases: Sequence[str],
+    excluded: Callable[[str, Name], bool] = lambda *_: False,
+) -> list[str]:
+    """``database: schema.table`` of every unlogged table whose rows are not `excluded`."""
     try:
         found = query_each(context, login, _UNLOGGED, databases)
     except RunFailed:
         # a database may have been dropped meanwhile; the dump itself reports that
         found = [_of_one(context, login, database) for database in databases]
     pairs = zip(databases, found, strict=True)
-    return [f"{database}: {printable(table)}" for database, tables in pairs for table in tables]
+    named = ((database, (schema, name)) for database, tables in pairs for schema, name in tables)
+    return [f"{database}: {shown(table)}" for database, table in named if not excluded(database, table)]
 
 
-def _of_one(context: EngineContext, login: Login, database: str) -> list[str]:
+def _of_one(context: EngineContext, login: Login, database: str) -> list[list[str]]:
     try:
         return list(query(context, login, _UNLOGGED, database=database))
     except RunFailed:

@@ -26,6 +26,7 @@ from hasteward_sql.parallel import machine_question, read_machine, sessions
 from hasteward_sql.postgresql.collect.catalog import Globals, parameters_query
 from hasteward_sql.postgresql.collect.client import Login, Query, environment, json_query, one_line, run_each
 from hasteward_sql.postgresql.collect.programs import without_wrapper
+from hasteward_sql.postgresql.dump import gaps
 from hasteward_sql.postgresql.dump.catalog import catalog_entry
 from hasteward_sql.postgresql.dump.databases import DatabaseWriter, Source
 from hasteward_sql.postgresql.dump.selection import Choice, choose_databases, select
@@ -39,7 +40,6 @@ from hasteward_sql.postgresql.dump.sql import (
 )
 from hasteward_sql.postgresql.facts.grants import membership_entry
 from hasteward_sql.postgresql.facts.without_rows import shown
-from hasteward_sql.postgresql.names import NEW_PREFIX, OLD_PREFIX
 
 __all__ = ["Choice", "Source", "choose_databases", "select", "write"]
 
@@ -70,13 +70,9 @@ def write(
     """
     end_orphans(context, source.login.place)
     reporter = context.reporter
-    for name in choice.excluded:
-        if not name.startswith((NEW_PREFIX, OLD_PREFIX)):
-            reporter.emit(Warned("dump.excluded", f"database {name} is not part of the dump"))
     reporter.emit(Progress("dump", 0, about=sum(size for _, size in choice.sizes)))
-    if source.in_recovery and unlogged:
-        text = f"a replica has no rows of unlogged tables, so these are dumped empty: {', '.join(unlogged)}"
-        reporter.emit(Warned("dump.unlogged", text))
+    for table in unlogged if source.in_recovery else ():
+        reporter.emit(gaps.unlogged(table))
     writer = SectionWriter(context, sink, found.algorithm)
     _write_globals(writer, found)
     _warn_of_globals(context, found)
@@ -93,7 +89,7 @@ def write(
         writer,
         found,
         options=[*options.result(), *([] if choice.unlogged_rows else ["--no-unlogged-table-data"])],
-        without_rows=choice.without_rows,
+        choice=choice,
         width=width,
     )
     while (entries := databases.write(choice.databases)) is None:

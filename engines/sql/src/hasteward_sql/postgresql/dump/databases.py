@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import re
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass
 from itertools import takewhile
@@ -29,10 +29,12 @@ from hasteward_sql.postgresql.collect.extension_tables import rows_left_out
 from hasteward_sql.postgresql.collect.ownership import catalog_statements
 from hasteward_sql.postgresql.collect.replica import read_positions
 from hasteward_sql.postgresql.collect.waits import with_what_it_waited_for
+from hasteward_sql.postgresql.dump import gaps
 from hasteward_sql.postgresql.dump.catalog import content_entry, database_entry
 from hasteward_sql.postgresql.dump.create import Creation
 from hasteward_sql.postgresql.dump.failures import explained, migration, no_second_session
 from hasteward_sql.postgresql.dump.incomplete import without_load
+from hasteward_sql.postgresql.dump.selection import Choice
 from hasteward_sql.postgresql.dump.sql import connect_sql, sequences_sql
 from hasteward_sql.postgresql.dump.stream import CHANGED, SECONDS, answers, dump_command
 from hasteward_sql.postgresql.facts.encoding import printable
@@ -100,7 +102,7 @@ class DatabaseWriter:
         found: Globals,
         *,
         options: Sequence[str],
-        without_rows: Mapping[str, WithoutRows],
+        choice: Choice,
         width: int,
     ) -> None:
         self._context = context
@@ -108,7 +110,8 @@ class DatabaseWriter:
         self._writer = writer
         self._found = found
         self._options = options
-        self._without_rows = without_rows
+        self._without_rows = choice.without_rows
+        self._excludes = choice.excludes
         self._width = width
         self._statements = catalog_statements(source.release.major, superuser=source.login.superuser)
         self._running: dict[str, tuple[ExitStack, Download]] = {}
@@ -144,8 +147,9 @@ class DatabaseWriter:
             except HastewardError as error:
                 self._end_running()
                 torn, denied = writer.torn or len(writer.sections) > written, no_second_session(error)
-                if not torn and self._is_gone(row):
-                    self._leave_out(name)
+                if not torn and (gone := self._why_gone(row)):
+                    self.gone.append(name)
+                    self._context.reporter.emit(gone)
                     return None
                 if migration(error) and not self._keeps_changing(name):
                     self._count_change(error, name, torn=torn)
@@ -305,21 +309,22 @@ class DatabaseWriter:
     def _warn(self, code: str, text: str) -> None:
         self._context.reporter.emit(Warned(code, text))
 
-    def _is_gone(self, row: Row) -> bool:
-        """Whether the database was dropped, renamed or closed; False if that cannot be read."""
+    def _why_gone(self, row: Row) -> Warned | None:
+        """What to report if the database was dropped, renamed or closed; None if that is not known."""
+        name = str(row["datname"])
         sql = (
-            "SELECT to_json(NOT EXISTS (SELECT FROM pg_database WHERE datallowconn AND datconnlimit <> -2"
-            f" AND oid = {int(row['oid'])} AND datname = {literal(str(row['datname']))}))"
+            f"SELECT to_json(array(SELECT datallowconn AND datname = {literal(name)} FROM pg_database"
+            f" WHERE datconnlimit <> {gaps.INVALID} AND oid = {int(row['oid'])}))"
         )
         try:
-            return bool(query(self._context, self._source.login, sql))
+            unchanged = query(self._context, self._source.login, sql)
         except HastewardError:
-            return False
-
-    def _leave_out(self, name: str) -> None:
-        self.gone.append(name)
-        text = f"database {name} was dropped, renamed or closed during the backup and is not in it"
-        self._warn("dump.gone", text)
+            return None
+        if not unchanged:
+            return Warned("dump.gone", f"database {name} was dropped during the backup and is not in it")
+        if unchanged[0]:
+            return None
+        return gaps.left_out(name, "it was renamed or closed meanwhile", "run the backup again")
 
     def _report_missing(self, name: str, ownership: Ownership) -> list[str]:
         """Report what a restore cannot bring back, or only as superuser. Returns the tables whose rows are
@@ -328,14 +333,11 @@ class DatabaseWriter:
         left_out: list[tuple[str, str]] = []
         if ownership.members:
             left_out = rows_left_out(self._context, self._source.login, name, ownership.members)
+        names = {printable(member["table"]): tuple(member["name"]) for member in ownership.members}
         for table, extension in left_out:
-            text = (
-                f"database {name}: pg_dump leaves out the rows of table {table}, because it belongs to"
-                " extension"
-                f" {extension}, which does not mark it as configuration; to include them:"
-                f" ALTER EXTENSION {extension} DROP TABLE {table}"
-            )
-            self._warn("dump.extension_rows", text)
+            if not self._excludes(name, names[table]):
+                warning = gaps.extension_rows(name, printable(names[table]), table, extension)
+                self._context.reporter.emit(warning)
         for code, text in obstacles(name, ownership.superuser, ownership.lacks):
             self._warn(code, text)
         return [table for table, _ in left_out]

@@ -1,0 +1,64 @@
+"""`docs/reference/gaps.md` classifies each warning of a backup as the code does."""
+
+from __future__ import annotations
+
+import ast
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+ROOT = Path(__file__).parents[2]
+SOURCES = {
+    path: path.read_text()
+    for pattern in ("core/src/**/*.py", "engines/*/src/**/*.py")
+    for path in ROOT.glob(pattern)
+    if not {"testing", "operator", "scheduling"} & {*path.relative_to(ROOT).parts}
+}
+#: all warnings of these modules count; of the others, gaps and those with one of the prefixes
+OF_BACKUPS = re.compile(r"/(dump|gaps|native|capture|backup|mysql/(attempts|sections|selection))(/|\.py)")
+PREFIXES = ("dump.", "backup.")
+CALLS = {"gap": "Gaps", "warned": "Ordinary warnings", "warn": "Ordinary warnings"}
+CODE = r"[a-z]+\.[a-z_]+"
+#: core makes these gaps from sizes and flags, not from an event
+OF_CORE = {"backup.shrunk", "backup.incomplete"}
+
+
+def first_arguments(source: str) -> Iterator[tuple[str, ast.expr]]:
+    """Of each call, with the name that is called; a yielded pair is a warning's code and text."""
+    for node in ast.walk(ast.parse(source)):
+        match node:
+            case ast.Call(func=ast.Name(id=name) | ast.Attribute(attr=name)):
+                named = [keyword.value for keyword in node.keywords if keyword.arg == "code"]
+                yield from ((name.strip("_").lower(), code) for code in named or node.args[:1])
+            case ast.Yield(value=ast.Tuple(elts=[code, _])):
+                yield "warn", code
+
+
+def emitted() -> Iterator[tuple[str, str]]:
+    for path, source in SOURCES.items():
+        of_backups = OF_BACKUPS.search(str(path.relative_to(ROOT)))
+        if not of_backups and not re.search(r'Gap\(|"(dump|backup)\.', source):
+            continue
+        for name, argument in first_arguments(source):
+            for code in re.findall(f"'({CODE})'", ast.unparse(argument)) if name in CALLS else ():
+                if code not in OF_CORE and (of_backups or name == "gap" or code.startswith(PREFIXES)):
+                    yield code, CALLS[name]
+
+
+def documented() -> Iterator[tuple[str, str]]:
+    for section in (ROOT / "docs/reference/gaps.md").read_text().split("\n## ")[1:]:
+        for cell in re.findall(r"^\|(.*?)\|", section, re.MULTILINE):
+            yield from ((code, section.partition("\n")[0]) for code in re.findall(f"`({CODE})`", cell))
+
+
+def test_each_warning_of_a_backup_is_in_the_table_of_its_kind() -> None:
+    found, listed = set(emitted()), set(documented())
+
+    assert found - listed == set()
+    assert {code for code, table in listed - found if table == "Gaps"} == OF_CORE
+
+
+def test_each_code_of_the_page_exists_and_is_listed_once() -> None:
+    codes, source = [code for code, _ in documented()], "".join(SOURCES.values())
+
+    assert [code for code in codes if codes.count(code) > 1 or f'"{code}"' not in source] == []
