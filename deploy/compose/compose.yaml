@@ -17,6 +17,8 @@ services:
     # restic takes a lock for stale at once only if it is of the same host
     hostname: hasteward
     read_only: true
+    # its own mounts need no backup
+    labels: {clinic.hasteward.prplanit.com/exclude: "true"}
     environment:
       HASTEWARD_CONFIG: /config.toml
       XDG_STATE_HOME: /state

@@ -27,6 +27,7 @@ if TYPE_CHECKING:
     from hasteward.config.file import ConfigFile
     from hasteward.domain.option import Value
     from hasteward.ports.discovery import NamedCluster
+    from hasteward.scheduling.evidence import Uncovered
 
 #: the keys of a cluster's table in addition to the options of its engine
 CLUSTER_SETTINGS = {one.name: one for one in CLUSTER if one.in_file or one is VIA}
@@ -140,6 +141,13 @@ def named_clusters(inputs: Inputs) -> dict[str, Inputs | HastewardError]:
         except HastewardError as error:
             found[name] = error
     return found
+
+
+def uncovered_data(inputs: Inputs) -> list[Uncovered]:
+    """What is on this machine, and in no cluster. Other plugins' evidence would read the repositories."""
+    plugins = (plugin for plugin in inputs.execution.plugins.loaded if plugin.name == "first_config")
+    answers = (plugin.call("evidence", inputs=inputs, listings=None) for plugin in plugins)
+    return [fact for answer in answers for evidence in answer for fact in evidence.facts]
 
 
 def _table_values(typed: Settings, clusters: Mapping[str, Table], run: Execution) -> dict[str, Resolved]:

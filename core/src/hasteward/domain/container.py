@@ -19,7 +19,8 @@ class Container:
     """A container of Docker or podman, as the hook `in_container` sees it.
 
     `variables` are only the names: their values may be secrets. `volumes` are the paths at which named
-    volumes are mounted for writing.
+    volumes are mounted for writing. `mounts` has these and all other paths at which it can write lasting
+    data, each with its directory on the host.
     """
 
     name: str
@@ -28,6 +29,7 @@ class Container:
     labels: Mapping[str, str] = field(default_factory=dict)
     variables: frozenset[str] = frozenset()
     volumes: tuple[str, ...] = ()
+    mounts: Mapping[str, str] = field(default_factory=dict)
 
     def label(self, name: str) -> str:
         """The value of one of our labels, "" if it is not set."""
@@ -41,6 +43,11 @@ class Container:
     def is_one_off(self) -> bool:
         """Whether ``compose run`` has made it. It has the labels of its service, but is not the service."""
         return self.labels.get(f"{_COMPOSE}oneoff", "").lower() == "true"
+
+    @property
+    def service(self) -> str:
+        """Its name in a file of Compose, or ""."""
+        return self.labels.get(f"{_COMPOSE}service", "")
 
     @property
     def slot(self) -> str:

@@ -17,7 +17,7 @@ _WORDS = 2
 
 def place_name(prefix: Sequence[str]) -> str:
     """``shop-db on db1`` for ``ssh db1 docker exec -i shop-db``; otherwise the beginning of the prefix."""
-    found = [_operand(prefix, "exec", _OF_EXEC), _operand(prefix, "ssh", _OF_SSH).rpartition("@")[2]]
+    found = [container_name(prefix), _operand(prefix, "ssh", _OF_SSH).rpartition("@")[2]]
     if any(found):
         return " on ".join(filter(None, found))
     return " ".join([*prefix[:_WORDS], "…"] if len(prefix) > _WORDS + 1 else prefix)
@@ -32,6 +32,16 @@ def host_name(prefix: Sequence[str], this_machine: str) -> str:
     )
     short = host if re.fullmatch(r"[\d.]+(:\d+)?|.*:.*:.*", host) else re.split("[.:]", host)[0]
     return re.sub("[^a-z0-9]+", "-", short)[:63].strip("-")
+
+
+def stays_here(prefix: Sequence[str]) -> bool:
+    """Whether a prefix leads neither to another host nor into a container."""
+    return not (container_name(prefix) or _operand(prefix, "ssh", _OF_SSH))
+
+
+def container_name(prefix: Sequence[str]) -> str:
+    """The container, or the service of Compose, that a prefix leads into; "" if there is none."""
+    return _operand(prefix, "exec", _OF_EXEC)
 
 
 def _operand(prefix: Sequence[str], command: str, with_value: Collection[str]) -> str:

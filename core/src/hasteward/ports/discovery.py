@@ -95,12 +95,17 @@ class LocalCluster:
 
     `name` is a proposal; core makes it valid and unique. `about` says in a line what was found. `prefix` is
     the value of ``via``, and `options` are values for the engine's own options.
+
+    `socket` is the path at which a server listens. `is_reached` tells whether a cluster of this machine with
+    these options and this prefix is that server; by default it is if it has all of `options`.
     """
 
     name: str
     about: str
     options: Mapping[str, Value]
     prefix: tuple[str, ...] = ()
+    socket: str = ""
+    is_reached: Callable[[Mapping[str, Value], tuple[str, ...]], bool] | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -221,3 +221,38 @@ def test_jobs_back_up_volumes_by_policy_and_miss_a_container_until_it_is_retired
     assert machine("export", "-c", "wiki-app", "-o", str(machine.folder / "wiki.tar"))["data"]["proven"]
     assert [machine("retire", "-c", name)["success"] for name in ("wiki-app", "bad-db")] == [True, True]
     assert outcomes(machine("run")) == {"backup blog-app": ""}
+
+
+def test_data_that_no_backup_covers_is_listed_by_status_and_doctor(machine: Machine) -> None:
+    def mounting(name: str, *mounts: str, **labels: str) -> dict[str, Any]:
+        made = container(name, "wiki", **labels)
+        for source, path, *read_only in (mount.split(":") for mount in mounts):
+            kind = "bind" if source.startswith("/") else "volume"
+            made["Mounts"].append(
+                {"Type": kind, "Name": source, "Source": source, "Destination": path, "RW": not read_only}
+            )
+        return made
+
+    no_data = ("/run/app.sock:/socket", "/srv/conf:/conf:ro", f"{machine.folder}/docker:/file")
+    data = ("pages:/www/pages", "/srv/www:/www", "/srv/cache:/cache", f"{machine.folder}/saved:/saved")
+    machine.has(
+        mounting("wiki-app-1", *no_data, *data, policy="default", exclude_paths="/cache"),
+        mounting("wiki-cron-1", "pages:/pages"),
+        mounting("blog-app-1", "posts:/posts"),
+        mounting("test-app-1", "tests:/tests", exclude="true"),
+        container("blog-db-1"),
+        container("old-db-1", status="exited"),
+    )
+    machine.configure(
+        f'[clusters.host]\nengine = "standalone"\nvia = ""\ndb_type = "files"\npath = ["{machine.folder}"]\n'
+    )
+
+    status, checks = machine("get", "status"), machine("doctor")["data"]["checks"]
+
+    texts = [check["text"] for check in checks if (check["name"], check["state"]) == ("uncovered", "warning")]
+    names = {row["message"]: row["name"] for row in status["data"]["uncovered"]}
+    assert ([names[text] for text in texts], status["exitCode"]) == (
+        ["wiki-app:/www", "blog-app", "blog-db"],
+        0,
+    )
+    assert f"{LABEL_PREFIX}paths=/www, or" in texts[0]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 import re
 from typing import Any
 
@@ -16,6 +17,11 @@ _STALL_SECONDS = 60.0
 #: a container may be removed between two commands
 _TRIES = 3
 _ANONYMOUS = re.compile("[0-9a-f]{64}")
+#: what containers mount to work with their host, or for a while
+_OF_SYSTEM = re.compile(
+    r"/|/(dev|proc|sys|lib/modules|var/log)(/.*)?|(/var)?/(tmp|run(?!/media/)(/.*)?)"
+    r"|/etc/(localtime|timezone)|.*\.sock"
+)
 
 
 def list_containers(host: Host, program: HostRef) -> tuple[str, list[Container]]:
@@ -41,7 +47,11 @@ def _inspected(host: Host, program: HostRef, tries: int = _TRIES) -> Any:
 
 def _container(body: Any) -> Container:
     config = body["Config"]
-    volumes = (one for one in body.get("Mounts") or () if one["Type"] == "volume" and one["RW"])
+    mounts = [
+        mount for mount in body.get("Mounts") or () if mount["Type"] in {"volume", "bind"} and mount["RW"]
+    ]
+    volumes = (mount for mount in mounts if mount["Type"] == "volume")
+    sources = {mount["Destination"]: mount.get("Source") or "" for mount in mounts}
     return Container(
         name=body["Name"].removeprefix("/"),
         image=config["Image"],
@@ -49,7 +59,14 @@ def _container(body: Any) -> Container:
         labels=config.get("Labels") or {},
         variables=frozenset(one.partition("=")[0] for one in config.get("Env") or ()),
         volumes=tuple(sorted(one["Destination"] for one in volumes if not _ANONYMOUS.fullmatch(one["Name"]))),
+        mounts={path: source for path, source in sorted(sources.items()) if _may_hold_data(path, source)},
     )
+
+
+def _may_hold_data(path: str, source: str) -> bool:
+    """A single file is nearly always configuration, and cannot be saved as a directory."""
+    is_file = os.path.isfile(source)  # noqa: PTH113 (Path.is_file raises without access)
+    return not (is_file or _OF_SYSTEM.fullmatch(path) or _OF_SYSTEM.fullmatch(source))
 
 
 def _ask(host: Host, program: HostRef, *argv: str) -> bytes:

@@ -35,14 +35,20 @@ def _options(inputs: Inputs) -> dict[str, dict[str, Value]]:
 
 
 def _work(inputs: Inputs) -> Work:
-    from hasteward.builtin.doctor.request import DoctorRequest
+    from hasteward.builtin.doctor.request import CheckData, DoctorRequest
     from hasteward.builtin.doctor.text import doctor
-    from hasteward.cli.clusters import cluster_inputs, cluster_tables
+    from hasteward.cli.clusters import cluster_inputs, cluster_tables, uncovered_data
+    from hasteward.config.resolve import Origin
 
     repository, name, file = _repository(inputs), inputs.settings.text("cluster"), inputs.settings.file
+    whole = not name or inputs.settings.resolved("cluster").origin is Origin.FILE
+    facts = uncovered_data(inputs) if whole else []
+    uncovered = tuple(CheckData("uncovered", "warning", fact.text, fact.next) for fact in facts)
     if inputs.via is not None:
+        clusters = (inputs.cluster(),)
         return Work(
-            DoctorRequest(repository=repository, clusters=(inputs.cluster(),), kubernetes=False), doctor
+            DoctorRequest(repository=repository, clusters=clusters, kubernetes=False, uncovered=uncovered),
+            doctor,
         )
     tables = [] if name else list(cluster_tables(file, inputs.execution).values())
     named = [cluster_inputs(one, inputs.execution) for one in tables if not one.problem]
@@ -55,6 +61,7 @@ def _work(inputs: Inputs) -> Work:
         only=name,
         unreachable=tuple(one.problem for one in tables if one.problem),
         kubernetes=True if name or any(one.via is None for one in named) else None,
+        uncovered=uncovered,
     )
     return Work(request, doctor)
 

@@ -83,11 +83,13 @@ class DoctorRequest:
     kubernetes: bool | None = None
     #: why clusters that have a name cannot be checked
     unreachable: tuple[HastewardError, ...] = ()
+    #: a warning for each server and mount that no backup covers
+    uncovered: tuple[CheckData, ...] = ()
 
     def perform(self, run: Execution) -> DoctorData:
         """Run all checks. They change nothing."""
         looks = (_machine(), self._restic(run), self._cluster(run), self._hosts(run), _engines(run))
-        return DoctorData(tuple(check for look in looks for check in look))
+        return DoctorData((*(check for look in looks for check in look), *self.uncovered))
 
     def _restic(self, run: Execution) -> Iterator[CheckData]:
         from hasteward.adapters.restic.program import find_program

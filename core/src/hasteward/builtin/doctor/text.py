@@ -27,6 +27,8 @@ def doctor(data: DoctorData, paint: Paint) -> Iterable[str]:
         yield from (f"         {'':<{widest}}  {mark}: {text}" for mark, text in lines)
     problems = sum(check.state == "problem" for check in data.checks)
     found = f"{problems or 'No'} problem{'s' if problems > 1 else ''} found"
+    if any(check.name == "uncovered" for check in data.checks):
+        found += "; some data of this machine is in no backup"
     skipped = [f"{check.name} ({_why(check)})" for check in data.checks if check.state == "skipped"]
     yield f"{found}; not checked: {', '.join(skipped)}." if skipped else f"{found}."
 

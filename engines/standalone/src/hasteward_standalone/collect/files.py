@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 from hasteward import EngineContext, Place, RunFailed, capture
 
@@ -46,6 +46,8 @@ l=$(ls -A -- "$1") || exit 1
 [ -n "$(printf '%s\\n' "$l" | grep -v -e "^$3" -e '^lost+found$')" ] || { echo empty; exit 0; }
 [ -z "$4" ] || { du -sk -- "$1/" | cut -f1; exit; }
 echo 0"""
+#: so many paths fit into the URL of an exec
+_IN_A_URL = 30
 
 
 def path_lines(paths: Iterable[str]) -> bytes:
@@ -74,6 +76,16 @@ def ask(context: EngineContext, where: Place, script: str, folder: str, *words: 
     if answer.exit_status != 0:
         raise RunFailed(f"{folder} in {where} cannot be read: {answer.stderr.strip()}", code="files.unread")
     return answer.stdout.decode("utf-8", "surrogateescape")
+
+
+def among(
+    context: EngineContext, where: Place, test: str, folder: str, paths: Sequence[str]
+) -> Iterator[str]:
+    """The paths for which the script `test` succeeds. It runs in `folder`, with a path in $p."""
+    script = f'cd -- "$1" && shift || exit; n=0; for p; do ( {test}\n) && echo $n; n=$((n + 1)); done'
+    for start in range(0, len(paths), _IN_A_URL):
+        some = paths[start : start + _IN_A_URL]
+        yield from (some[int(number)] for number in ask(context, where, script, folder, *some).split())
 
 
 def change(context: EngineContext, where: Place, argv: Sequence[str], failure: str, hint: str = "") -> bytes:

@@ -5,11 +5,13 @@ from __future__ import annotations
 import contextlib
 import os
 import stat
+import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from hasteward import Algorithm, EngineContext, HostRef, Place, download
 from hasteward_standalone.collect.files import PREFIX
+from hasteward_standalone.collect.outline import SERVER_FILES, Outline
 from hasteward_standalone.facts.patterns import Patterns
 
 #: The directories, an empty name, then all else. Names that cannot be read are left to whoever needs them.
@@ -56,17 +58,18 @@ class Finder:
 
 
 def local_files(
-    folder: str, exclude: Patterns, excluded: list[str], nested: set[str]
+    folder: str, exclude: Patterns, excluded: list[str], nested: set[str], outline: Outline
 ) -> Iterator[tuple[str, os.stat_result]]:
     """The regular files below a directory of this machine. What matches `exclude` is added to `excluded`,
-    and subdirectories with files of ours to `nested`.
+    and subdirectories with files of ours to `nested`. `outline` is filled in on the way.
 
     What cannot be read is passed over: restic reports it.
     """
-    waiting = [""]
+    waiting, outline.time = [""], int(time.time())
     while waiting:
         below = waiting.pop()
         with contextlib.suppress(OSError), os.scandir(f"{folder}/{below}") as entries:
+            entry = None
             for entry in entries:
                 path = below + entry.name
                 if entry.name.startswith(PREFIX):
@@ -81,5 +84,9 @@ def local_files(
                     continue
                 if stat.S_ISDIR(status.st_mode):
                     waiting.append(f"{path}/")
+                    outline.inodes[entry.path] = f"{status.st_dev}:{status.st_ino}"
                 elif stat.S_ISREG(status.st_mode):
+                    if entry.name in SERVER_FILES:
+                        outline.server_files.add(entry.path)
                     yield path, status
+            outline.has_empty |= entry is None and bool(below)

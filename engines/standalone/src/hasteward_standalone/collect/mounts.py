@@ -57,6 +57,11 @@ class Parts:
         """The volumes inside the directory."""
         return tuple(one.path for one in self.parts if one.volume)
 
+    @property
+    def mounts(self) -> tuple[str, ...]:
+        """All that is mounted inside the directory, also for reading only."""
+        return (*self.volumes, *(path for path in self.left if path != f"{self.folder}/{LOST}"))
+
 
 def find_parts(context: EngineContext, where: Place, folder: str, staying: Sequence[str] = ()) -> Parts:
     """The parts of a directory, each before the parts below it. No volume in `staying` is one."""

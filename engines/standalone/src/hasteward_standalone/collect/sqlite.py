@@ -15,25 +15,20 @@ from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from hasteward import EngineContext, Place, RunFailed, capture
-from hasteward_standalone.collect.files import PREFIX, ask
+from hasteward_standalone.collect.files import PREFIX, among
 from hasteward_standalone.collect.listing import is_here
 
 #: the size of every database is a multiple of this
 _PAGE = 512
 _AT_ONCE = 500
-_IN_A_URL = 30
 #: how a database, a WAL and a hot journal begin; a file that cannot be read may be one
-_MAGIC = """cd -- "$1" && shift || exit
-n=0
-for p; do
-  for f in "./$p" "./$p-wal" "./$p-journal"; do
-    [ -f "$f" ] || continue
-    case $(echo $(od -An -tx1 -N8 "$f" || echo unread)) in
-      '53 51 4c 69 74 65 20 66' | '37 7f 06 8'[23]* | 'd9 d5 05 f9 20 a1 63 d7' | unread) echo $n; break ;;
-    esac
-  done
-  n=$((n + 1))
-done"""
+_MAGIC = """for f in "./$p" "./$p-wal" "./$p-journal"; do
+  [ -f "$f" ] || continue
+  case $(echo $(od -An -tx1 -N8 "$f" || echo unread)) in
+    '53 51 4c 69 74 65 20 66' | '37 7f 06 8'[23]* | 'd9 d5 05 f9 20 a1 63 d7' | unread) exit 0 ;;
+  esac
+done
+exit 1"""
 _AMONG = r"""import os, sys
 os.chdir(sys.argv[1])
 for number, name in enumerate(sys.argv[2:]):
@@ -151,9 +146,7 @@ def databases_among(context: EngineContext, where: Place, folder: str, paths: Se
 
 def recognized(context: EngineContext, where: Place, folder: str, paths: Sequence[str]) -> Iterator[str]:
     """The databases among files that seem to have sidecars. An encrypted one is known by these."""
-    for start in range(0, len(paths), _IN_A_URL):
-        some = paths[start : start + _IN_A_URL]
-        yield from (some[int(number)] for number in ask(context, where, _MAGIC, folder, *some).split())
+    return among(context, where, _MAGIC, folder, paths)
 
 
 def find_databases(context: EngineContext, where: Place, folder: str) -> list[str]:

@@ -6,14 +6,18 @@ That works for every distribution and needs no login. Servers in containers have
 from __future__ import annotations
 
 import os
+import platform
 import pwd
 import re
 import shutil
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
+from functools import partial
 from pathlib import Path
 
 from hasteward import LocalCluster, Value
-from hasteward_standalone.resources import DbType
+from hasteward_standalone.collect.variables import options_in
+from hasteward_standalone.resources import LAYOUTS, DbType
 
 #: a line of /proc/net/unix with the flag of a listening socket, and its path
 _LISTENING = re.compile(r"^\S+ \S+ \S+ 00010000 \S+ \S+ +\d+ (/.*)$", re.MULTILINE)
@@ -22,20 +26,63 @@ _POSTGRESQL = re.compile(r"\.s\.PGSQL\.(\d+)")
 _MYSQL = re.compile(r"(?:mysql(?!x)d?|mariadbd?)(.*)\.sock")
 _MONGO = re.compile(r"mongodb-(\d+)\.sock")
 _FIRST_PERSON = 1000
+_LOOPBACK = re.compile(r"|localhost|127\.[\d.]+|::1")
+_USUAL_MYSQL = re.compile(r"((/var)?/run/(mysqld?|mariadb)|/var/lib/mysql|/tmp)/(mysqld?|mariadbd?)\.sock")
+_USUAL_PORTS = {DbType.POSTGRES: 5432, DbType.MYSQL: 3306, DbType.MARIADB: 3306, DbType.MONGO: 27017}
 
 
 def survey(directories: tuple[str, ...]) -> tuple[LocalCluster, ...]:
     """The running servers, then one cluster for each directory."""
     servers: dict[object, LocalCluster] = {}
+    sockets: dict[object, list[Path]] = {}
     for socket, owner in _sockets():
         if found := _server(socket, owner):
             # PostgreSQL may listen in several directories; its lock files name the one process
-            servers.setdefault(_postmaster(socket) or socket, found)
+            process = _postmaster(socket) or socket
+            servers.setdefault(process, replace(found, socket=str(socket)))
+            sockets.setdefault(process, []).append(socket)
+    kinds = [server.options["db_type"] for server in servers.values()]
+    for process, server in servers.items():
+        alone = kinds.count(server.options["db_type"]) == 1
+        servers[process] = replace(
+            server, is_reached=partial(_is_reached, server, sockets[process], alone=alone)
+        )
     files = (
         LocalCluster(one, f"The directory {one}", {"db_type": DbType.FILES.value, "path": (one,)})
         for one in directories
     )
     return (*servers.values(), *files)
+
+
+def _is_reached(
+    server: LocalCluster,
+    sockets: Sequence[Path],
+    options: Mapping[str, Value],
+    prefix: Sequence[str],
+    *,
+    alone: bool,
+) -> bool:
+    """See `LocalCluster`. A server that is `alone` of its kind is the one that clients find by default."""
+    kind = DbType(str(server.options["db_type"]))
+    if options.get("db_type") not in [alike for alike in DbType if LAYOUTS[alike] is LAYOUTS[kind]]:
+        return False
+    variables = dict(word.split("=", 1) for word in prefix if "=" in word) if prefix else os.environ
+    given = options_in(variables, kind) | {name: str(value) for name, value in options.items() if value}
+    host, port = given.get("db_host", ""), given.get("db_port", "")
+    if host.startswith("/"):
+        paths = {os.path.realpath(path) for socket in sockets for path in (socket, socket.parent)}
+        here = os.path.realpath(host) in paths
+        if not here or kind is not DbType.POSTGRES:
+            return here
+    elif {",", "/"} & set(host):
+        return True  # a replica set, whose members need not all be named
+    elif not _LOOPBACK.fullmatch(host) and host.partition(".")[0] != platform.node().partition(".")[0]:
+        return False
+    usual = str(_USUAL_PORTS[kind])
+    if own := server.options.get("db_port"):
+        return str(own) == (port or usual) or (alone and not port)
+    # MySQL's socket does not tell its port
+    return alone or bool(_USUAL_MYSQL.fullmatch(server.socket)) == (port in {"", usual})
 
 
 def _sockets() -> Iterator[tuple[Path, str]]:

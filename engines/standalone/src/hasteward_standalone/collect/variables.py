@@ -7,7 +7,7 @@ from __future__ import annotations
 
 import os
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from pathlib import Path
 
 from hasteward import EngineContext, HostRef, InvalidInput, Place, PodRef, Warned, capture
@@ -79,6 +79,14 @@ def inherit(context: EngineContext, wanted: Choice, where: Place) -> tuple[Choic
     except InvalidInput as error:
         used = ", ".join(name for name in options if options[name] in given and os.environ.get(name))
         raise InvalidInput(f"{error.message} (taken from {used})", code="option.variable") from None
+
+
+def options_in(variables: Mapping[str, str], kind: DbType) -> dict[str, str]:
+    """Host, port and user, as far as the variables give them."""
+    options = {DbType.POSTGRES: _POSTGRESQL, DbType.MONGO: {}}.get(kind, _MYSQL)
+    return {
+        options[name]: variables[name] for name in options if name in variables and _is_option(options, name)
+    }
 
 
 def _is_option(options: dict[str, str], name: str) -> bool:

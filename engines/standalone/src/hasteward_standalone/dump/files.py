@@ -7,7 +7,7 @@ import os
 import re
 import shlex
 import time
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 from typing import Any
@@ -18,9 +18,9 @@ from hasteward import (
     DumpProof,
     DumpSink,
     EngineContext,
+    Gap,
     HostRef,
     InvalidInput,
-    Manifest,
     Place,
     Plan,
     Progress,
@@ -38,16 +38,24 @@ from hasteward import (
 )
 from hasteward_sql.formatting import human
 from hasteward_standalone.collect import sqlite
-from hasteward_standalone.collect.files import LOCK, NEW, OLD, PREFIX, RECORD, measure, shown
+from hasteward_standalone.collect.files import LOCK, NEW, OLD, PREFIX, RECORD, among, measure, shown
 from hasteward_standalone.collect.host_path import host_path
 from hasteward_standalone.collect.listing import Finder, is_here, local_files
 from hasteward_standalone.collect.mounts import LOST, Parts, find_parts
+from hasteward_standalone.collect.outline import Outline, moved_folders, read_outline
 from hasteward_standalone.collect.saved import EMPTY, FILES, SQLITE
 from hasteward_standalone.collect.search import search
 from hasteward_standalone.collect.tar import GNU, PLAIN, READ, Tar, find_tar, has_special
 from hasteward_standalone.collect.traces import read_traces
+from hasteward_standalone.dump.files_gaps import (
+    VOLUMES,
+    Earlier,
+    check_servers,
+    check_volumes,
+    excluding,
+    last_backup,
+)
 from hasteward_standalone.facts.patterns import Patterns, escaped
-from hasteward_standalone.resources import saved_folders
 
 #: a tar ends with at least two zeroed blocks
 END_MARKER = bytes(512)
@@ -56,10 +64,9 @@ _CHANGED = re.compile(r"^changed: \./(.*)$", re.MULTILINE)
 #: the manifest names no more changed files, because it is read into memory
 _RECORDED = 100
 _BLOCK = 512
+_PLAIN_TAR = "does not save ACLs, extended attributes, capabilities or sparse files; GNU tar does"
 #: left out at every depth, because a subdirectory may have been restored by itself
 _OURS = (f"{RECORD}*", f"{LOCK}*", *(f"{start}*[0-9]T[0-9]*Z*" for start in (OLD, NEW)))
-#: as `DumpOptions.earlier`
-Earlier = Callable[[Sequence[str]], Iterable[Manifest]]
 #: saves a copy of a database, given its name, a place and its path there; returns the length
 _Copy = Callable[[str, Place, str], int]
 
@@ -77,6 +84,9 @@ class _Folder:
     excluded: list[str] = field(default_factory=list)
     databases: list[str] = field(default_factory=list)
     nested: set[str] = field(default_factory=set)
+    outline: Outline = field(default_factory=Outline)
+    #: why its SQLite databases could not be looked for
+    unsearched: str = ""
 
     @property
     def is_empty(self) -> bool:
@@ -110,7 +120,7 @@ def dump(
     may_be_empty: Collection[str] = (),
     earlier: Earlier | None = None,
 ) -> DumpProof:
-    """Save each directory. Without `databases`, SQLite databases are files like any other.
+    """Save each directory. Without `databases`, it is taken to be at rest: databases are ordinary files.
 
     It takes no lock, which would write to the directory, and fails instead if a restore has come between.
     """
@@ -119,38 +129,53 @@ def dump(
     mounted = [find_parts(context, where, name) for name in folders]
     paths = [part.path for parts in mounted for part in parts.parts]
     before = _settled(context, where, paths)
-    found = [_look(context, where, parts, exclude, measured=trees is None) for parts in mounted]
-    for folder in found:
-        if trees:
-            _survey_here(context, where, folder)
-        else:
-            _survey(Finder(context, where, tar.algorithm), folder, databases=databases)
+
+    def survey() -> list[_Folder]:
+        found = [_look(context, where, parts, exclude, measured=trees is None) for parts in mounted]
+        for folder in found:
+            if trees:
+                _survey_here(context, where, folder)
+            else:
+                _survey(Finder(context, where, tar.algorithm), folder, databases=databases)
+        return found
+
+    found = survey()
     if nested := _nested(context, where, found, walked=bool(trees)):
         before |= _settled(context, where, nested)
     _check_empty(context, where, found, may_be_empty, earlier)
     _check_patterns(context, found, exclude)
     if not tar.gnu and not trees:
-        text = (
-            f"the tar in {where} does not save ACLs, extended attributes, capabilities or sparse files; GNU"
-            " tar does"
-        )
-        context.reporter.emit(Warned("files.plain_tar", text))
+        context.reporter.emit(Warned("files.plain_tar", f"the tar in {where} {_PLAIN_TAR}"))
     if not context.approve(_plan(cluster, where, found, exclude)):
         return DumpProof(str(where), "", (), planned_only=True)
     end_orphans(context, where)
     context.reporter.emit(Progress("dump", 0, about=sum(folder.size for folder in found)))
-    saving = _Saving(context, where, found)
-    if trees:
-        proof = saving.as_tree(trees, tar.algorithm)
-    else:
-        proof = saving.as_stream(SectionWriter(context, sink, tar.algorithm), tar)
-    if runs := _settled(context, where, paths + _nested(context, where, found, walked=bool(trees))) - before:
+    volumes = {folder.name: _check_gaps(context, where, folder, may_be_empty, earlier) for folder in found}
+    writer = SectionWriter(context, sink, tar.algorithm)
+    for is_last in (False, True):
+        saving = _Saving(context, where, found)
+        proof = saving.as_tree(trees, tar.algorithm) if trees else saving.as_stream(writer, tar)
+        _require_no_restore(
+            context, where, paths + _nested(context, where, found, walked=bool(trees)), before
+        )
+        moved = saving.moved()
+        if is_last or not moved or not (trees or writer.restart()):
+            break
+        text = f"moved during the backup, which begins again: {some_of([*map(shown, moved)])}"
+        context.reporter.emit(Warned("files.moved", text))
+        found = survey()
+        _check_empty(context, where, found, may_be_empty, earlier)
+    saving.report(moved)
+    return replace(proof, catalog={**proof.catalog, VOLUMES: volumes})
+
+
+def _require_no_restore(context: EngineContext, where: Place, paths: Sequence[str], before: set[str]) -> None:
+    if runs := _settled(context, where, paths) - before:
         raise Refused(
             f"run {min(runs)} has worked on these files while they were read, so there is no backup",
             hint="run the same command again",
             code="lock.held",
         )
-    return proof
 
 
 def _look(
@@ -194,7 +219,9 @@ def _nested(context: EngineContext, where: Place, folders: Sequence[_Folder], *,
 
 def _survey_here(context: EngineContext, where: Place, folder: _Folder) -> None:
     candidates = []
-    for path, status in local_files(folder.name, folder.exclude, folder.excluded, folder.nested):
+    for path, status in local_files(
+        folder.name, folder.exclude, folder.excluded, folder.nested, folder.outline
+    ):
         folder.has_files = True
         folder.size += min(status.st_size, status.st_blocks * _BLOCK) // max(status.st_nlink, 1)
         if sqlite.may_be_database(status.st_size):
@@ -210,15 +237,15 @@ def _survey(finder: Finder, folder: _Folder, *, databases: bool) -> None:
 
     if folder.exclude:
         finder.each(folder.name, take)
+    if not databases:
+        return
+    folder.outline = read_outline(finder.context, finder.where, folder.name, folder.exclude, finder.algorithm)
     try:
-        found = sqlite.find_databases(finder.context, finder.where, folder.name) if databases else []
+        found = sqlite.find_databases(finder.context, finder.where, folder.name)
     except RunFailed as error:
         if error.code != "files.unread":
             raise
-        text = (
-            f"SQLite databases in {folder.name} are saved as files, as they cannot be found: {error.message}"
-        )
-        finder.context.reporter.emit(Warned("files.sqlite", text))
+        folder.unsearched = error.message or "the search has failed"
     else:
         folder.databases = [path for path in found if not folder.exclude.matches(path)]
 
@@ -248,12 +275,39 @@ def _check_empty(
             hint += "; --may-be-empty needs another --path that has files" if name in allowed else ""
             raise Refused(text, hint=hint, code="dump.empty")
         hint += f"; if all is well, add --may-be-empty {shlex.quote(name)}"
-        last = next((manifest for manifest in earlier([name]) if name in saved_folders(manifest)), None)
+        last = last_backup(earlier, name)
         if last and name not in last.catalog.get(EMPTY, ()):
             raise Refused(
                 f"{text}; it had files in the backup of {last.started}", hint=hint, code="dump.empty"
             )
         context.reporter.emit(Warned("files.empty", f"{name} is saved without a file: {hint}"))
+
+
+def _check_gaps(
+    context: EngineContext,
+    where: Place,
+    folder: _Folder,
+    may_be_empty: Collection[str],
+    earlier: Earlier | None,
+) -> list[str]:
+    """Report those that are known before it is read. Returns what `check_volumes` does."""
+    name = folder.name
+
+    def is_watched(path: str) -> bool:
+        return path not in may_be_empty and not folder.exclude.matches(path.removeprefix(f"{name}/"))
+
+    if folder.unsearched:
+        text = f"SQLite databases in {name} are saved as files, as they cannot be found: {folder.unsearched}"
+        context.reporter.emit(
+            Gap("files.sqlite", text, subject=name, hint=f"install stat and awk in {where}")
+        )
+    check_servers(context, where, name, folder.outline)
+    if earlier is None:
+        return []
+    mounts, has_empty = folder.parts.mounts, folder.outline.has_empty
+    return check_volumes(
+        context, where, name, mounts=mounts, is_watched=is_watched, has_empty=has_empty, earlier=earlier
+    )
 
 
 def _check_patterns(context: EngineContext, folders: Sequence[_Folder], exclude: Sequence[str]) -> None:
@@ -279,13 +333,33 @@ def _plan(cluster: ClusterRef, where: Place, folders: Sequence[_Folder], exclude
 
 
 class _Saving:
-    """One backup, from its approval on."""
+    """One pass over the directories."""
 
     def __init__(self, context: EngineContext, where: Place, folders: Sequence[_Folder]) -> None:
         self._context, self._where, self._folders = context, where, folders
         #: the length of each copy of a database
         self._copies: dict[str, int] = {}
-        self._as_files: list[str] = []
+        #: why each of the other databases has no copy
+        self._as_files: dict[str, str] = {}
+        self._after = {folder.name: Outline() for folder in folders}
+
+    def moved(self) -> list[str]:
+        """The folders that this pass may have missed."""
+        before = [folder.outline for folder in self._folders]
+        return moved_folders(self._context, self._where, before, list(self._after.values()))
+
+    def report(self, moved: Sequence[str]) -> None:
+        """Report the gaps of this pass, once it is known to be the last."""
+        emit = self._context.reporter.emit
+        for name, reason in self._as_files.items():
+            text = f"{shown(name)} is not saved through SQLite, so it may be inconsistent: {reason}"
+            hint = f"remove that cause, or leave the database out with {excluding(name)}"
+            emit(Gap("files.sqlite", text, subject=shown(name), hint=hint))
+        for folder in self._folders:
+            if paths := [shown(path) for path in moved if path.startswith(f"{folder.name}/")]:
+                text = f"moved during the backup, and may be missing from it: {some_of(paths)}"
+                hint = "back up again; if folders are moved there all the time, give --exclude-path for them"
+                emit(Gap("files.moving", text, subject=folder.name, hint=hint))
 
     def as_tree(self, trees: TreeSink, algorithm: Algorithm) -> DumpProof:
         """Restic cannot save a file under another name, so the copies are saved where they were made."""
@@ -312,7 +386,7 @@ class _Saving:
         changed = [
             f"{one.name}/{path}"
             for one in self._folders
-            for path, status in local_files(one.name, one.exclude, [], one.nested)
+            for path, status in local_files(one.name, one.exclude, [], one.nested, self._after[one.name])
             if status.st_ctime_ns >= begun
         ]
         return DumpProof(
@@ -355,6 +429,11 @@ class _Saving:
                 text = f"entries of {folder.name} changed during the backup; moved files may be missing"
                 context.reporter.emit(Warned("files.moved", text))
             self._copy_databases(folder, copy, torn=lambda: writer.torn)
+        if any(folder.outline.inodes for folder in self._folders):
+            self._after = {
+                folder.name: read_outline(context, where, folder.name, folder.exclude, tar.algorithm)
+                for folder in self._folders
+            }
         catalog = {**self._catalog(changed), "tar": GNU if tar.gnu else PLAIN, "special": special}
         return DumpProof(str(where), "", writer.sections, catalog)
 
@@ -367,10 +446,9 @@ class _Saving:
             except RunFailed as error:
                 if error.code != "dump.failed" or torn():
                     raise
-                reason = re.sub(r"^.*? exited with \d+: ", "", error.message)
-                text = f"{shown(name)} is not saved through SQLite, so it may be inconsistent: {reason}"
-                self._context.reporter.emit(Warned("files.sqlite", text))
-                self._as_files.append(shown(name))
+                # a temporary database may have been deleted since it was found
+                if any(among(self._context, self._where, '[ -e "$p" ]', "/", [name])):
+                    self._as_files[name] = re.sub(r"^.*? exited with \d+: ", "", error.message)
             else:
                 self._context.reporter.emit(StepDone("dump", f"{name} is copied through SQLite"))
 
@@ -397,5 +475,5 @@ class _Saving:
             EMPTY: [folder.name for folder in self._folders if folder.is_empty],
             "changed": changed[:_RECORDED],
             SQLITE: self._copies,
-            "sqlite_as_files": self._as_files,
+            "sqlite_as_files": [*map(shown, self._as_files)],
         }

@@ -59,7 +59,12 @@ _OF_BITNAMI = "BITNAMI_APP_NAME"
 def use_of(container: Container) -> ContainerUse | None:
     """Its database, or else its named volumes. Raises InvalidInput for a label that is wrong."""
     kind = _kind(container)
-    paths = container.items("paths") or (_outermost(container.volumes) if kind is DbType.FILES else ())
+    excluded = container.items("exclude-paths")
+    volumes = tuple(path for path in _outermost(container.volumes) if path not in excluded)
+    paths = container.items("paths") or (volumes if kind is DbType.FILES else ())
+    # a mount outside of the paths is named only so that it is not missed, and is no pattern
+    inside = tuple(f"{path.rstrip('/')}/" for path in paths)
+    patterns = tuple(path for path in excluded if path not in container.mounts or path.startswith(inside))
     if kind is DbType.FILES and not paths:
         return None
     port = container.label("db-port")
@@ -72,7 +77,7 @@ def use_of(container: Container) -> ContainerUse | None:
         "db_port": int(port) if port else None,
         "auth_database": container.label("auth-database"),
         "path": paths,
-        "exclude_path": container.items("exclude-paths"),
+        "exclude_path": patterns,
         "may_be_empty": container.items("may-be-empty"),
     }
     choice(options)

@@ -104,6 +104,17 @@ class Containers:
         values = {"engine": self._engines[0].info.name, "via": "false"}
         return [NamedCluster("containers", values, "the list of containers", problem=problem)]
 
+    def running(self) -> list[tuple[Container, str]]:
+        """Those that run and are not excluded, each with the kind of its database or "". Raises
+        DependencyError.
+        """
+        _, containers = list_containers(self._run.world.host(), HostRef(self.program))
+        return [
+            (container, self._database(container))
+            for container in containers
+            if container.running and not (container.is_one_off or _is_excluded(container))
+        ]
+
     def forget(self, name: str) -> None:
         """Do not miss it any more. Raises DependencyError."""
         self._memory.write({key: row for key, row in self._memory.read().items() if key != name})
@@ -145,11 +156,15 @@ class Containers:
     def _left_out(self, name: str, container: Container) -> Seen | None:
         if _is_excluded(container):
             return Seen(name, container.name, "", "excluded")
+        what = self._database(container)
+        return Seen(name, container.name, what, "unlabelled") if what else None
+
+    def _database(self, container: Container) -> str:
         try:
             use = self._use(container)[1]
         except InvalidInput:
-            return None
-        return Seen(name, container.name, use.what, "unlabelled") if use.is_database else None
+            return ""
+        return use.what if use.is_database else ""
 
     def _labelled(self, name: str, container: Container, host: str) -> Seen:
         values: dict[str, Any] = {"engine": self._engines[0].info.name, "namespace": self._namespace or host}

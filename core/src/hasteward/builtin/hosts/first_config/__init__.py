@@ -1,8 +1,24 @@
-"""Write a first configuration file for this machine."""
+"""Write a first configuration file for this machine, and name what the file lacks later."""
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from hasteward.hookspecs import CommandSpec, hookimpl
+
+if TYPE_CHECKING:
+    from hasteward.cli.inputs import Inputs
+    from hasteward.scheduling.evidence import Evidence
+
+
+@hookimpl
+def evidence(inputs: Inputs) -> list[Evidence]:
+    """The servers and the containers' data that no backup covers."""
+    from hasteward.builtin.hosts.first_config.uncovered import uncovered
+    from hasteward.scheduling.evidence import Evidence
+
+    facts = tuple(uncovered(inputs))
+    return [Evidence("", facts)] if facts else []
 
 
 @hookimpl

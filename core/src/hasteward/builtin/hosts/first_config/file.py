@@ -51,19 +51,20 @@ def text_of(
 ) -> str:
     """The file, with the repository's `values` and a table for each cluster, below its comment."""
     lines = ["# Keep a copy of the password elsewhere: without it, no backup can be read."]
-    lines += _assignments(values)
-    lines += [_CONTAINERS, *_assignments({"containers": containers})] if containers else []
-    lines += [_MAIL, *_assignments({"notify": (mail,)} if mail else {}), _SCHEDULE]
+    lines += assignments(values)
+    lines += [_CONTAINERS, *assignments({"containers": containers})] if containers else []
+    lines += [_MAIL, *assignments({"notify": (mail,)} if mail else {}), _SCHEDULE]
     for request, comment in clusters:
         cluster, via = request.cluster, shlex.join(request.via.prefix if request.via else ())
         # the namespace is written down, so that a new name of the host does not begin a new series
         table = {"engine": cluster.engine, "namespace": cluster.namespace, "via": via, **request.options}
         printable = "".join(one if one.isprintable() else "?" for one in comment)
-        lines += ["", f"# {printable}", f"[clusters.{cluster.name}]", *_assignments(table)]
+        lines += ["", f"# {printable}", f"[clusters.{cluster.name}]", *assignments(table)]
     return "\n".join(lines) + "\n"
 
 
-def _assignments(values: Mapping[str, Value]) -> Iterator[str]:
+def assignments(values: Mapping[str, Value]) -> Iterator[str]:
+    """A line of TOML for each value."""
     for key, value in values.items():
         # TOML reads what JSON writes, except for DEL
         text = json.dumps(value, ensure_ascii=False).replace("\x7f", "\\u007f")

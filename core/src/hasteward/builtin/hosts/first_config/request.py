@@ -17,6 +17,7 @@ from hasteward.app.document import Result
 from hasteward.builtin.doctor.readiness import check_cluster
 from hasteward.builtin.hosts.containers.labelled import find_program
 from hasteward.builtin.hosts.first_config.file import table_name, text_of
+from hasteward.builtin.hosts.first_config.survey import survey
 from hasteward.config import password
 from hasteward.domain.check import Verdict
 from hasteward.domain.cluster import ClusterRef
@@ -125,11 +126,13 @@ class FirstConfigRequest:
         """What the engines find, each with its description."""
         namespace = host_name((), platform.node()) or "localhost"
         found: dict[str, tuple[ClusterRequest, str]] = {}
-        for engine_name, engine in sorted(run.plugins.engines.items()):
-            for one in engine.hooks.survey(directories=self.directories) if engine.supports("survey") else ():
-                name = table_name(one.name, found)
-                cluster = ClusterRef(engine_name, namespace, name)
-                found[name] = ClusterRequest(cluster, via=HostRef(one.prefix), options=one.options), one.about
+        for engine, local in survey(run.plugins, self.directories):
+            name = table_name(local.name, found)
+            cluster = ClusterRef(engine, namespace, name)
+            found[name] = (
+                ClusterRequest(cluster, via=HostRef(local.prefix), options=local.options),
+                local.about,
+            )
         return list(found.values())
 
     def _make_folder(self) -> None:

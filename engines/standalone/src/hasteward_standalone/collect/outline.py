@@ -1,0 +1,84 @@
+"""The subdirectories of a saved directory: which were moved, and which a database server is using."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, field
+from pathlib import PurePosixPath
+
+from hasteward import Algorithm, EngineContext, Place, download
+from hasteward_standalone.collect.files import PREFIX, among
+from hasteward_standalone.facts.patterns import Patterns
+
+#: a file that every data directory has, and the ``--db-type`` of its server
+SERVER_FILES = {"PG_VERSION": "postgres", "ibdata1": "mysql", "WiredTiger": "mongo"}
+#: a clean shutdown removes or empties the second file
+_IN_USE = """case $p in
+  */PG_VERSION) f=postmaster.pid ;; */ibdata1) f=ibtmp1 ;; */WiredTiger) f=mongod.lock ;;
+esac
+[ -f "$p" ] && [ -s "${p%/*}/$f" ]"""
+_HAS_OLDER_FILE = """find "$p" -type f -exec stat -c %Z {{}} + 2>/dev/null |
+  (while read -r changed; do [ "$changed" -ge {time} ] || exit 0; done; exit 1)"""
+#: minimal images lack find, so the directory itself is looked at without it
+_LIST = f"""cd -- "$1" || exit
+below() {{ find . -name '{PREFIX}*' -prune -o "$@" 2>/dev/null; }}
+date +%s; printf '\\0'
+below -type d -exec stat -c '%d:%i %n' {{}} +; printf '\\0'
+for f in {" ".join(SERVER_FILES)}; do [ ! -f $f ] || echo ./$f; done
+below \\( -name {" -o -name ".join(SERVER_FILES)} \\) -print; printf '\\0'
+below -type d -empty -print
+exit 0"""
+_LINE = re.compile(r"^(?:(\S+) )?\./(.+)$", re.MULTILINE)
+
+
+@dataclass(slots=True)
+class Outline:
+    """A directory at `time`, in seconds of its own machine. Paths are absolute, and not excluded.
+
+    `inodes` are those of its subdirectories, and `has_empty` is whether one of them is empty.
+    """
+
+    time: int = 0
+    inodes: dict[str, str] = field(default_factory=dict)
+    server_files: set[str] = field(default_factory=set)
+    has_empty: bool = False
+
+
+def read_outline(
+    context: EngineContext, where: Place, folder: str, exclude: Patterns, algorithm: Algorithm
+) -> Outline:
+    """For a stream. That of a tree comes with `local_files`."""
+    output, argv = bytearray(), ["sh", "-c", _LIST, "sh", folder]
+    download(context, where, argv, output.extend, what=f"the folders of {folder}", algorithm=algorithm)
+    time, *lists = output.decode("utf-8", "surrogateescape").split("\0")
+    inodes, server_files, empty = (
+        {f"{folder}/{path}": inode for inode, path in _LINE.findall(lines) if not exclude.matches(path)}
+        for lines in lists
+    )
+    return Outline(int(time or 0), inodes, set(server_files), bool(empty))
+
+
+def moved_folders(
+    context: EngineContext, where: Place, before: Sequence[Outline], after: Sequence[Outline]
+) -> list[str]:
+    """The new paths of the folders that were renamed in between, and so may have been read under no name.
+
+    Only one with a file from before counts: a temporary folder often gets the inode of a deleted one.
+    """
+    earlier = {path: inode for outline in before for path, inode in outline.inodes.items()}
+    known = set(earlier.values())
+    renamed = {
+        path
+        for outline in after
+        for path, inode in outline.inodes.items()
+        if inode in known and earlier.get(path) != inode
+    }
+    outermost = sorted(path for path in renamed if path.rpartition("/")[0] not in renamed)
+    return list(among(context, where, _HAS_OLDER_FILE.format(time=before[0].time), "/", outermost))
+
+
+def live_servers(context: EngineContext, where: Place, outline: Outline) -> Iterator[tuple[str, str]]:
+    """The data directories of servers that were not shut down, each with its ``--db-type``."""
+    for file in map(PurePosixPath, among(context, where, _IN_USE, "/", sorted(outline.server_files))):
+        yield str(file.parent), SERVER_FILES[file.name]

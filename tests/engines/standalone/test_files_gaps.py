@@ -1,0 +1,125 @@
+"""What is a gap in a backup of files, and what is ordinary."""
+
+from __future__ import annotations
+
+import os
+import shlex
+import time
+from pathlib import Path
+from typing import Any
+
+import pytest
+import standalone_kit
+from files_kit import *  # noqa: F403  fixtures
+from files_kit import ELSEWHERE, busybox, exported, with_tool, write
+from test_files_tree import behind
+
+from hasteward import Gap
+from hasteward.domain.snapshot import entries
+
+#: SQLite cannot open it, so its copy fails
+BROKEN = "SQLite format 3\0".ljust(512, "x")
+
+
+def gaps(keeper: Any, **options: Any) -> dict[tuple[str, str], Gap]:
+    """Those of one more backup."""
+    keeper.reporter.events.clear()
+    keeper.backup(**options)
+    return {(event.code, event.subject): event for event in keeper.reporter.events if isinstance(event, Gap)}
+
+
+def around_each_pass(keeper: Any, tmp_path: Path, site: Path, before: str, after: str = ":") -> None:
+    """Run scripts in the directory before and after it is read. Its files are from an earlier second."""
+    script = f"""(cd '{site}'; {before}); $program "$@" || exit; cd '{site}'; {after}; exit 0"""
+    if keeper.via == ELSEWHERE:
+        keeper.via = with_tool(tmp_path, "tar", f'program=tar; case "$*" in *-cf*) {script} ;; esac')
+    else:
+        behind(
+            keeper,
+            tmp_path,
+            f'program=$restic; case "$*" in *--no-scan*) {script} ;; esac; exec $restic "$@"',
+        )
+    time.sleep(1.02 - time.time() % 1)
+
+
+def test_a_folder_that_is_renamed_meanwhile_is_in_the_backup(either: Any, site: Path, tmp_path: Path) -> None:
+    write(site, {"photos/2020/1.jpg": "saved", "page": ""})
+    around_each_pass(either, tmp_path, site, "mv photos .. 2>&-", "mv ../photos album 2>&-")
+
+    assert gaps(either) == {}
+
+    assert "./album/2020/1.jpg" in exported(either).getnames()
+    assert sum(entry.proven for entry in entries(either.repository.snapshots())) == 1
+
+
+def test_a_folder_that_keeps_moving_is_a_gap(streamed: Any, site: Path, tmp_path: Path) -> None:
+    write(site, {"spool/job/letter": "", "page": ""})
+    around_each_pass(streamed, tmp_path, site, "mv spool/* spool/$$")
+
+    assert list(gaps(streamed)) == [("files.moving", str(site))]
+    assert gaps(streamed, exclude_path=("spool",)) == {}
+
+
+def test_rotated_logs_and_temporary_files_are_ordinary(streamed: Any, site: Path, tmp_path: Path) -> None:
+    write(site, {"logs/log": "", "work/old": "", "cache/a": "", "temporary.db": BROKEN})
+    script = "mv logs/log logs/log.1; touch logs/log; rm -r cache work/old *.db; mv work next; touch next/new"
+    around_each_pass(streamed, tmp_path, site, script)
+
+    assert (gaps(streamed), streamed.reporter.warnings()) == ({}, [])
+
+
+def test_databases_in_use_are_gaps_that_their_hints_close(either: Any, site: Path, tmp_path: Path) -> None:
+    running = (
+        "pg/PG_VERSION",
+        "pg/postmaster.pid",
+        "my/ibdata1",
+        "my/ibtmp1",
+        "mo/WiredTiger",
+        "mo/mongod.lock",
+    )
+    stopped = ("pg/base/1/PG_VERSION", "old/ibdata1", "old/WiredTiger")
+    write(site, dict.fromkeys(running + stopped, "1") | {"old/mongod.lock": "", "a [b].db": BROKEN})
+    if either.via == ELSEWHERE:
+        either.via = busybox(tmp_path)
+
+    found = gaps(either, exclude_path=("*.pid",))
+
+    servers = {("files.live_database", f"{site}/{name}") for name in ("pg", "my", "mo")}
+    assert found.keys() == {*servers, ("files.sqlite", f"{site}/a [b].db")}
+    patterns = tuple(shlex.split(gap.hint.partition("--exclude-path")[2])[0] for gap in found.values())
+    assert gaps(either, exclude_path=patterns) == {}
+
+
+@pytest.mark.wide
+@pytest.mark.servers
+def test_the_files_of_a_server_are_a_gap_while_it_runs(streamed: Any, site: Path) -> None:
+    server = standalone_kit.MariaDB(site.parent)
+    server.start()
+    try:
+        (data,) = (str(file.parent) for file in site.parent.rglob("ibdata1"))
+        streamed.options |= {"path": (data,), "exclude_path": ("ib_logfile*",)}
+        assert list(gaps(streamed)) == [("files.live_database", data)]
+        server.sql("SHUTDOWN", password="")
+        server.process.wait(60)
+    finally:
+        server.stop()
+    assert gaps(streamed) == {}
+
+
+@pytest.mark.skipif(os.getuid() != 0, reason="mounts need root")
+def test_a_volume_that_had_files_is_missed(streamed: Any, site: Path, tmp_path: Path) -> None:
+    write(site, {"page": ""})
+    (disk := tmp_path / "disk").mkdir()
+    (site / "uploads").mkdir()
+    gap = ("files.volume", volume := f"{site}/uploads")
+    mount = ("unshare", "--mount", "sh", "-c", 'mount --bind "$0" "$1" && shift && exec "$@"')
+    streamed.via = standalone_kit.HostRef((*mount, str(disk), volume))
+    assert gaps(streamed) == {}
+    write(disk, {"photo": ""})
+    assert gaps(streamed) == {}
+
+    (disk / "photo").unlink()
+    assert not gaps(streamed)[gap].missing
+    streamed.via = ELSEWHERE
+    assert gaps(streamed)[gap].missing
+    assert gaps(streamed, may_be_empty=(volume,)) == {}
