@@ -78,7 +78,7 @@ def parts_of(work: Assignment, answer: Envelope) -> list[RunPart]:
             own = replace(reason_part(work.subject, reason), key=work.key, job=job and failing(job))
     for warning in answer.warnings:
         if warning.code == "backup.dropped":
-            said = "a database was dropped", warning.text, work.completed("hasteward get backups")
+            said = "a database was dropped", warning.message, work.completed("hasteward get backups")
             found.append(replace(notice_part(work.subject, warning.code, *said), scope=series))
     covers = (series,) if _knows_gaps(answer) else (damage,) if is_check and answer.success else ()
     return [replace(own, topic=topic, covers=covers), *found]
@@ -116,10 +116,10 @@ def _findings(work: Assignment, answer: Envelope) -> Iterator[Fact]:
         yield Gaps(work.repository, gaps, "")
     for warning in answer.warnings:
         if warning.code == "repository.damaged":
-            yield Damaged(work.repository, warning.text, "")
+            yield Damaged(work.repository, warning.message, "")
         elif warning.code == FULL:
             # only the command in the warning says which target of a copy it is
-            text, _, remedy = warning.text.partition("; ")
+            text, _, remedy = warning.message.partition("; ")
             flags = remedy.partition("hasteward prune ")[2].removesuffix("--dry-run").strip()
             yield NearlyFull(
                 f"copy of {work.repository}" if answer.command == "copy" else work.repository, text, flags
