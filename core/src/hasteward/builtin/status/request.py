@@ -48,7 +48,7 @@ class ClusterStatusData(Result):
 
     `members` and `healthy` are numbers, null without a triage. `policy` is null if the cluster has none; for
     backups that a job or a crontab makes, it has the times and no name. `table` is the name that the
-    configuration file or a plugin gives the cluster.
+    configuration file or a plugin gives the cluster. It is not `reachable` if only its backups are known.
 
     With ``--published``, `triaged` is the time of the operator's last triage, and `annotations` are those of
     ours on the cluster's object, without their prefix.
@@ -64,6 +64,7 @@ class ClusterStatusData(Result):
     triaged: datetime | None = None
     annotations: dict[str, str] = field(default_factory=dict)
     table: str = ""
+    reachable: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -243,7 +244,8 @@ def _judged(data: StatusData, evidence: Sequence[Evidence]) -> StatusData:
     listed = {row.cluster for row in data.clusters}
     others = (cluster for cluster in map(ClusterData.of, scheduled) if cluster not in listed)
     only_backups = (
-        ClusterStatusData(cluster, TriageState.UNTRIAGED, "only its backups are known") for cluster in others
+        ClusterStatusData(cluster, TriageState.UNTRIAGED, "only its backups are known", reachable=False)
+        for cluster in others
     )
     for row in (*data.clusters, *only_backups):
         cluster = ClusterRef(row.cluster.engine, row.cluster.namespace, row.cluster.name)
