@@ -61,8 +61,13 @@ def post(url: str, body: bytes, seconds: float) -> None:
 
 def ping(url: str, suffix: str, seconds: float) -> None:
     """Ping the URL, with `suffix` before its query. Raises RunFailed."""
+    post(with_suffix(url, suffix), b"", seconds)
+
+
+def with_suffix(url: str, suffix: str) -> str:
+    """The URL with `suffix` before its query."""
     path, mark, query = url.partition("?")
-    post(f"{path.rstrip('/')}{suffix}{mark}{query}", b"", seconds)
+    return f"{path.rstrip('/')}{suffix}{mark}{query}"
 
 
 def ping_url(pattern: str, cluster: ClusterRef, repository: str) -> str:

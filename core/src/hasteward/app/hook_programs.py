@@ -75,11 +75,13 @@ class HookPrograms(ObserverSpec):
 
     @hookimpl
     def run_finished(self, run: RunInfo, outcome: RunOutcome) -> None:
-        """Run the `error` program if the run failed, then always the `post` program, which may clean up."""
+        """Run the `error` program if the run failed, then the `post` program, which may clean up."""
         problems = []
         if outcome.status != ExitCode.OK:
             problems.append(self._run(Moment.ERROR, run, outcome))
-        problems.append(self._run(Moment.POST, run, outcome))
+        # it could take away what the other run works with, which has a `post` program of its own
+        if (run.verb, outcome.status, outcome.error) != ("run", ExitCode.REFUSED, "lock.held"):
+            problems.append(self._run(Moment.POST, run, outcome))
         said = "; ".join(why for why in problems if why)
         if said:
             raise RunFailed(said)

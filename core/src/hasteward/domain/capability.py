@@ -119,7 +119,8 @@ class EngineInfo:
     machine, and not for Kubernetes. `locks` means that without Kubernetes the engine locks its target
     itself, so that a run need not keep those of other clusters off the whole host. `dropped_tables` means
     that it takes `RestoreOptions.table` without `rename`. That is no `Feature`, because engines that declare
-    all features would get it unawares.
+    all features would get it unawares. `services` are the systemd units of its servers, which the timer
+    waits for at boot.
     """
 
     name: str
@@ -136,6 +137,7 @@ class EngineInfo:
     local: Callable[[Mapping[str, Value]], bool] | None = None
     locks: bool = False
     dropped_tables: bool = False
+    services: tuple[str, ...] = ()
 
     def capability(self, wanted: Capability) -> Supported | Unsupported:
         """What is declared for `wanted`. When core loads an engine, it adds what follows from the hooks."""

@@ -75,6 +75,9 @@ class StandaloneEngine(EngineSpec):
         return EngineInfo(
             name="standalone",
             title="bare database containers, servers and directories",
+            services=tuple(
+                f"{name}.service" for name in ("postgresql", "mariadb", "mysql", "mysqld", "mongod")
+            ),
             # nothing is waited for or deleted
             ignores=frozenset({"heal_timeout", "delete_timeout"}),
             capabilities={

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 import shutil
 import subprocess
 import sys
@@ -134,3 +135,35 @@ def test_another_user_gets_units_of_their_own(tmp_path: Path) -> None:
     folder = machine.home / ".config" / "systemd" / "user"
     assert (folder / "timers.target.wants" / "hasteward.timer").is_symlink()
     assert f"--config {tmp_path}/config.toml\n" in (folder / "hasteward.service").read_text()
+
+
+@pytest.mark.parametrize("alarm", ["", f"/{ODD}/alarm.sh"])
+def test_the_call_is_read_back_from_a_unit_and_from_a_line(alarm: str) -> None:
+    argv = ("/opt/my env/python", "-P", "-m", "hasteward", "run", "--config", ODD)
+    call = units.Call(argv, {"ODD": ODD}, alarm)
+
+    for texts in ([units.TIMER, units.service(call, system=True)], [units.cron_line(call, "root")]):
+        assert units.installed_call(texts) == units.Call(argv, {}, alarm)
+
+
+def test_a_line_that_is_too_long_for_the_alarm_goes_without() -> None:
+    assert "alarm" not in units.cron_line(units.Call(("x" * 940,), {}, "/state/alarm.sh"))
+
+
+@pytest.mark.wide
+def test_install_and_status_say_what_the_timer_lacks(machine: Machine) -> None:
+    install, cron = ("timer", "install", "--force", "--scheduler"), machine.etc / "cron.d" / "hasteward"
+    assert " postgresql.service mariadb.service " in machine.hasteward(*install, "systemd", "--dry-run")
+
+    said = machine.hasteward(*install, "cron", status=20, PGPASSWORD="canary", HTTPS_PROXY="canary")
+    assert "will not have HTTPS_PROXY, PGPASSWORD, TMPDIR" in said
+    assert "with ping_url in the configuration file" in said
+    assert "canary" not in said + cron.read_text()
+
+    cron.write_text(re.sub(r"; /bin/sh .*\? ", "", cron.read_text().replace(sys.executable, "/old/python")))
+    said = machine.hasteward("timer", "status", status=20)
+    assert "tells nobody if it dies; install it again" in said
+    assert "/old/python is gone" in said
+
+    machine.hasteward("timer", "remove")
+    assert not list(machine.home.rglob("alarm"))

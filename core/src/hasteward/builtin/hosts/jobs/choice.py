@@ -5,11 +5,13 @@ from __future__ import annotations
 import os
 from collections.abc import Sequence
 from contextlib import suppress
+from dataclasses import replace
 from datetime import datetime
 from functools import partial
 
 from hasteward.app.state import unwritable
-from hasteward.builtin.hosts.jobs.history import JobHistory, next_time
+from hasteward.builtin.hosts.jobs.alarm import alarm_of, update_alarm
+from hasteward.builtin.hosts.jobs.history import KILLED, JobHistory, next_time
 from hasteward.builtin.hosts.jobs.locks import JobLocks
 from hasteward.builtin.hosts.jobs.parts import job_parts, remind, standing
 from hasteward.builtin.hosts.jobs.request import JobsRequest, Shared
@@ -17,6 +19,7 @@ from hasteward.builtin.hosts.jobs.tables import Jobs, PlannedJob
 from hasteward.builtin.hosts.jobs.text import jobs
 from hasteward.cli.command import Work
 from hasteward.cli.inputs import Inputs
+from hasteward.config.resolve import Settings
 from hasteward.domain.errors import HastewardError, InvalidInput, Refused
 
 #: who has asked for a run that was due
@@ -35,31 +38,62 @@ def work(inputs: Inputs) -> Work:
             raise InvalidInput(
                 "--due and --failed exclude each other", hint="leave one of them out", code="setting.conflict"
             )
+        if not only and (alarm := alarm_of(chosen)):
+            update_alarm(alarm, chosen, planned)
+        locks = JobLocks(run.world.host(), file.path)
         if by_schedule:
-            locks = JobLocks(run.world.host(), file.path)
-            planned = due(planned, run.begun)
+            planned = due(planned, run.begun, dry_run=run.dry_run)
             # the hooks of this run could take away what the other one works with
             planned = [] if planned and any(map(locks.taken, file.names)) else planned
         elif chosen.flag("failed"):
             planned = [one for one in planned if (last := JobHistory(one.key).last()) and last.failures]
+        if planned and not (by_schedule or run.dry_run):
+            _require_any_free(inputs, locks, planned)
     except HastewardError:
-        run.begin()  # so that the error hook and the messages tell of a wrong file
+        _begin(inputs)  # so that the error hook and the messages tell of a wrong file
         raise
     if by_schedule and not planned:
         remind(inputs, file)
     return work_on(inputs, file, planned, by_schedule=by_schedule)
 
 
-def due(planned: Sequence[PlannedJob], now: datetime) -> list[PlannedJob]:
-    """Those whose time has come. Raises DependencyError if they would stay due however often they ran."""
-    found = []
-    for one in planned:
-        history = JobHistory(one.key)
-        if (time := next_time(one.job.schedule, history.last(), now)) and time <= now:
+def _begin(inputs: Inputs) -> None:
+    inputs.execution.begin()
+    if alarm := alarm_of(inputs.settings):
+        alarm.set_observed()
+
+
+def _require_any_free(inputs: Inputs, locks: JobLocks, planned: Sequence[PlannedJob]) -> None:
+    """Raise Refused if another run has all these jobs. What its `pre_hook` has prepared is left alone."""
+    refusals = [locks.refusal(name) for name in dict.fromkeys(entry.job.name for entry in planned)]
+    if refusals[0] and all(refusals):
+        run, given = inputs.execution, inputs.settings
+        values = (
+            replace(value, value=()) if value.setting.name == "pre_hook" else value for value in given.all()
+        )
+        run.world = replace(run.world, settings=Settings(values, given.file))
+        raise refusals[0]
+
+
+def due(planned: Sequence[PlannedJob], now: datetime, *, dry_run: bool = False) -> list[PlannedJob]:
+    """Those whose time has come. Raises DependencyError if they would stay due however often they ran.
+
+    Those that were killed again take turns at the end, so that they take no other job with them.
+    """
+    found, dying = [], []
+    for entry in planned:
+        history = JobHistory(entry.key)
+        if not dry_run:
+            history.record_death(now)
+        last = history.last()
+        if (time := next_time(entry.job.schedule, last, now)) and time <= now:
             if not os.access(folder := history.file.path().parent, os.W_OK):
                 raise unwritable(folder, PermissionError(0, "Permission denied"))
-            found.append(one)
-    return found
+            if last and last.error == KILLED and last.failures > 1:
+                dying.append((last.begun, entry))
+            else:
+                found.append(entry)
+    return [*found, min(dying, key=lambda death: death[0])[1]] if dying else found
 
 
 def work_on(
@@ -74,8 +108,10 @@ def work_on(
     chosen, run = inputs.settings, inputs.execution
     try:
         if planned:
-            run.begin()
+            _begin(inputs)
     except HastewardError as error:
+        if not isinstance(error, Refused) and alarm_of(chosen):
+            raise  # no observer has heard of it, and the alarm would take an idle run for its end
         # a failure of each job, so that the next try is not at once
         for one in planned if by_schedule and not run.dry_run else ():
             with suppress(HastewardError):

@@ -40,8 +40,12 @@ class JobLocks:
 
     def taken(self, name: str) -> bool:
         """Whether another process has locked the job."""
+        return self.refusal(name) is not None
+
+    def refusal(self, name: str) -> Refused | None:
+        """The error that `held` would raise now."""
         try:
             with self.held(name):
-                return False
-        except Refused:
-            return True
+                return None
+        except Refused as error:
+            return error

@@ -2,7 +2,13 @@
 
 from __future__ import annotations
 
+from typing import TYPE_CHECKING
+
 from hasteward.hookspecs import CommandSpec, hookimpl
+
+if TYPE_CHECKING:
+    from hasteward.cli.inputs import Inputs
+    from hasteward.scheduling.evidence import Evidence
 
 
 @hookimpl
@@ -16,3 +22,11 @@ def commands() -> tuple[CommandSpec, ...]:
             ("remove", "Remove the timer."),
         )
     )
+
+
+@hookimpl
+def evidence(inputs: Inputs) -> tuple[Evidence, ...]:
+    """A timer for this configuration file that does not start its jobs."""
+    from hasteward.builtin.hosts.timer.health import timer_evidence
+
+    return tuple(timer_evidence(inputs))

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import os
+import re
 import sys
+from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
@@ -28,11 +30,14 @@ _KEPT = (
     *("KUBECONFIG", "DOCKER_HOST", "DOCKER_CONTEXT", "CONTAINER_HOST"),
 )
 _LOST = ("HASTEWARD_", "RESTIC_", "AWS_", "B2_", "AZURE_", "GOOGLE_", "RCLONE_")
+#: a shell may have these for one task only, and they may hold a password or lead to another server
+_OF_THE_SHELL = r"TMPDIR|PG[A-Z_]+|SSL_CERT_(FILE|DIR)|(?i:(https?|all|no)_proxy)"
 _DATA = "hasteward.builtin.hosts.timer.request:TimerData"
 _FOREIGN = "Also replace or remove units and cron files that hasteward has not written."
 
 
-def _call(file: Path) -> Call:
+def _call(file: Path, inputs: Inputs) -> Call:
+    from hasteward.builtin.hosts.alarm.folder import Alarm
     from hasteward.builtin.hosts.timer.units import Call
 
     environment = {name: os.environ[name] for name in _KEPT if os.environ.get(name)}
@@ -40,15 +45,20 @@ def _call(file: Path) -> Call:
     environment["PATH"] = ":".join(dict.fromkeys(folders))
     # -P: no module of the current directory is imported
     program = (sys.executable, "-P", "-m", "hasteward")
-    return Call((*program, "run", "--due", "--quiet", "--config", str(file)), environment)
+    argv, alarm = (*program, "run", "--due", "--quiet", "--config", str(file)), Alarm.own()
+    after = (unit for engine in inputs.execution.plugins.engines.values() for unit in engine.info.services)
+    return Call(argv, environment, str(alarm.script) if alarm else "", tuple(after))
 
 
 def _install(inputs: Inputs) -> Work:
     from hasteward.adapters.restic.program import find_program
+    from hasteward.builtin.hosts.jobs.alarm import update_alarm
     from hasteward.builtin.hosts.jobs.tables import Jobs
     from hasteward.builtin.hosts.timer.request import InstallTimerRequest
     from hasteward.builtin.hosts.timer.schedulers import schedulers
     from hasteward.builtin.hosts.timer.text import installed
+    from hasteward.cli.catalog import Catalog
+    from hasteward.config.resolve import resolve_job
 
     settings = inputs.settings
     if settings.file.path is None:
@@ -57,18 +67,24 @@ def _install(inputs: Inputs) -> Work:
             hint="write one: hasteward config init --help",
             code="config.missing",
         )
-    Jobs(inputs).planned()  # a mistake in the file shows now, not at night
+    planned = Jobs(inputs).planned()  # a mistake in the file shows now, not at night
     if lost := sorted(name for name in os.environ if name.startswith(_LOST) and name != "HASTEWARD_CONFIG"):
         text = (
             f"the timer will not have {', '.join(lost)}: what the jobs need belongs in {settings.file.path}"
         )
         inputs.execution.warn("timer.variables", text)
+    if lost := sorted(name for name in os.environ if re.fullmatch(_OF_THE_SHELL, name)):
+        where = "set them with `systemctl edit hasteward.service`, or for cron in /etc/environment"
+        text = f"the timer will not have {', '.join(lost)}: if the jobs need them, {where}"
+        inputs.execution.warn("timer.variables", text)
     file = settings.file.path.absolute()
-    call = _call(file)
+    call = _call(file, inputs)
+    of_run = Catalog(lambda: inputs.execution.plugins).settings_of("run")
+    update = partial(update_alarm, settings=resolve_job(of_run, {}, {}, settings.file), planned=planned)
     places = (sys.executable, __file__, str(file), find_program().path, *call.environment["PATH"].split(":"))
     trusted = [Path(one) for one in places if os.access(one, os.F_OK)]
     name, force = settings.text("scheduler"), settings.flag("force")
-    request = InstallTimerRequest(schedulers(inputs.environment()), name, call, trusted, force)
+    request = InstallTimerRequest(schedulers(inputs.environment()), name, call, trusted, force, update)
     return Work(request, installed)
 
 
@@ -92,7 +108,8 @@ INSTALL = Command(
     _install,
     "The timer starts `hasteward run --due --quiet` every five minutes, so the schedules stay in the"
     " configuration file, and what was missed during a downtime is made up for. Root gets units in"
-    " /etc/systemd/system, or /etc/cron.d/hasteward; other users get user units, or a line in their crontab.",
+    " /etc/systemd/system, or /etc/cron.d/hasteward; other users get user units, or a line in their crontab."
+    " If hasteward cannot start or is killed, a shell script tells `notify` and `ping_url`.",
     settings=(SCHEDULER, DRY_RUN, FORCE),
     exit_codes={
         ExitCode.INVALID: "the configuration file is missing or invalid",
@@ -110,7 +127,7 @@ INSTALL = Command(
 STATUS = Command(
     _status,
     "`hasteward get jobs` shows when each job has run and is due next.",
-    exit_codes={ExitCode.UNHEALTHY: "there is no timer, or it would not start"},
+    exit_codes={ExitCode.UNHEALTHY: "there is no timer, it would not start, or its last run has failed"},
     data=_DATA,
     without_file=True,
     examples=("hasteward timer status", "hasteward timer status --output json"),

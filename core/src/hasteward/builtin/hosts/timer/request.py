@@ -4,14 +4,16 @@ from __future__ import annotations
 
 import os
 import stat
-from collections.abc import Sequence
-from dataclasses import dataclass
+from collections.abc import Callable, Sequence
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.document import Result
+from hasteward.builtin.hosts.alarm.folder import Alarm
+from hasteward.builtin.hosts.timer.health import command_for, problem_of
 from hasteward.builtin.hosts.timer.schedulers import SystemScheduler
-from hasteward.builtin.hosts.timer.units import MARK, Call
+from hasteward.builtin.hosts.timer.units import MARK, Call, installed_call
 from hasteward.domain.errors import DependencyError, ExitCode, Refused
 
 if TYPE_CHECKING:
@@ -30,7 +32,7 @@ class TimerFile(Result):
 @dataclass(frozen=True, slots=True)
 class TimerData(Result):
     """The timer as it is now, or after the run that was planned. `problem` is why it would not start the
-    jobs, and "" if it would. `removed` are the places that this run has emptied.
+    jobs, or has failed; else "". `removed` are the places that this run has emptied.
     """
 
     files: tuple[TimerFile, ...]
@@ -49,7 +51,8 @@ class TimerData(Result):
 class InstallTimerRequest:
     """Install the timer for `call` with the scheduler called `name`; if that is "", with one that is running.
 
-    `trusted` are the files and folders whose owners could make the timer run anything.
+    `trusted` are the files and folders whose owners could make the timer run anything. `update` gives the
+    alarm its addresses and jobs.
     """
 
     command: ClassVar[str] = "timer install"
@@ -58,6 +61,7 @@ class InstallTimerRequest:
     call: Call
     trusted: Sequence[Path]
     force: bool
+    update: Callable[[Alarm], None] = lambda _: None
 
     def perform(self, run: Execution) -> TimerData:
         """The timer of another scheduler is removed last, so that there never is none."""
@@ -67,6 +71,8 @@ class InstallTimerRequest:
         if not self.force:
             _require_ours(before)
             _require_of_root(self.trusted)
+        if not self._install_alarm(run, installed_call(texts.values())):
+            texts = chosen.texts(replace(self.call, alarm=""))
         files = tuple(TimerFile(chosen.name, *one) for one in texts.items())
         others = [one for one in before if one.scheduler != chosen.name]
         removed = tuple(one.place for one in others)
@@ -75,6 +81,27 @@ class InstallTimerRequest:
         chosen.install(texts)
         _remove(self.schedulers, others)
         return TimerData(files, removed, *chosen.obstacle() or ("", ""))
+
+    def _install_alarm(self, run: Execution, written: Call | None) -> bool:
+        """Whether the timer gets one. If not, it is installed all the same."""
+        if written is None or not written.alarm:
+            _warn_silent(run, "the line for cron is too long" if self.call.alarm else "HOME is not set")
+            return False
+        alarm = Alarm(Path(written.alarm).parent)
+        try:
+            if not self.force:
+                _require_of_root([folder for folder in alarm.script.parents if folder.exists()])
+            if not run.dry_run:
+                alarm.install(Path(self.call.config), self.call.environment["PATH"])
+                self.update(alarm)
+                _warn_silent(run, alarm.lack())
+        except Refused as error:
+            _warn_silent(run, error.message)
+        except OSError as error:
+            _warn_silent(run, f"cannot write to {alarm.folder}: {error.strerror}")
+        else:
+            return True
+        return False
 
     def _chosen(self) -> SystemScheduler:
         for one in self.schedulers:
@@ -96,14 +123,22 @@ class TimerStatusRequest:
 
     def perform(self, run: Execution) -> TimerData:
         """It changes nothing."""
-        del run
         files = _installed(self.schedulers)
         used = [one for one in self.schedulers if one.name in {file.scheduler for file in files}]
         if not used:
             return TimerData(
                 (), problem="no timer is installed for this user", hint="hasteward timer install"
             )
-        obstacle = next(filter(None, (one.obstacle() for one in used)), ("", ""))
+        call = installed_call(file.text for file in files)
+        problems = (problem_of(scheduler, call, with_jobs=True) for scheduler in used)
+        obstacle = next(filter(None, problems), ("", ""))
+        if call and os.access(call.alarm, os.R_OK):
+            _warn_silent(run, Alarm(Path(call.alarm).parent).lack())
+        elif call:
+            text = (
+                f"this timer tells nobody if it dies; install it again: {command_for('timer install', call)}"
+            )
+            run.warn("timer.outdated", text)
         # a file that somebody else wrote may hold a password
         shown = (one if MARK in one.text else TimerFile(one.scheduler, one.place, "") for one in files)
         return TimerData(tuple(shown), (), *obstacle)
@@ -124,7 +159,15 @@ class RemoveTimerRequest:
             _require_ours(files)
         if not run.dry_run:
             _remove(self.schedulers, files)
+            if alarm := Alarm.own():
+                alarm.remove()
         return TimerData((), tuple(one.place for one in files), dry_run=run.dry_run)
+
+
+def _warn_silent(run: Execution, why: str) -> None:
+    if why:
+        ping = "with ping_url in the configuration file, a monitor notices that"
+        run.warn("timer.silent", f"no message is sent if hasteward cannot start or is killed: {why}; {ping}")
 
 
 def _installed(schedulers: Sequence[SystemScheduler]) -> list[TimerFile]:

@@ -8,17 +8,28 @@ import os
 import secrets
 import shlex
 import shutil
+import signal
 from collections.abc import Iterator, Mapping
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Protocol
 
 from hasteward.adapters.programs import ProgramExit, run_program
 from hasteward.app import output_file
 from hasteward.builtin.hosts.timer import units
-from hasteward.domain.errors import DependencyError, RunFailed
+from hasteward.domain.errors import DependencyError, ExitCode, RunFailed
 
 _SECONDS = 120
-_TIMER = "hasteward.timer"
+_SERVICE, _TIMER = "hasteward.service", "hasteward.timer"
+
+
+@dataclass(frozen=True, slots=True)
+class UnitFailure:
+    """How the last run has ended. `status` is its exit status, and `log` the command that shows more."""
+
+    status: int
+    text: str
+    log: str
 
 
 class SystemScheduler(Protocol):
@@ -44,6 +55,9 @@ class SystemScheduler(Protocol):
     def obstacle(self) -> tuple[str, str] | None:
         """Why an installed timer would not start, and the remedy."""
 
+    def failure(self) -> UnitFailure | None:
+        """The last run, if the scheduler knows that it has failed."""
+
 
 def schedulers(environment: Mapping[str, str]) -> tuple[SystemScheduler, ...]:
     """Those of this user, the preferred one first."""
@@ -57,9 +71,12 @@ class Systemd:
 
     def __init__(self, environment: Mapping[str, str]) -> None:
         self._environment, self._system = environment, os.geteuid() == 0
+        # under sudo or cron the variable is missing, though the user's manager may be running
+        if not self._system and os.access(runtime := f"/run/user/{os.geteuid()}/systemd", os.F_OK):
+            self._environment = {"XDG_RUNTIME_DIR": str(Path(runtime).parent), **environment}
         own = Path(environment.get("XDG_CONFIG_HOME") or Path.home() / ".config", "systemd", "user")
         folder = Path("/etc/systemd/system") if self._system else own
-        self._service, self._timer = folder / "hasteward.service", folder / _TIMER
+        self._service, self._timer = folder / _SERVICE, folder / _TIMER
         self._systemctl = ["systemctl"] if self._system else ["systemctl", "--user"]
 
     def is_running(self) -> bool:
@@ -82,6 +99,7 @@ class Systemd:
         self._must("enable", _TIMER)
         if self.is_running():
             self._must("daemon-reload")
+            self._ask("reset-failed", _SERVICE)
             self._must("restart", _TIMER)
 
     def remove(self) -> None:
@@ -90,6 +108,7 @@ class Systemd:
             self._must("disable", *(["--now"] if self.is_running() else []), _TIMER)
         _unlink(self._timer, self._service)
         if self.is_running():
+            self._ask("reset-failed", _SERVICE)
             self._must("daemon-reload")
 
     def obstacle(self) -> tuple[str, str] | None:
@@ -97,11 +116,26 @@ class Systemd:
         if not self.is_running():
             return "systemd is not running, or not for this user", "the timer starts with systemd"
         for state in ("enabled", "active"):
-            if _run([*self._systemctl, f"is-{state}", _TIMER], self._environment).status != 0:
+            if self._ask(f"is-{state}", _TIMER).status != 0:
                 return f"{_TIMER} is not {state}", shlex.join([*self._systemctl, "enable", "--now", _TIMER])
         if not self._system and not Path("/var/lib/systemd/linger", getpass.getuser()).exists():
             return "the timer runs only while this user is logged in", "loginctl enable-linger"
         return None
+
+    def failure(self) -> UnitFailure | None:
+        """As long as the service is in the state ``failed``, which is until its next start."""
+        shown = self._ask("show", "--property=ActiveState,Result,ExecMainStatus", _SERVICE).output
+        unit = dict(line.partition("=")[::2] for line in shown.decode(errors="replace").splitlines())
+        if unit.get("ActiveState") != "failed":
+            return None
+        status, result = int(unit["ExecMainStatus"]), unit["Result"]
+        text = f"the last run of {_SERVICE} has failed ({result}, {status})"
+        log = shlex.join(["journalctl", *self._systemctl[1:], "--unit", _SERVICE, "--lines", "20"])
+        is_stopped = result == "timeout" or (result, status) == ("signal", signal.SIGTERM)
+        return UnitFailure(ExitCode.INTERRUPTED if is_stopped else status, text, log)
+
+    def _ask(self, *words: str) -> ProgramExit:
+        return _run([*self._systemctl, *words], self._environment)
 
     def _must(self, *words: str) -> None:
         _must([*self._systemctl, *words], self._environment)
@@ -115,8 +149,14 @@ class _Cron:
         return not {"cron", "crond"}.isdisjoint(_process_names())
 
     def obstacle(self) -> tuple[str, str] | None:
-        """Only the daemon can be missing."""
-        return None if self.is_running() else ("cron is not running", "start it")
+        """Only the daemon can be missing. With ``hidepid``, a user cannot tell."""
+        if self.is_running() or not os.access("/proc/1/comm", os.R_OK):
+            return None
+        return "cron is not running", "start it"
+
+    def failure(self) -> UnitFailure | None:
+        """Cron keeps no record."""
+        return None
 
 
 class CronFile(_Cron):

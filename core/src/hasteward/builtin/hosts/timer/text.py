@@ -26,7 +26,8 @@ def installed(data: TimerData, paint: Paint) -> Iterable[str]:
 def status(data: TimerData, paint: Paint) -> Iterable[str]:
     """Where the timer is, and whether it works."""
     if data.problem:
-        yield f"{paint.bad('No jobs are started')}: {data.problem}"
+        state = "The timer needs attention" if data.files else "No jobs are started"
+        yield f"{paint.bad(state)}: {data.problem}"
     else:
         yield f"{paint.good('The timer is on')}: {data.files[0].scheduler} starts the jobs when they are due"
     for one in data.files:

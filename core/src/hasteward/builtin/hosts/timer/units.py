@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Mapping
-from dataclasses import dataclass
+from collections.abc import Iterable, Mapping
+from contextlib import suppress
+from dataclasses import dataclass, replace
 
+from hasteward.builtin.hosts.alarm.folder import SCRIPT
 from hasteward.domain.errors import InvalidInput
 
 #: by this, a file or a line is known as ours
@@ -15,6 +17,7 @@ MARK = "# written by hasteward timer install"
 _LONGEST_COMMAND = 990
 #: a line cannot hold these, and the kinds of cron disagree about a backslash
 _UNFIT = re.compile(r"[\x00-\x1f\x7f\\\ud800-\udfff]")
+_AFTER = ("network-online.target", "remote-fs.target", "docker.service", "podman-restart.service")
 
 TIMER = f"""\
 {MARK}
@@ -33,13 +36,22 @@ WantedBy=timers.target
 
 @dataclass(frozen=True, slots=True)
 class Call:
-    """What the timer starts, and with which variables."""
+    """What the timer starts, and with which variables. The script `alarm` follows it, and the units `after`
+    come before it.
+    """
 
     argv: tuple[str, ...]
     environment: Mapping[str, str]
+    alarm: str = ""
+    after: tuple[str, ...] = ()
+
+    @property
+    def config(self) -> str:
+        """The configuration file."""
+        return self.argv[-1]
 
     def __post_init__(self) -> None:
-        for word in (*self.argv, *self.environment.values()):
+        for word in (*self.argv, self.alarm, *self.environment.values()):
             if _UNFIT.search(word):
                 raise InvalidInput(
                     f"a timer cannot hold {word!a}: it has a backslash, a control character or no UTF-8",
@@ -50,18 +62,23 @@ class Call:
 
 def service(call: Call, *, system: bool) -> str:
     """The service, of the system or of a user."""
-    program, *arguments = call.argv
-    words = [program, *(word.replace("$", "$$") for word in arguments)]
     lines = [
         MARK,
         "[Unit]",
         "Description=Jobs of hasteward that are due",
-        *(["Wants=network-online.target", "After=network-online.target"] if system else []),
+        *(["Wants=network-online.target", f"After={' '.join((*_AFTER, *call.after))}"] if system else []),
         "",
         "[Service]",
         "Type=oneshot",
         *(f"Environment={_quoted(f'{name}={value}')}" for name, value in call.environment.items()),
-        f"ExecStart={' '.join(map(_quoted, words))}",
+        "# just after a boot, also the databases that systemd cannot wait for need time to start",
+        "ExecStartPre=-/bin/sh -c 'IFS=. read -r up _ </proc/uptime; [ $$up -ge 120 ] || sleep 120'",
+        f"ExecStart={_command(*call.argv)}",
+        *([f"ExecStopPost=-{_command('/bin/sh', call.alarm)}"] if call.alarm else []),
+        "# a run that was stopped is made up for",
+        "SuccessExitStatus=130 SIGTERM",
+        "# if the kernel kills a program that hasteward has started, only that job fails",
+        "OOMPolicy=continue",
         "# only hasteward is told to stop; it ends what it has started, and cleans up",
         "KillMode=mixed",
         "TimeoutStopSec=5min",
@@ -74,6 +91,10 @@ def service(call: Call, *, system: bool) -> str:
     return "\n".join(lines) + "\n"
 
 
+def _command(program: str, *arguments: str) -> str:
+    return " ".join(map(_quoted, [program, *(word.replace("$", "$$") for word in arguments)]))
+
+
 def _quoted(word: str) -> str:
     escaped = word.replace("%", "%%").replace('"', '\\"')
     return escaped if re.fullmatch(r"[\w@%+=:,./-]+", word, re.ASCII) else f'"{escaped}"'
@@ -82,12 +103,27 @@ def _quoted(word: str) -> str:
 def cron_line(call: Call, user: str = "") -> str:
     """One line; `user` is for /etc/cron.d. The variables are part of it, so that no other line gets them."""
     variables = (f"{name}={shlex.quote(value)}" for name, value in call.environment.items())
+    alarm = [f"; /bin/sh {shlex.quote(call.alarm)} $?"] if call.alarm else []
     # shlex leaves a % without quotes, and cron takes the backslash away in either case
-    command = " ".join([*variables, "nice", shlex.join(call.argv), MARK]).replace("%", "\\%")
+    command = " ".join([*variables, "nice", shlex.join(call.argv), *alarm, MARK]).replace("%", "\\%")
     if len(command.encode()) > _LONGEST_COMMAND:
+        if alarm:  # backups without an alarm are better than none
+            return cron_line(replace(call, alarm=""), user)
         raise InvalidInput(
             f"the command is longer than the {_LONGEST_COMMAND} bytes that cron takes",
             hint="run this again with a shorter PATH",
             code="timer.invalid",
         )
     return " ".join(filter(None, ["*/5 * * * *", user, command])) + "\n"
+
+
+def installed_call(texts: Iterable[str]) -> Call | None:
+    """The call in the texts of a timer, without variables; None unless they are as hasteward writes them."""
+    for text in (text for text in texts if MARK in text):
+        unit = " ".join(re.findall(r"^Exec(?:Start|StopPost)=(.*)", text, re.MULTILINE))
+        with suppress(ValueError, InvalidInput):
+            words = shlex.split(unit.replace("%%", "%").replace("$$", "$") or text.replace("\\%", "%"))
+            alarm = next((word for word in words if word.endswith(f"/{SCRIPT}")), "")
+            if argv := words[words.index("-P") - 1 : words.index("--config") + 2]:
+                return Call(tuple(argv), {}, alarm)
+    return None

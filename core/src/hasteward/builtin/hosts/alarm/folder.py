@@ -1,0 +1,116 @@
+"""The alarm's private folder. The script, ``alarm.sh``, describes the files in it."""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import shlex
+import shutil
+import sys
+from collections.abc import Mapping
+from contextlib import suppress
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from hasteward.adapters.files import atomic_file
+from hasteward.app.state import state_folder
+
+if TYPE_CHECKING:
+    from hasteward.config.resolve import Settings
+
+SCRIPT = "alarm.sh"
+#: where sendmail is
+_SBIN = "/usr/sbin"
+
+
+@dataclass(frozen=True, slots=True)
+class Alarm:
+    """The alarm of a user's timer. Methods that write raise OSError."""
+
+    folder: Path
+
+    @classmethod
+    def own(cls) -> Alarm | None:
+        """That of this user, installed or not; None without a home."""
+        folder = state_folder("alarm")
+        return cls(folder) if folder else None
+
+    @property
+    def script(self) -> Path:
+        """What the timer runs."""
+        return self.folder / SCRIPT
+
+    def install(self, config: Path, search_path: str) -> None:
+        """Write the script. What was told is kept, so that people hear when it is well again."""
+        (self.folder / "routes").mkdir(parents=True, exist_ok=True)
+        self.folder.chmod(0o700)
+        variables = {
+            "python": sys.executable,
+            "config": str(config),
+            "flag": shlex.join(["--config", str(config)]),
+            "PATH": f"{search_path}:/usr/bin:/bin:{_SBIN}",
+        }
+        head = "".join(f"{name}={shlex.quote(value)}\n" for name, value in variables.items())
+        self._write(SCRIPT, f"{head}\n{Path(__file__).with_name(SCRIPT).read_text(encoding='utf-8')}")
+        self._write("config", str(config))
+        for name in ("broken", "addresses"):
+            (self.folder / name).unlink(missing_ok=True)
+
+    def remove(self) -> None:
+        """Delete it, with its copies of the addresses."""
+        shutil.rmtree(self.folder, ignore_errors=True)
+
+    def watches(self, config: Path | None) -> bool:
+        """Whether it is installed for this file."""
+        return config is not None and self._read("config") == str(config.absolute())
+
+    def set_addresses(self, settings: Settings) -> None:
+        """Follow the settings. Raises InvalidInput for a wrong address, and keeps the former ones."""
+        notify = settings.items("notify") if "notify" in settings else ()
+        ping = settings.text("ping_url") if "ping_url" in settings else ""
+        digest = hashlib.sha256(ascii((notify, ping)).encode()).hexdigest()
+        if digest == self._read("addresses"):
+            return
+        from hasteward.builtin.hosts.alarm.routes import routes
+
+        wanted = routes(notify, ping)
+        for name, text in wanted.items():
+            self._write(f"routes/{name}", text)
+        for route in self.folder.glob("routes/*"):
+            if route.name not in wanted:
+                route.unlink()
+        self._write("addresses", digest)
+
+    def set_jobs(self, titles: Mapping[str, str]) -> None:
+        """The jobs by the names of their history files. Only backups have a title."""
+        self._write("jobs", "".join(f"{file} {' '.join(title.split())}\n" for file, title in titles.items()))
+
+    def set_observed(self) -> None:
+        """The observers of this run will hear of its end. If this fails, an error is just told twice."""
+        with suppress(OSError):
+            (self.folder / "observed").touch()
+
+    def death(self) -> str:
+        """What the script has found: ``broken``, ``killed``, or ""."""
+        return next((state for state in ("broken", "killed") if os.access(self.folder / state, os.F_OK)), "")
+
+    def lack(self) -> str:
+        """Why it would reach nobody; "" if it would. A monitor also notices a ping that does not come."""
+        kinds = {route.suffix for route in self.folder.glob("routes/*")}
+        if not kinds:
+            return "notify has no address for mail, ntfy or json://"
+        path = os.pathsep.join([*os.get_exec_path(), _SBIN])
+        programs = ("curl", "sendmail") if ".localmail" in kinds else ("curl",)
+        can_send = any(shutil.which(program, path=path) for program in programs)
+        return "" if can_send or ".ping" in kinds else "curl is not installed"
+
+    def _read(self, name: str) -> str | None:
+        with suppress(OSError):
+            return os.fsdecode((self.folder / name).read_bytes())
+        return None
+
+    def _write(self, name: str, text: str) -> None:
+        if text != self._read(name):
+            with atomic_file(self.folder / name) as file:
+                file.write(os.fsencode(text))
