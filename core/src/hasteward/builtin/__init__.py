@@ -13,6 +13,7 @@ DEFAULT_PLUGINS = (
     "hasteward.builtin.restore",
     "hasteward.builtin.verify",
     "hasteward.builtin.export",
+    "hasteward.builtin.accept",
     "hasteward.builtin.status",
     "hasteward.builtin.backups",
     "hasteward.builtin.kept",

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from itertools import pairwise
+from typing import Any
 
 from hasteward.domain.manifest import MAX_PARTS, Manifest
 
@@ -11,6 +12,12 @@ from hasteward.domain.manifest import MAX_PARTS, Manifest
 _FEW = 12
 #: of a longer history, so many of the largest losses of size are read
 _LOSSES = 4
+
+
+def databases_in(catalog: Mapping[str, Any]) -> frozenset[str] | None:
+    """The databases that the catalog of a manifest names; None if its engine has none."""
+    named = catalog.get("databases", catalog.get("schemas"))
+    return frozenset(map(str, named)) if isinstance(named, dict | list) else None
 
 
 def holds(manifest: Manifest, databases: Sequence[str], table: str) -> bool | None:

@@ -8,13 +8,14 @@ A tree (``proof=tree-1``) is saved first, and gets its manifest only if it is co
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterable, Sequence
+import functools
+from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 from hasteward.domain import order, records, series
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.gaps import BackupGap
+from hasteward.domain.gaps import NO_GAPS, BackupGap, StoredGap, accepted_ids, stored_gaps
 from hasteward.domain.manifest import Manifest
 from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.tags import Snapshot, SnapshotTags, SnapshotType
@@ -33,7 +34,7 @@ _SIMILAR = 2
 
 
 #: types of snapshots that are about the repository
-RECORDS = frozenset({SnapshotType.CHECK, SnapshotType.DAMAGE, SnapshotType.RETIRED})
+RECORDS = frozenset({SnapshotType.CHECK, SnapshotType.DAMAGE, SnapshotType.RETIRED, SnapshotType.ACCEPTED})
 #: types of snapshots that hold no data
 BESIDE = frozenset({SnapshotType.MANIFEST, SnapshotType.VERDICT, *RECORDS})
 
@@ -170,7 +171,44 @@ def entries(snapshots: Sequence[Snapshot], now: datetime | None = None) -> list[
         key=lambda entry: (entry.position, entry.snapshot.made or entry.snapshot.time, entry.snapshot.id),
         reverse=True,
     )
-    return _completed(found, records.known_damage(snapshots))
+    found = _completed(found, records.known_damage(snapshots))
+    stored = {
+        manifest.id: stored_gaps(manifest)
+        for manifest in manifests.values()
+        if manifest.tags.incomplete or manifest.tags.gaps not in {"", NO_GAPS}
+    }
+    return _with_gaps(found, stored, accepted_ids(snapshots)) if stored else found
+
+
+def _with_gaps(
+    found: Sequence[SnapshotEntry], stored: Mapping[str, tuple[StoredGap, ...]], accepted: frozenset[str]
+) -> list[SnapshotEntry]:
+    """`stored` is by the id of the manifest. If the last backup without a gap is damaged or not in this
+    repository, the one before it takes its place.
+    """
+    sound: dict[str, dict[str, SnapshotEntry]] = {}
+    for entry in found:
+        if entry.proven and not entry.damaged:
+            sound.setdefault(entry.snapshot.path, {})[entry.snapshot.tags.run] = entry
+
+    @functools.cache
+    def shown(gap: StoredGap, path: str, identity: str, selection: str) -> BackupGap:
+        by_run = sound.get(path, {}) if gap.good_time else {}
+        before = (
+            entry
+            for entry in by_run.values()
+            if int(entry.snapshot.time.timestamp()) <= gap.good_time
+            if (entry.snapshot.tags.identity, entry.snapshot.tags.selection) == (identity, selection)
+            if all(other.key != gap.key for other in stored.get(entry.manifest_id, ()))
+        )
+        good = by_run.get(gap.good_run) or next(before, None)
+        return gap.shown(accepted, good.snapshot if good else None)
+
+    def completed(entry: SnapshotEntry) -> SnapshotEntry:
+        series = entry.snapshot.path, entry.snapshot.tags.identity, entry.snapshot.tags.selection
+        return replace(entry, gaps=tuple(shown(gap, *series) for gap in stored[entry.manifest_id]))
+
+    return [completed(entry) if entry.manifest_id in stored else entry for entry in found]
 
 
 def _completed(found: Sequence[SnapshotEntry], damage: records.KnownDamage | None) -> list[SnapshotEntry]:

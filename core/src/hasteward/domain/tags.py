@@ -34,6 +34,8 @@ class SnapshotType(StrEnum):
     #: no more backups are expected of the cluster in `subject`. It has no tag `engine`, because earlier
     #: versions would take it for a backup.
     RETIRED = "retired"
+    #: the gaps in `settles` of the cluster in `subject` are accepted; it has no tag `engine` either
+    ACCEPTED = "accepted"
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,7 +50,8 @@ class SnapshotTags:
     `host` and `version` are the machine and the hasteward that made a backup; `schedule` is when the next
     ones are due, in `zone`, and `schedule_name` the job that makes them. See `text_tag` for their encoding.
     `incomplete` names the databases that a restore or a migration was changing, encoded like a selection.
-    Only manifests have `follows`; see `domain.order`.
+    Only manifests have `follows` (see `domain.order`), `gaps` (see `domain.gaps`) and `databases`: those in
+    the backup, encoded like a selection, if the engine has announced them and they are not too many.
     """
 
     engine: str
@@ -76,6 +79,8 @@ class SnapshotTags:
     schedule_name: str = ""
     incomplete: str = ""
     follows: str = ""
+    gaps: str = ""
+    databases: str = ""
 
     def pairs(self) -> list[str]:
         """``key=value`` strings in a fixed order, without empty values."""

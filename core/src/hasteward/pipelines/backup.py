@@ -8,7 +8,7 @@ For a tree the order is the other way round; see `hasteward.ports.tree`.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import cached_property
@@ -17,15 +17,16 @@ from typing import cast
 from hasteward import __version__
 from hasteward.domain.capability import Capability, Feature
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import HastewardError, InvalidInput, RunFailed, SourceLost, Unproven
+from hasteward.domain.contents import databases_in
+from hasteward.domain.errors import InvalidInput, RunFailed, SourceLost, Unproven
 from hasteward.domain.events import PhaseStarted, Progress, StepDone, Warned
+from hasteward.domain.gaps import NO_GAPS, BackupGap, gaps_tag
 from hasteward.domain.identity import from_tag, to_tag
 from hasteward.domain.manifest import Manifest, covers
 from hasteward.domain.order import IN_ORDER, follows_tag
 from hasteward.domain.reading import Unread, why_not
 from hasteward.domain.records import known_damage
 from hasteward.domain.selection import WHOLE, Selection
-from hasteward.domain.shrink import has_shrunk, usual_size
 from hasteward.domain.snapshot import (
     PROOF,
     Snapshot,
@@ -40,6 +41,7 @@ from hasteward.domain.tags import NO_DATA, TREE_PROOF, selection_of, selection_t
 from hasteward.domain.units import some_of
 from hasteward.pipelines.approval import guarded, sharing_host
 from hasteward.pipelines.catalog import incomplete_in
+from hasteward.pipelines.gaps import Baseline, Comparison
 from hasteward.pipelines.manifests import encode, read_manifest
 from hasteward.pipelines.owner import identifiers, read_identity
 from hasteward.plugins import Engine
@@ -50,6 +52,9 @@ from hasteward.ports.tree import DAMAGED_PARENT, TreeRepository, Walk
 _PROGRESS_SECONDS = 0.2
 #: how often a dump begins again because its member has left the cluster
 _RESTARTS = 2
+#: characters of the tag `databases`, which every listing has to read
+_DATABASES = 2000
+_UNKNOWN = Baseline()
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +62,7 @@ class BackupOptions:
     """`type` is ``backup`` or ``diverged``; for the latter, `instance` is the ordinal of the member.
 
     `source` is the member to dump for a backup of the whole cluster; None lets the engine choose. `schedule`
-    and `schedule_name` are recorded; see `SnapshotTags`. `usual_size` is as in `save`.
+    and `schedule_name` are recorded; see `SnapshotTags`. For the last three fields see `Baseline`.
     """
 
     type: SnapshotType = SnapshotType.BACKUP
@@ -68,6 +73,8 @@ class BackupOptions:
     schedule: str = ""
     schedule_name: str = ""
     usual_size: int | None = None
+    baseline: str = ""
+    accepted: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,6 +99,9 @@ class BackupResult:
     incomplete: tuple[str, ...] = ()
     left_out: tuple[str, ...] = ()
     changing: tuple[str, ...] = ()
+    gaps: tuple[BackupGap, ...] = ()
+    dropped: tuple[str, ...] = ()
+    baseline: str = ""
 
 
 def backup(
@@ -151,7 +161,7 @@ def save_dump(
         tags_of(context, cluster, options.type, layout.format),
         reason=options.reason,
         identity=to_tag(identifiers(engine, context, cluster) if identity is None else identity),
-        selection=selection_tag(layout.selection + selection.included, layout.excluded + selection.excluded),
+        selection=selection.tag(layout),
         data=NO_DATA if empty else "",
         host=text_tag(context.run.host),
         version=__version__,
@@ -171,14 +181,17 @@ def save_dump(
         able = layout.tree_format and hasattr(repository, "save_tree")
         trees = _Trees(sink, layout.tree_format) if able else None
         asked = DumpOptions(member, trees, selection, sink.flag_incomplete, earlier)
-        return spec.dump(context=context, cluster=cluster, sink=sink, options=asked)
+        asked = replace(asked, announce=sink.announce, expected=sink.comparison.expected)
+        reporting = replace(context, reporter=sink.comparison)
+        return spec.dump(context=reporting, cluster=cluster, sink=sink, options=asked)
 
+    known = Baseline(options.usual_size, options.baseline, options.accepted)
     for _ in range(_RESTARTS if member is None else 0):
         try:
-            return save(context, repository, path, tags, produce, usual=options.usual_size)
+            return save(context, repository, path, tags, produce, known=known)
         except SourceLost as error:
             context.reporter.emit(Warned(error.code, f"{error.message}; the dump begins again"))
-    return save(context, repository, path, tags, produce, usual=options.usual_size)
+    return save(context, repository, path, tags, produce, known=known)
 
 
 def tags_of(
@@ -205,31 +218,28 @@ def save(
     produce: Callable[[_Sink], DumpProof],
     *,
     time: datetime | None = None,
-    usual: int | None = None,
+    known: Baseline = _UNKNOWN,
 ) -> BackupResult:
     """Save what `produce` writes as a snapshot at `path`, which exists only if all of it was proven.
 
-    Its time is the start of the run, or `time` if the data is older. If the caller knows the `usual` size,
-    the earlier snapshots are listed only for a dump that is much smaller; they alone can raise the alarm.
+    Its time is the start of the run, or `time` if the data is older.
     """
     time = time or context.run.started
     tags = replace(tags, zone=tags.zone or context.run.zone)
     begun = context.clock.monotonic()
     with contextlib.ExitStack() as stack:
-        if usual is None:
+        if known.usual_size is None:
             repository.prefetch("snapshots")
-        sink = _Sink(context, repository, stack, path=path, tags=tags, time=time, listing=usual is None)
+        sink = _Sink(context, repository, stack, path=path, tags=tags, time=time, known=known)
+        comparison = sink.comparison
         proof = produce(sink)
         if proof.planned_only:
             return BackupResult("", "", path, proof.member, 0, 0, 0, 0.0, dry_run=True)
-        saved, manifest, listed = sink.commit(proof)
+        saved, manifest = sink.commit(proof)
         context.reporter.emit(StepDone("proof", f"snapshot {saved.snapshot_id[:8]} is saved"))
-        if listed is None:
-            is_usual = usual is not None and not has_shrunk(saved.size, usual)
-            listed = () if is_usual else _listed(context, repository) or ()
         seconds = context.clock.monotonic() - begun
-        shrunk_from = _shrunk_from(context, listed, tags, path, saved)
-        _warn_of_damage(context, listed)
+    comparison.finish()
+    _warn_of_damage(context, comparison.seen)
     if loading := sorted({*sink.incomplete} - {*sink.left_out, *sink.changing}):
         context.reporter.emit(Warned("backup.incomplete", incomplete_in(saved.snapshot_id, loading)))
     return BackupResult(
@@ -241,21 +251,14 @@ def save(
         added=saved.added,
         sections=len(proof.sections),
         seconds=round(seconds, 3),
-        shrunk_from=shrunk_from,
+        shrunk_from=comparison.shrunk_from,
         incomplete=sink.incomplete,
         left_out=sink.left_out,
         changing=sink.changing,
+        gaps=comparison.gaps,
+        dropped=comparison.dropped,
+        baseline=comparison.baseline,
     )
-
-
-def _listed(context: EngineContext, repository: Repository) -> Sequence[Snapshot] | None:
-    """The snapshots. The dump is proven, so a failure to list them is only a warning."""
-    try:
-        return repository.snapshots()
-    except HastewardError as error:
-        text = f"the size could not be compared with earlier backups: {error.message}"
-        context.reporter.emit(Warned("backup.not_compared", text))
-        return None
 
 
 def _warn_of_damage(context: EngineContext, listed: Sequence[Snapshot]) -> None:
@@ -267,28 +270,6 @@ def _warn_of_damage(context: EngineContext, listed: Sequence[Snapshot]) -> None:
             " may need the damaged data too: `hasteward check` tells"
         )
         context.reporter.emit(Warned("repository.damaged", text))
-
-
-def _shrunk_from(
-    context: EngineContext, listed: Sequence[Snapshot], tags: SnapshotTags, path: str, saved: Saved
-) -> int | None:
-    """The usual size of its series, if the new dump is much smaller. The snapshot is kept: it is complete,
-    only suspicious.
-    """
-    wanted = SnapshotFilter(tags.engine, tags.namespace, tags.cluster, tags.type, path)
-    alike = [one for one in entries(listed) if one.snapshot.tags.selection == tags.selection]
-    # the size of a stream of files includes their headers
-    is_tree = any(one.is_tree for one in listed if one.id == saved.snapshot_id)
-    alike = [one for one in alike if one.snapshot.is_tree == is_tree]
-    usual = usual_size(alike, wanted, saved.snapshot_id, from_tag(tags.identity))
-    if not has_shrunk(saved.size, usual):
-        return None
-    text = (
-        f"the dump has {saved.size} bytes, but {usual} are usual for {path}; if this is not expected,"
-        " check the database before older backups are removed"
-    )
-    context.reporter.emit(Warned("backup.shrunk", text))
-    return usual
 
 
 def _manifest(context: EngineContext, tags: SnapshotTags, path: str, proof: DumpProof) -> Manifest:
@@ -320,7 +301,7 @@ class _Sink:
 
     The manifest is written last, but restic needs half a second to open the repository, so it starts now as
     well. If that restic exits during the dump, the dump stops at once instead of hours later. Neither
-    snapshot exists before its commit. With `listing`, the manifest records the order of the backups.
+    snapshot exists before its commit. Unless a size is `known`, the manifest records the order of backups.
     """
 
     def __init__(
@@ -332,17 +313,24 @@ class _Sink:
         path: str,
         tags: SnapshotTags,
         time: datetime,
-        listing: bool,
+        known: Baseline,
     ) -> None:
         self._context, self._repository, self._stack = context, repository, stack
         self._path, self._tags, self._time = path, tags, time
-        self._follows = IN_ORDER if listing and tags.type == SnapshotType.BACKUP else ""
+        self._follows = IN_ORDER if known.usual_size is None and tags.type == SnapshotType.BACKUP else ""
+        self._gaps, self._databases = NO_GAPS, ""
+        self.comparison = Comparison(context, repository, known, tags=tags, path=path, time=time)
         self._shown = 0.0
         self._tree: Saved | None = None
         self.position = 0
         self.incomplete: tuple[str, ...] = ()
         self.left_out: tuple[str, ...] = ()
         self.changing: tuple[str, ...] = ()
+
+    def announce(self, databases: Sequence[str]) -> None:
+        """Implements `DumpOptions.announce`."""
+        if "_proving" not in vars(self):
+            self._databases = _databases_tag(databases)
 
     def flag_incomplete(self, databases: Sequence[str]) -> None:
         """Implements `DumpOptions.flag_incomplete`."""
@@ -383,8 +371,11 @@ class _Sink:
 
     @cached_property
     def _proving(self) -> SaveStream:
-        tags = replace(self._tags, type=SnapshotType.MANIFEST, follows=self._follows)
-        return self._begin(manifest_path(self._path), tags)
+        return self._begin(manifest_path(self._path), self._manifest_tags())
+
+    def _manifest_tags(self) -> SnapshotTags:
+        tags = replace(self._tags, type=SnapshotType.MANIFEST)
+        return replace(tags, follows=self._follows, gaps=self._gaps, databases=self._databases)
 
     def write(self, data: bytes | memoryview) -> None:
         stream, proving = self._data, self._proving
@@ -399,6 +390,8 @@ class _Sink:
     def save_tree(self, tree_format: str, paths: Sequence[str], exclude: Sequence[str]) -> None:
         """Let restic read the files, instead of `write`."""
         self._tags = replace(self._tags, format=tree_format)
+        if self._tree is not None:
+            self._abandon_tree()
         try:
             self._walk(Walk(paths, exclude, _parent(self._repository.snapshots(), self._tags, self._path)))
         except RunFailed as error:
@@ -406,13 +399,16 @@ class _Sink:
                 raise
             text = "so all files are read again; this one may need damaged data too: `hasteward check` tells"
             self._context.reporter.emit(Warned("repository.damaged", f"{error.message}, {text}"))
-            # as another run: a manifest of the same one would also prove the snapshot of the first try
-            self._stack.close()
-            del self._proving
-            self._tags = replace(self._tags, run=f"{self._tags.run}-2")
+            self._abandon_tree()
             self._walk(Walk(paths, exclude, parent=""))
         # only the listing has the id of the tree
         self._repository.prefetch("snapshots")
+
+    def _abandon_tree(self) -> None:
+        """Go on as another run: a manifest of the same one would also prove the snapshot of the first try."""
+        self._stack.close()
+        del self._proving
+        self._tags = replace(self._tags, run=f"{self._tags.run}-2")
 
     def _walk(self, walk: Walk) -> None:
         tags, proving = replace(self._tags, proof=TREE_PROOF, path=self._path), self._proving
@@ -425,8 +421,8 @@ class _Sink:
             walk, tags, self._time, stall_seconds=self._context.tuning.stall_seconds, tell=tell
         )
 
-    def commit(self, proof: DumpProof) -> tuple[Saved, Saved, Sequence[Snapshot] | None]:
-        """Make it a backup. Returns the data, the manifest, and all snapshots if they had to be listed."""
+    def commit(self, proof: DumpProof) -> tuple[Saved, Saved]:
+        """Make it a backup. Returns the data and the manifest."""
         context, manifest = self._context, _manifest(self._context, self._tags, self._path, proof)
         if self._tree is not None:
             saved, listed = self._tree, self._repository.snapshots()
@@ -435,28 +431,31 @@ class _Sink:
                 raise Unproven(f"snapshot {saved.snapshot_id[:8]} is not listed", code="proof.no_snapshot")
             context.reporter.emit(Progress("dump", saved.size, saved.size))
             context.reporter.emit(PhaseStarted("proof", "every file was read; writing the manifest"))
-            self._record_order(listed)
-            return saved, self._prove(replace(manifest, size=saved.size, tree=tree)), listed
+            self.comparison.listed = listed
+            self._compare(saved.size, proof)
+            return saved, self._prove(replace(manifest, size=saved.size, tree=tree))
         if self.position == 0 or not covers(proof.sections, self.position):
             raise Unproven("the sections that were proven do not cover what was written", code="proof.gap")
         self._data.end()
         context.reporter.emit(Progress("dump", self.position, self.position))
         context.reporter.emit(PhaseStarted("proof", "every section is proven; writing the manifest"))
-        earlier = None
-        if self._follows:
-            self._record_order(earlier := _listed(context, self._repository))
-            earlier = earlier or ()
+        self._compare(self.position, proof)
         proven = self._prove(manifest)
-        return self._data.commit(), proven, earlier
+        return self._data.commit(), proven
 
-    def _record_order(self, listed: Sequence[Snapshot] | None) -> None:
-        """The manifest was begun with the usual tag. If that is not true, it begins again."""
-        follows = "" if listed is None else follows_tag(listed, self._tags, self._path, self._time)
-        if self._follows in {"", follows}:
-            return
-        self._follows = follows
-        del self._proving
-        if follows:
+    def _compare(self, size: int, proof: DumpProof) -> None:
+        """The manifest was begun with the usual tags. If they are not true, it begins again."""
+        comparison, databases = self.comparison, databases_in(proof.catalog)
+        begun = self._manifest_tags()
+        comparison.conclude(size, databases, self._tags.incomplete, is_tree=self._tree is not None)
+        self._gaps = gaps_tag(comparison.stored)
+        self._databases = self._databases and _databases_tag(databases or ())
+        if self._follows:
+            listed = comparison.listed
+            self._follows = "" if listed is None else follows_tag(listed, self._tags, self._path, self._time)
+        if self._manifest_tags() != begun:
+            del self._proving
+        if self._follows not in {"", IN_ORDER}:
             text = (
                 f"an earlier backup of {self._path} is dated in the future, so a clock was or is wrong (here"
                 f" it is {self._time:%Y-%m-%d %H:%M} UTC); this backup counts as the newest"
@@ -478,6 +477,11 @@ class _Trees:
 
     def save(self, paths: Sequence[str], exclude: Sequence[str] = ()) -> None:
         self.sink.save_tree(self.format, paths, exclude)
+
+
+def _databases_tag(databases: Iterable[str]) -> str:
+    tag = selection_tag(databases)
+    return tag if len(tag) <= _DATABASES else ""
 
 
 def _parent(listed: Sequence[Snapshot], tags: SnapshotTags, path: str) -> str:

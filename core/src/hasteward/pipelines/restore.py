@@ -11,6 +11,7 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.domain.events import Event, StepDone, Warned
+from hasteward.domain.gaps import BackupGap
 from hasteward.domain.identity import Identity, describe
 from hasteward.domain.manifest import Manifest
 from hasteward.domain.plan import Plan
@@ -240,7 +241,11 @@ class _Restore:
     def completed(self, plan: Plan, entry: SnapshotEntry, lost: tuple[str, ...]) -> Plan:
         """The engine's plan with what only core knows."""
         options = self.request.options
-        notes = [*plan.notes, *elsewhere.notes(entry.snapshot, self.cluster, options)]
+        notes = [
+            *plan.notes,
+            *elsewhere.notes(entry.snapshot, self.cluster, options),
+            *map(_gap_note, entry.gaps),
+        ]
         if entry.forecast is not None and not options.table:
             expected = f"{duration(entry.forecast)} for the whole backup"
             notes.append(f"expected duration: {expected}, estimated from hasteward verify")
@@ -252,6 +257,14 @@ class _Restore:
     def record_origin(self, chosen: SnapshotEntry) -> None:
         if self.owner and self.request.lineage and not self.request.options.only_adds:
             self.owner.record_origin(chosen.snapshot, self.request.lineage)
+
+
+def _gap_note(gap: BackupGap) -> str:
+    text = f"this backup has {'an accepted' if gap.accepted else 'a'} gap: {gap.text}"
+    if gap.last_without_time:
+        text += f"; the last one without it is of {gap.last_without_time:%Y-%m-%d %H:%M} UTC"
+        text += f" (--snapshot {gap.last_without[:8]})"
+    return text
 
 
 def _earlier_backup(repository: Repository, taken: SnapshotEntry, command: str) -> str:

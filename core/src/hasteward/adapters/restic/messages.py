@@ -90,7 +90,7 @@ class SnapshotDocument(BaseModel):
     original: str = ""
 
     #: the others are for records, which are about the repository
-    OUR_TAGS: ClassVar[tuple[str, ...]] = ("engine=", "type=check", "type=retired")
+    OUR_TAGS: ClassVar[tuple[str, ...]] = ("engine=", "type=check", "type=retired", "type=accepted")
 
     @property
     def ours(self) -> bool:

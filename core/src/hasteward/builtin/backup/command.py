@@ -98,8 +98,9 @@ def _surrounded(request: BackupRequest | NativeBackupRequest, inputs: Inputs) ->
 
 
 def _work(inputs: Inputs) -> Work:
-    from hasteward.builtin.backup.request import BackupRequest, NativeBackupRequest
+    from hasteward.builtin.backup.request import BackupRequest, ContinuedBackupRequest, NativeBackupRequest
     from hasteward.builtin.backup.text import backup
+    from hasteward.domain.gaps import split_ids
 
     cluster, instance = inputs.cluster(), inputs.settings.integer("instance")
     dumps = inputs.settings.text("method") == "dump"
@@ -114,7 +115,9 @@ def _work(inputs: Inputs) -> Work:
     if dumps:
         schedule = _schedule(inputs.settings), inputs.settings.text("schedule_name")
         usual = inputs.settings.integer("usual_size")
-        request = BackupRequest(cluster, inputs.repository(), instance, inputs.selection(), *schedule, usual)
+        asked = cluster, inputs.repository(), instance, inputs.selection(), *schedule, usual
+        known = inputs.settings.text("baseline"), tuple(sorted(split_ids(inputs.settings.items("accepted"))))
+        request = ContinuedBackupRequest(*asked, *known) if any(known) else BackupRequest(*asked)
         return Work(_surrounded(request, inputs), backup)
     if instance is not None:
         raise InvalidInput(
@@ -144,8 +147,8 @@ COMMAND = Command(
     ),
     exit_codes={
         **WORK_CODES,
-        ExitCode.PARTIAL: "saved and proven, but much smaller than earlier backups, or with an incomplete"
-        " database",
+        ExitCode.PARTIAL: "saved and proven, but much smaller than earlier backups, without data that they"
+        " had, or with an incomplete database",
         ExitCode.REPOSITORY_LOCKED: "the repository is locked",
         ExitCode.UNPROVEN: "not proven, nothing saved",
     },

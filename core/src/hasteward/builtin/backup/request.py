@@ -3,18 +3,20 @@
 from __future__ import annotations
 
 import shlex
+from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.app import rights
 from hasteward.app.document import Result
-from hasteward.app.gaps import GapData, gap_facts
+from hasteward.app.gaps import GapData, gap_facts, gaps_data
 from hasteward.app.report import error_data
 from hasteward.app.results import ClusterData, ErrorData, PlanData
 from hasteward.app.space import after_writing
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, RunFailed
+from hasteward.domain.gaps import INCOMPLETE, SHRUNK
 from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.snapshot import SnapshotType
 from hasteward.domain.units import size, some_of
@@ -49,6 +51,9 @@ class BackupData(Result):
     `incomplete` are the databases for which this backup is not ``latest`` (exit status 5). Those in
     `left_out` are not in it, because migrations kept breaking their dump; those in `changing` may lack the
     rows of tables that were truncated or replaced all the time; a restore has marked the others as loading.
+
+    One of the `gaps` that is `lost` gives exit status 5 too; an accepted gap never does. `dropped` are the
+    databases that have gone since the last backup. `baseline` is for ``--baseline`` of the next.
     """
 
     cluster: ClusterData
@@ -74,13 +79,19 @@ class BackupData(Result):
 
     @property
     def status(self) -> ExitCode:
-        """PARTIAL if a database is incomplete, or the backup much smaller than usual."""
+        """PARTIAL if a database is incomplete, data is lost, or the backup much smaller than usual."""
         return ExitCode.PARTIAL if self.errors_within else ExitCode.OK
 
     @property
     def errors_within(self) -> tuple[ErrorData, ...]:
         """Why it is PARTIAL."""
-        return (*map(self.incomplete_error, self.incomplete), *self._shrunk())
+        grave = (gap for gap in self.gaps if not gap.accepted and (gap.lost or gap.code == SHRUNK))
+        return (*self.incomplete_errors(), *map(self._gap_error, grave), *self._unrecorded_collapse())
+
+    def incomplete_errors(self) -> list[ErrorData]:
+        """Those of the incomplete databases whose gap is not accepted."""
+        accepted = {gap.subject for gap in self.gaps if gap.accepted and gap.code == INCOMPLETE}
+        return [self.incomplete_error(name) for name in self.incomplete if name not in accepted]
 
     def incomplete_error(self, database: str) -> ErrorData:
         """That this database is incomplete, with the ways out."""
@@ -105,16 +116,19 @@ class BackupData(Result):
         text += "; the backup is saved, but is not `latest` for it"
         return error_data(RunFailed(text, hint=hint, code="backup.incomplete"))
 
-    def _shrunk(self) -> tuple[ErrorData, ...]:
-        if self.shrunk_from is None:
-            return ()
-        error = RunFailed(
-            f"snapshot {self.snapshot[:8]} is saved, but has only {size(self.size)};"
-            f" {size(self.shrunk_from)} are usual for {self.path}",
-            hint="if this is not expected, check the database before older backups are removed",
-            code="backup.shrunk",
-        )
-        return (error_data(error),)
+    def _gap_error(self, gap: GapData) -> ErrorData:
+        flags = ClusterRef(self.cluster.engine, self.cluster.namespace, self.cluster.name).flags
+        text = f"snapshot {self.snapshot[:8]} is saved, but has a gap: {gap.text}"
+        hint = f"hasteward get backups {flags}"
+        if gap.code == SHRUNK:
+            return error_data(RunFailed(text, hint=hint, code="backup.shrunk"))
+        return error_data(RunFailed(text, hint=hint, code="backup.gap"))
+
+    def _unrecorded_collapse(self) -> Iterator[ErrorData]:
+        """A claim's Job of an earlier release reports only the size."""
+        if self.shrunk_from is not None and not self.gaps:
+            text = f"snapshot {self.snapshot[:8]} is saved, but has only {size(self.size)}"
+            yield error_data(RunFailed(f"{text}; {size(self.shrunk_from)} are usual", code="backup.shrunk"))
 
     def summarize(self) -> dict[str, Any]:
         """The facts for the operator."""
@@ -148,6 +162,9 @@ class BackupRequest:
 
     def perform(self, run: Execution) -> BackupData:
         """Take the backup. The snapshot is saved only after all its sections were proven."""
+        return self._take(run)
+
+    def _take(self, run: Execution, baseline: str = "", accepted: tuple[str, ...] = ()) -> BackupData:
         engine, cluster = run.engine(self.cluster, Capability.DUMP), self.cluster.cluster
         repository = run.repository(self.repository)
         if self.usual_size is None:
@@ -162,6 +179,8 @@ class BackupRequest:
             schedule=self.schedule,
             schedule_name=self.schedule_name,
             usual_size=self.usual_size,
+            baseline=baseline,
+            accepted=accepted,
         )
         context = run.context(self.cluster)
         if not run.dry_run:
@@ -186,9 +205,24 @@ class BackupRequest:
             incomplete=result.incomplete,
             left_out=result.left_out,
             changing=result.changing,
+            gaps=gaps_data(result.gaps),
+            dropped=result.dropped,
+            baseline=result.baseline,
             native=None,
             plan=run.recorder.plan,
         )
+
+
+@dataclass(frozen=True, slots=True)
+class ContinuedBackupRequest(BackupRequest):
+    """The same with the `baseline` of the last backup, and the ids of `accepted` gaps."""
+
+    baseline: str = ""
+    accepted: tuple[str, ...] = ()
+
+    def perform(self, run: Execution) -> BackupData:
+        """Take the backup, and record the acceptance."""
+        return self._take(run, self.baseline, self.accepted)
 
 
 @dataclass(frozen=True, slots=True)

@@ -7,8 +7,10 @@ from typing import TYPE_CHECKING
 
 from hasteward.cli.human import dry_run, facts, flags
 from hasteward.cli.paint import Paint
+from hasteward.cli.render.gaps import ways_out
 from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.units import seconds
+from hasteward.domain.gaps import INCOMPLETE, SHRUNK
 from hasteward.domain.units import counted, size
 
 if TYPE_CHECKING:
@@ -38,8 +40,13 @@ def backup(data: BackupData, paint: Paint) -> Iterable[str]:
     name = data.path.rpartition("/")[2]
     verb = "restore" if data.type == "backup" else f"export -o {name}"
     instance = "" if data.type == "backup" else f" -i {name.partition('-')[0]}"
-    yield f"Get it back: hasteward {verb} {flags(data.cluster)} --snapshot {data.snapshot[:8]}{instance}"
-    for error in map(data.incomplete_error, data.incomplete):
+    gaps = [gap for gap in data.gaps if not gap.accepted and gap.code != INCOMPLETE and data.type == "backup"]
+    if not any(gap.lost or gap.code == SHRUNK for gap in gaps):
+        yield f"Get it back: hasteward {verb} {flags(data.cluster)} --snapshot {data.snapshot[:8]}{instance}"
+    for gap in gaps:
+        yield f"{paint.warn(f'Gap {gap.id}')}: {gap.text}"
+        yield from ways_out(gap, flags(data.cluster))
+    for error in data.incomplete_errors():
         yield f"{paint.bad('error')}: {error.message}"
         yield from indented_hint(error.hint)
 

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.document import Result
 from hasteward.app.gaps import GapData, gaps_data
+from hasteward.domain.history import open_gaps
 from hasteward.domain.records import known_damage
 from hasteward.domain.snapshot import SnapshotFilter, entries
 from hasteward.ports.request import RepositoryRequest
@@ -56,13 +57,15 @@ class SnapshotData(Result):
 @dataclass(frozen=True, slots=True)
 class BackupsData(Result):
     """All snapshots that match, newest first. `damageFound` is the time when a check found damage in the
-    repository that is still there, else null.
+    repository that is still there, else null. `openGaps` are the ids of the gaps that the newest backup of a
+    series has, and nobody has accepted.
     """
 
     repository: str
     location: str
     backups: tuple[SnapshotData, ...]
     damage_found: datetime | None = None
+    open_gaps: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,6 +86,7 @@ class BackupsRequest:
         wanted = SnapshotFilter(self._engine(run), self.namespace, self.cluster, self.type)
         info, snapshots = repository.open(), repository.snapshots()
         damage = known_damage(snapshots)
+        found = [entry for entry in entries(snapshots, run.clock.now()) if wanted.matches(entry.snapshot)]
         rows = tuple(
             SnapshotData(
                 id=entry.snapshot.id,
@@ -107,10 +111,10 @@ class BackupsRequest:
                 incomplete=entry.snapshot.incomplete,
                 gaps=gaps_data(entry.gaps),
             )
-            for entry in entries(snapshots, run.clock.now())
-            if wanted.matches(entry.snapshot)
+            for entry in found
         )
-        return BackupsData(info.id, info.location, rows, damage.found if damage else None)
+        still_open = tuple(gap.id for gap in open_gaps(found))
+        return BackupsData(info.id, info.location, rows, damage.found if damage else None, still_open)
 
     def _engine(self, run: Execution) -> str:
         """The engine in lower case, unless an installed engine has exactly this name."""

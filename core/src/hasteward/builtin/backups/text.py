@@ -6,9 +6,12 @@ from collections.abc import Iterable, Iterator
 from typing import TYPE_CHECKING
 
 from hasteward.cli.paint import Paint
+from hasteward.cli.render.gaps import ways_out
 from hasteward.cli.render.prometheus import cluster_labels, gauge
 from hasteward.cli.render.units import moment, table
-from hasteward.domain.units import size
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.gaps import INCOMPLETE, SHRUNK, clipped
+from hasteward.domain.units import counted, size
 from hasteward.domain.verdict import VerdictResult
 
 if TYPE_CHECKING:
@@ -24,6 +27,11 @@ def backups(data: BackupsData, paint: Paint) -> Iterable[str]:
     for last, successor in {one.predecessor: one.id for one in data.backups if one.predecessor}.items():
         new = f"from {successor[:8]} on, the backups are of a new cluster that is empty or much smaller"
         yield f"{paint.warn('note')}: {new}; the last of the one before is {last[:8]}"
+    newest = {gap.id: (backup, gap) for backup in reversed(data.backups) for gap in backup.gaps}
+    for backup, gap in (newest[name] for name in data.open_gaps):
+        whose = f"of {backup.namespace}/{backup.cluster}, since {moment(gap.since)}"
+        yield f"{paint.warn(f'Gap {gap.id}')} {whose}: {gap.text}"
+        yield from ways_out(gap, ClusterRef(backup.engine, backup.namespace, backup.cluster).flags)
     if data.damage_found:
         since = "backups that are newer than the last check may be hurt too"
         yield f"{paint.bad('Damage')} was found at {moment(data.damage_found)}; {since}"
@@ -55,8 +63,20 @@ def _table(data: BackupsData, paint: Paint) -> Iterable[str]:
 def _proof(one: SnapshotData, paint: Paint) -> str:
     if one.damaged:
         return paint.bad("damaged")
-    if one.proven and one.incomplete:
-        return paint.warn(f"proven, incomplete: {', '.join(one.incomplete)}")
+    flaws = [f"incomplete: {', '.join(one.incomplete)}"] if one.incomplete else []
+    gaps = [gap for gap in one.gaps if gap.code != INCOMPLETE]
+    for label, accepted in (("gap", False), ("accepted gap", True)):
+        names = [
+            "shrunk" if gap.code == SHRUNK else gap.subject or gap.code
+            for gap in gaps
+            if gap.accepted is accepted
+        ]
+        if names:
+            flaws.append(
+                f"{label}: {clipped(names[0], 40)}" if len(names) == 1 else counted(len(names), label)
+            )
+    if one.proven and flaws:
+        return paint.warn(", ".join(("proven", *flaws)))
     return paint.good("proven") if one.proven else paint.warn("unproven")
 
 

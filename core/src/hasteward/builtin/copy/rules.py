@@ -1,7 +1,8 @@
 """Find the backups that one repository has and another lacks.
 
 A copied snapshot has a new id, but the same time, tree, path and tags. A backup is copied together with its
-manifest and its verdicts. The data comes last, so that it never exists without its manifest.
+manifest, its verdicts, and the records that accept its gaps or retire its series. The data comes last, so
+that it never exists without its manifest.
 """
 
 from __future__ import annotations
@@ -11,7 +12,8 @@ from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from hasteward.domain.snapshot import Snapshot, SnapshotFilter, SnapshotType, entries
+from hasteward.domain.gaps import accepted_ids
+from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotFilter, SnapshotType, entries
 from hasteward.domain.verdict import subject
 
 
@@ -36,22 +38,36 @@ def lacking(
     present = {_content(one) for one in target}
     by_id = {one.id: one for one in source}
     verdicts: dict[str, list[Snapshot]] = defaultdict(list)
+    records: dict[str, list[Snapshot]] = defaultdict(list)
     for one in source:
         if one.tags.type == SnapshotType.VERDICT:
             verdicts[one.tags.subject].append(one)
+        elif one.tags.type in {SnapshotType.ACCEPTED, SnapshotType.RETIRED}:
+            records[one.tags.subject].append(one)
     found, complete = [], 0
     for entry in entries(source):
         backup = entry.snapshot
-        if not wanted.matches(backup) or (since is not None and backup.time < since):
+        own = records.get(f"{backup.tags.engine}/{backup.cluster}", ())
+        news = [record for record in own if _is_about(record, entry) and _content(record) not in present]
+        # a record may be much newer than its backup
+        is_old = since is not None and backup.time < since and not (news and _content(backup) in present)
+        if not wanted.matches(backup) or is_old:
             continue
         about = subject(backup.tree, entry.manifest_tree)
         beside = [by_id[entry.manifest_id], *verdicts[about]] if entry.proven else []
-        parts = tuple(one for one in (*beside, backup) if _content(one) not in present)
+        parts = tuple(one for one in (*news, *beside, backup) if _content(one) not in present)
+        present.update(map(_content, news))
         if parts:
             found.append(MissingBackup(backup, parts, entry.proven))
         else:
             complete += 1
     return found, complete
+
+
+def _is_about(record: Snapshot, entry: SnapshotEntry) -> bool:
+    if record.tags.type == SnapshotType.RETIRED:
+        return record.tags.selection == entry.snapshot.tags.selection and entry.snapshot.time <= record.time
+    return any(gap.id in accepted_ids([record]) for gap in entry.gaps)
 
 
 def not_arrived(copied: Sequence[MissingBackup], target: Sequence[Snapshot]) -> list[Snapshot]:

@@ -66,6 +66,12 @@ def repositories_of(inputs: Inputs, found: Iterable[tuple[str, RepositoryRequest
     )
 
 
+def chosen_repositories(inputs: Inputs) -> dict[str, RepositoryRequest | HastewardError]:
+    """By name, the repository that ``--backups-path`` names, else all that are configured."""
+    chosen = inputs.settings
+    return _by_name(inputs, [("", inputs.repository())] if _is_named(chosen) else list(configured(inputs)))
+
+
 def stall_seconds(inputs: Inputs) -> float:
     """How long to wait for a repository."""
     return inputs.settings.seconds("stall_timeout") if inputs.typed("stall_timeout") else _STALL_SECONDS

@@ -13,6 +13,7 @@ have one. These rules are different:
 - A doubtful date and an incomplete database are flaws that cannot be ranked: the backup may still be the best
   one of another database, and the clock that is wrong may be ours. It displaces only those with its flaws.
 - The newest proven and the newest verified backup of a series are always kept.
+- So is the last backup without a gap, while that is open.
 - A backup belongs to the day that it was made on in the time zone that it records.
 """
 
@@ -25,6 +26,8 @@ from datetime import datetime, timedelta
 from enum import Enum, auto
 
 from hasteward.domain import zone
+from hasteward.domain.gaps import accepted_ids, stored_gaps
+from hasteward.domain.history import open_gaps
 from hasteward.domain.identity import IdentityMatch, kinship
 from hasteward.domain.order import SKEW
 from hasteward.domain.records import open_records
@@ -82,8 +85,16 @@ def decide(found: Sequence[SnapshotEntry], policy: Policy, now: datetime) -> lis
         diverged = job.best.tags.type == SnapshotType.DIVERGED
         files = () if diverged else tuple(sorted({entry.snapshot.path for entry in job.entries}))
         series[series_of(job.best), files].append(job)
-    decisions = [one for jobs in series.values() for one in _judge_warily(jobs, policy, now)]
+    needed = {gap.last_without: f"last without gap {gap.id}" for gap in reversed(open_gaps(found))}
+    decisions = [_spared(one, needed) for jobs in series.values() for one in _judge_warily(jobs, policy, now)]
     return sorted(decisions, key=lambda one: one.entries[0].snapshot.time, reverse=True)
+
+
+def _spared(decision: PruneDecision, needed: dict[str, str]) -> PruneDecision:
+    """`needed` are reasons to keep a snapshot, by its id."""
+    if reasons := [needed[entry.snapshot.id] for entry in decision.entries if entry.snapshot.id in needed]:
+        return replace(decision, kept=True, reasons=(*(decision.reasons if decision.kept else ()), *reasons))
+    return decision
 
 
 def _jobs(found: Sequence[SnapshotEntry], now: datetime) -> Iterator[_Job]:
@@ -240,7 +251,7 @@ def _count(jobs: Sequence[_Job], policy: Policy, now: datetime) -> Iterator[tupl
 
 def leftovers(found: Sequence[Snapshot]) -> set[str]:
     """The ids of manifests and verdicts whose data snapshot is not in `found`, of all checks but the
-    last, and of the records of damage that is settled.
+    last, of the records of damage that is settled, and of acceptances of gaps that no backup has.
     """
     data = [one for one in found if one.tags.type not in BESIDE]
     manifests = {(one.tags.run, manifest_path(one.path)) for one in data}
@@ -248,9 +259,22 @@ def leftovers(found: Sequence[Snapshot]) -> set[str]:
     checks = sorted((one.time, one.id) for one in found if one.tags.type == SnapshotType.CHECK)
     damage = {one.id for one in found if one.tags.type == SnapshotType.DAMAGE}
     records = {identity for _, identity in checks[:-1]} | (damage - {one.id for one in open_records(found)})
+    records.update(_needless_acceptances(found, manifests))
     return records | {
         one.id
         for one in found
         if (one.tags.type == SnapshotType.MANIFEST and (one.tags.run, one.path) not in manifests)
         or (one.tags.type == SnapshotType.VERDICT and one.tags.subject.partition("-")[0] not in trees)
     }
+
+
+def _needless_acceptances(found: Sequence[Snapshot], manifests: set[tuple[str, str]]) -> Iterator[str]:
+    """`found` has the records of all clusters, but only the backups of those that are pruned."""
+    gaps: dict[str, set[str]] = defaultdict(set)
+    for manifest in found:
+        if (manifest.tags.run, manifest.path) in manifests:
+            gaps[f"{manifest.tags.engine}/{manifest.cluster}"].update(gap.id for gap in stored_gaps(manifest))
+    for record in found:
+        ids, name = accepted_ids([record]), record.tags.subject
+        if ids and name in gaps and ids.isdisjoint(gaps[name]):
+            yield record.id

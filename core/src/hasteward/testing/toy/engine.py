@@ -76,7 +76,7 @@ class ToyEngine(EngineSpec):
 
     #: raised, or called, by `triage` and `checks`, and by the other hooks after their plan was approved
     trouble: BaseException | Callable[[], None] | None = None
-    #: findings that every triage adds, and events that every dump emits
+    #: findings that every triage adds, and events that every dump emits, such as a `Gap`
     diagnoses: tuple[Diagnosis, ...] = ()
     events: tuple[Event, ...] = ()
     #: what a restore and its undo replace

@@ -1,0 +1,19 @@
+"""Accept the gaps of a cluster's backups."""
+
+from __future__ import annotations
+
+from hasteward.hookspecs import CommandSpec, hookimpl
+
+
+@hookimpl
+def commands() -> tuple[CommandSpec, ...]:
+    """Its command."""
+    return (
+        CommandSpec(
+            "accept",
+            "Accept the open gaps of a cluster's backups.",
+            f"{__name__}.command:COMMAND",
+            observed=True,
+            section="Backup and restore",
+        ),
+    )

@@ -1,0 +1,80 @@
+"""``hasteward accept``."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from hasteward.cli.command import STORE_CODES, Command, Work
+from hasteward.cli.shared import CONFIRM, DRY_RUN, ENGINE, NAME, NAMESPACE, REPOSITORY, YES
+from hasteward.cli.shared.repository import SELECTING
+from hasteward.config.setting import Kind, per_run
+from hasteward.domain.errors import ExitCode
+
+if TYPE_CHECKING:
+    from hasteward.builtin.accept.request import AcceptData
+    from hasteward.cli.inputs import Inputs
+    from hasteward.cli.paint import Paint
+
+GAP = per_run("gap", Kind.LIST, "Accept only the gap with this id, as `get backups` shows it.", metavar="ID")
+
+
+def _text(data: AcceptData, paint: Paint) -> Iterable[str]:
+    from hasteward.cli.human import dry_run
+    from hasteward.cli.render.hints import indented_hint
+
+    for found in data.repositories:
+        if found.error:
+            yield f"{paint.bad('error')}: nothing is accepted in {found.name}: {found.error.message}"
+            yield from indented_hint(found.error.hint)
+        elif not found.gaps:
+            yield f"Nothing of {data.cluster.name} is left to accept in {found.name}."
+        elif not data.dry_run:
+            yield from (f"Gap {gap.id} is {paint.good('accepted')} in {found.name}" for gap in found.gaps)
+    if data.unread:
+        yield f"note: each repository has its own gaps; those in {', '.join(data.unread)} were not read"
+    if data.dry_run:
+        yield from dry_run(data.plan, paint, token=True)
+
+
+def _work(inputs: Inputs) -> Work:
+    from hasteward.builtin.accept.request import AcceptRequest
+    from hasteward.builtin.fleet.settings import chosen_repositories
+    from hasteward.config.tables import tables
+    from hasteward.domain.gaps import split_ids
+    from hasteward.domain.snapshot import SnapshotFilter
+
+    chosen = inputs.settings
+    wanted = SnapshotFilter(
+        chosen.text("engine").lower(), chosen.text("namespace"), chosen.text("cluster"), "backup"
+    )
+    repositories = chosen_repositories(inputs) or {chosen.text("backups_path"): inputs.repository()}
+    unread = (
+        tables(chosen.file, "repositories").keys() - repositories.keys() if len(repositories) == 1 else ()
+    )
+    return Work(
+        AcceptRequest(repositories, wanted, split_ids(inputs.typed("gap")), tuple(sorted(unread))), _text
+    )
+
+
+COMMAND = Command(
+    _work,
+    "For a gap that is meant to be: it needs no attention any more, backups no longer end with 5 because of"
+    " it, and a prune may remove the last backup without it. After a collapse, the new size is the usual one."
+    " Only the gaps in the plan are accepted; one that ends and comes back is open again. Without"
+    " --backups-path, this covers all configured repositories.",
+    settings=(NAME, NAMESPACE, ENGINE, GAP, DRY_RUN, YES, CONFIRM, *REPOSITORY),
+    exit_codes={
+        **STORE_CODES,
+        ExitCode.PARTIAL: "one of several repositories could not be read or written",
+        ExitCode.REPOSITORY_LOCKED: "a prune is running",
+    },
+    notes={
+        **SELECTING,
+        "cluster": "The cluster whose gaps are accepted. Required if there are several.",
+        "yes": "Accept the gaps without asking.",
+        "confirm": "Accept only if the gaps are those of the dry run that printed this token.",
+    },
+    data="hasteward.builtin.accept.request:AcceptData",
+    examples=("hasteward accept -c shop --dry-run", "hasteward accept -c shop --gap 5d41402a --yes"),
+)

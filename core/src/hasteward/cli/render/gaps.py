@@ -1,0 +1,25 @@
+"""The ways out of a gap, as text."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterator
+
+from hasteward.cli.render.hints import indented_hint
+from hasteward.cli.render.units import moment
+from hasteward.domain.gaps import SHRUNK, BackupGap
+
+
+def ways_out(gap: BackupGap, flags: str) -> Iterator[str]:
+    """The lines below an open gap. `flags` name the cluster."""
+    yield from indented_hint(gap.hint)
+    if gap.last_without_time:
+        good = gap.last_without[:8]
+        yield f"  the last backup without it is {good} of {moment(gap.last_without_time)}; a prune keeps it"
+    if gap.last_without and gap.code == SHRUNK:
+        yield f"  next: hasteward restore {flags} --snapshot {gap.last_without[:8]} --dry-run"
+    else:
+        yield from indented_hint(
+            f"when the cause is gone, the next backup closes it: hasteward backup {flags}"
+        )
+    yield from indented_hint(f"if this is meant to be: hasteward accept {flags} --gap {shlex.quote(gap.id)}")

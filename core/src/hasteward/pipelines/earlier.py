@@ -1,0 +1,121 @@
+"""The backups before a new one, and what they hold."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Hashable, Sequence
+from contextlib import suppress
+from datetime import datetime
+
+from hasteward.domain.contents import databases_in, probes
+from hasteward.domain.errors import HastewardError
+from hasteward.domain.events import Gap
+from hasteward.domain.gaps import NOT_COMPARED, StoredGap, accepted_ids, stored_gaps
+from hasteward.domain.history import newest_by_selection, own_backups
+from hasteward.domain.manifest import Manifest
+from hasteward.domain.selection import Selection
+from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotFilter, SnapshotTags, entries
+from hasteward.domain.tags import EXCLUDED, selection_of
+from hasteward.pipelines.manifests import read_manifest
+from hasteward.ports.repository import Repository
+
+#: so many of the newest manifests may be read, and only a few of the older: each takes a start of restic
+_RECENT = 15
+
+
+class EarlierBackups:
+    """Those before the backup with these `tags`, newest first: `named` at its path, `own` of its cluster, and
+    `series` with its selection too. One that was not compared says nothing about gaps, and is left out.
+    """
+
+    def __init__(
+        self,
+        repository: Repository,
+        listed: Sequence[Snapshot],
+        *,
+        tags: SnapshotTags,
+        path: str,
+        time: datetime,
+        accepted: Collection[str],
+    ) -> None:
+        self.tags, self.path, self.time = tags, path, time
+        self.selected = Selection.of(selection_of(tags.selection))
+        self.accepted = {*accepted, *accepted_ids(listed)}
+        wanted = SnapshotFilter(tags.engine, tags.namespace, tags.cluster, tags.type, path)
+        self.named = [
+            entry
+            for entry in entries(listed, time)
+            if entry.proven and wanted.matches(entry.snapshot)
+            if all(gap.code != NOT_COMPARED for gap in entry.gaps)
+        ]
+        self.own = own_backups(self.named, tags.identity)
+        self.series = [entry for entry in self.own if entry.snapshot.tags.selection == tags.selection]
+        self._repository = repository
+        self._listed = {snapshot.id: snapshot for snapshot in listed}
+        self._manifests: dict[str, Manifest | None] = {}
+        older = (self.own[place] for place in probes([entry.snapshot.size for entry in self.own]))
+        self._readable = {entry.manifest_id for entry in (*self.own[:_RECENT], *self.series[:1], *older)}
+
+    def gaps(self, entry: SnapshotEntry) -> tuple[StoredGap, ...]:
+        """As they are stored."""
+        return stored_gaps(self._listed[entry.manifest_id])
+
+    def records_gaps(self, entry: SnapshotEntry) -> bool:
+        """Whether its version did. The backup of an earlier one may have any."""
+        return bool(self._listed[entry.manifest_id].tags.gaps)
+
+    def lasting(self) -> dict[str, StoredGap]:
+        """By key, the gaps of the series' last backup, and of the other series that have a later one."""
+        found: dict[str, StoredGap] = {}
+        for selection, entry in newest_by_selection(self.own).items():
+            found |= {gap.key: gap for gap in self.gaps(entry)}
+            if selection == self.tags.selection:
+                break
+        return found
+
+    def distinct(self) -> list[SnapshotEntry]:
+        """The sound ones of the cluster, but only the newest of those that are alike: there may be thousands,
+        and as many gaps.
+        """
+        found: dict[Hashable, SnapshotEntry] = {}
+        for entry in (entry for entry in self.own if not entry.damaged):
+            tags = self._listed[entry.manifest_id].tags
+            holding = tags.databases or (entry.manifest_id in self._readable and entry.manifest_id)
+            found.setdefault((tags.selection, holding, *(gap.id for gap in entry.gaps)), entry)
+        return list(found.values())
+
+    def covers(self, entry: SnapshotEntry, gap: Gap) -> bool:
+        """Whether it was asked for the subject of the gap."""
+        old, new = entry.snapshot, selection_of(self.tags.selection)
+        if gap.database:
+            return not Selection.of(old.selection).lacks(self.selected.only((gap.database,)))
+        return {*old.selection} <= {*new} and all(name[0] == EXCLUDED for name in {*new} - {*old.selection})
+
+    def manifest(self, entry: SnapshotEntry) -> Manifest | None:
+        """None if it cannot be read, which must not cost the new backup."""
+        if entry.manifest_id not in self._manifests:
+            self._manifests[entry.manifest_id] = None
+            with suppress(HastewardError):
+                self._manifests[entry.manifest_id] = read_manifest(self._repository, entry)
+        return self._manifests[entry.manifest_id]
+
+    def is_unreadable(self, entry: SnapshotEntry) -> bool:
+        """Whether reading its manifest has failed."""
+        return entry.manifest_id in self._manifests and self.manifest(entry) is None
+
+    def databases(self, entry: SnapshotEntry) -> frozenset[str] | None:
+        """The databases in it; None if that is not known."""
+        if tag := self._listed[entry.manifest_id].tags.databases:
+            return frozenset(selection_of(tag))
+        manifest = self.manifest(entry) if entry.manifest_id in self._readable else None
+        return databases_in(manifest.catalog) if manifest else None
+
+    def expected(self) -> set[str]:
+        """Implements `DumpOptions.expected`. Nobody reads what an escrow says, so it does not count."""
+        names = {gap.database for gap in self.lasting().values() if gap.lost and gap.database}
+        for entry in (*self.series, *self.own):
+            if not entry.snapshot.tags.reason:
+                names.update(self.databases(entry) or ())
+                # there may be lost ones among the gaps that have no name
+                if not (self.is_unreadable(entry) or any(gap.lost and not gap.subject for gap in entry.gaps)):
+                    break
+        return set(filter(self.selected.holds, names))
