@@ -19,8 +19,8 @@ OF_BACKUPS = re.compile(r"/(dump|gaps|native|capture|backup|mysql/(attempts|sect
 PREFIXES = ("dump.", "backup.")
 CALLS = {"gap": "Gaps", "warned": "Ordinary warnings", "warn": "Ordinary warnings"}
 CODE = r"[a-z]+\.[a-z_]+"
-#: core makes these gaps from sizes and flags, not from an event
-OF_CORE = {"backup.shrunk", "backup.incomplete"}
+#: core finds these gaps itself, and prints them as warnings
+OF_CORE = {"backup.shrunk", "backup.incomplete", "backup.not_compared", "backup.more_gaps"}
 
 
 def first_arguments(source: str) -> Iterator[tuple[str, ast.expr]]:

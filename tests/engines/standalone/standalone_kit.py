@@ -17,7 +17,7 @@ from local_servers import of_users
 
 from hasteward.adapters.host.processes import HostProcesses
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.events import Gap
+from hasteward.domain.gaps import BackupGap
 from hasteward.domain.option import Value
 from hasteward.domain.selection import Selection
 from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
@@ -236,11 +236,10 @@ class Steward:
         asked = BackupOptions(selection=selection)
         return backup(engine(), self.context(**options), CLUSTER, self.repository, asked)
 
-    def gaps(self, **options: Any) -> dict[tuple[str, str], Gap]:
-        """Back up, and return the gaps that the engine reports, by code and subject."""
+    def gaps(self, **options: Any) -> dict[tuple[str, str], BackupGap]:
+        """Back up, and return its gaps by code and subject. Earlier events are forgotten."""
         self.reporter.events.clear()
-        self.backup(**options)
-        return {(gap.code, gap.subject): gap for gap in self.reporter.events if isinstance(gap, Gap)}
+        return {(gap.code, gap.subject): gap for gap in self.backup(**options).gaps}
 
     def restore(self, *databases: str, snapshot: str = "latest", **options: Any) -> RestoreResult:
         known = {one.name: options.pop(one.name) for one in fields(RestoreOptions) if one.name in options}

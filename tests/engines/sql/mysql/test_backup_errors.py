@@ -82,13 +82,14 @@ def test_each_table_that_is_unreadable_or_not_transactional_is_a_gap_until_it_is
     shop.sql(
         "CREATE DATABASE old; USE old; CREATE TABLE `a.b` (n INT) ENGINE MyISAM;"
         "CREATE SEQUENCE s ENGINE Aria;"
-        "CREATE TABLE torn (n INT) ENGINE MyISAM; CREATE TABLE cache (n INT) ENGINE MEMORY; FLUSH TABLES"
+        "CREATE TABLE torn (n INT) ENGINE MyISAM; CREATE TABLE cache (n INT) ENGINE MEMORY"
     )
-    Path(shop.sql("SELECT @@datadir").strip(), "old", "torn.MYI").write_bytes(b"")
+    steward.backup(databases=("old",))
+    Path(shop.sql("FLUSH TABLES; SELECT @@datadir").strip(), "old", "torn.MYI").write_bytes(b"")
 
     gaps = steward.gaps(databases=("old",))
 
-    assert {key: gap.missing for key, gap in gaps.items()} == {
+    assert {key: gap.lost for key, gap in gaps.items()} == {
         ("dump.unread_table", "old.torn"): True,
         ("dump.no_transactions", "old.a.b"): False,
     }
@@ -96,25 +97,16 @@ def test_each_table_that_is_unreadable_or_not_transactional_is_a_gap_until_it_is
     assert steward.reporter.warnings() == []
 
 
-def test_a_stale_replica_is_a_gap_and_a_login_that_cannot_tell_says_so(shop: Any, steward: Any) -> None:
-    shop.sql(f"CREATE DATABASE tiny; {standalone_kit.BACKUP_USER}; SET GLOBAL read_only = 1")
-    try:
-        shop.sql("CHANGE MASTER TO MASTER_HOST = '127.0.0.1', MASTER_DELAY = 7200")
-        assert list(steward.gaps(databases=("tiny",))) == [("dump.stale", "delay"), ("dump.stale", "pause")]
-        Path(str(steward.options["secret_file"])).write_text("x")
-        steward.gaps(databases=("tiny",), db_user="keeper")
-        assert steward.reporter.warnings() == ["dump.lag_unknown"]
-    finally:
-        shop.sql("RESET SLAVE ALL; SET GLOBAL read_only = 0; DROP USER keeper@localhost")
-
-
 def test_the_grants_of_the_manual_give_the_same_backup_as_root_makes(shop: Any, steward: Any) -> None:
-    shop.sql(standalone_kit.BACKUP_USER)
+    shop.sql(f"{standalone_kit.BACKUP_USER}; SET GLOBAL read_only = 1")
     try:
         by_root = steward.backup()
         Path(str(steward.options["secret_file"])).write_text("x")
         by_user = steward.backup(db_user="keeper")
     finally:
-        shop.sql("DROP USER keeper@localhost")
+        shop.sql("DROP USER keeper@localhost; SET GLOBAL read_only = 0")
 
+    assert warned(steward, "dump.lag_unknown") == [
+        "the server is read-only; to see whether it is a stale replica, keeper needs SLAVE MONITOR"
+    ]
     assert steward.repository.files[by_user.snapshot] == steward.repository.files[by_root.snapshot]

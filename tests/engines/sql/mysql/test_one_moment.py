@@ -280,6 +280,16 @@ def test_without_another_schema_nothing_is_saved_then(site: Site) -> None:
     assert not site.steward.repository.files
 
 
+def test_a_replica_that_is_delayed_and_stopped_has_a_gap_for_each(site: Site) -> None:
+    source = "REPLICATION SOURCE" if isinstance(site.server, MySQL) else "MASTER"
+    prefix = source.rsplit(maxsplit=1)[-1]
+    site.server.sql(f"CHANGE {source} TO {prefix}_HOST = '127.0.0.1', {prefix}_DELAY = 7200")
+    try:
+        assert list(site.steward.gaps()) == [("dump.stale", "delay"), ("dump.stale", "pause")]
+    finally:
+        site.server.sql("RESET REPLICA ALL")
+
+
 def test_history_is_not_given_up_for_the_one_moment(site: Site) -> None:
     site.only_mariadb("system-versioned tables")
     site.server.sql(

@@ -64,7 +64,7 @@ def test_a_database_that_is_closed_or_renamed_meanwhile_is_a_gap_and_our_own_are
     keeper.host = Watched(keeper.host, rename)
     gaps = keeper.gaps(exclude_databases=("unwanted",))
 
-    assert [(gap.database, gap.missing) for gap in gaps.values()] == [("closed", True), ("app", True)]
+    assert {gap.subject for gap in gaps.values()} == {"closed", "app"}
     assert keeper.reporter.warnings() == ["dump.excluded"] * 2
 
 

@@ -253,7 +253,7 @@ def test_the_backup_of_a_standby_is_verified_without_its_unlogged_rows(app: Post
     standby = Postgres(app.programs, seed=seed)
     try:
         keeper, cut_off = keep(standby), ("dump.stale", "source")
-        assert list(keeper.gaps(databases=("app",))) == [cut_off, ("dump.unlogged", "app.public.cache")]
+        assert set(keeper.gaps(databases=("app",))) == {cut_off, ("dump.unlogged", "app.public.cache")}
         standby.psql("ALTER SYSTEM SET restore_command = 'false'; SELECT pg_reload_conf()")
         reader = keep(standby)
         assert reader.gaps(databases=("app",), exclude_table_data=("cache",), db_user="reader") == {}

@@ -81,7 +81,7 @@ def test_a_database_that_can_no_longer_be_read_stays_a_gap_until_its_hint_is_fol
 
     (gap,) = customer.gaps().values()
 
-    assert (gap.subject, gap.missing) == ("neighbour", True)
+    assert (gap.subject, gap.lost) == ("neighbour", True)
     assert list(customer.gaps().values()) == [gap]
     rented.psql(gap.hint.partition(" (")[0])
     assert customer.gaps() == {}

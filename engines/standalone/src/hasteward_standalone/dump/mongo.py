@@ -93,7 +93,8 @@ def dump(
             hint="wait until it has ended, and run the same command again",
             code="lock.held",
         )
-    for name in sorted({*options.expected()} - proof.catalog["databases"].keys()):
+    expected = options.expected() if client.user or client.auth_database else ()
+    for name in sorted({*expected} - proof.catalog["databases"].keys()):
         if selection.holds(name) and _is_hidden(context, client, name):
             text = f"database {name} is not in the backup: this login may no longer read it"
             hint = or_without_database(f"grant the role backup, or the role read on {name}", name)

@@ -47,7 +47,7 @@ def unlogged(listed: str) -> Gap:
     subject = f"{database}.{table}"
     text = f"table {subject} is saved empty: it is unlogged, and the server is a replica"
     hint = or_without_rows("back up the primary", database, *table.split(".", 1))
-    return Gap("dump.unlogged", text, subject=subject, database=database, hint=hint)
+    return Gap("dump.unlogged", text, subject=subject, missing=True, database=database, hint=hint)
 
 
 def extension_rows(database: str, table: Name, quoted: str, extension: str) -> Warned:
