@@ -44,7 +44,7 @@ def reason_part(subject: ClusterRef | str, reason: Reason) -> RunPart:
     if reason.last_good:
         text.append(f"Last good {about}: {reason.last_good.astimezone(UTC):%Y-%m-%d %H:%M} UTC")
     elif about == "backup":
-        text.append(f"Last good backup: {'none' if reason.obstacle == 'backup.missing' else 'none known'}")
+        text.append(f"Last good backup: {'none' if reason.obstacle == 'backup.missing' else 'unknown'}")
     key = f"{subject} {reason.promise} {reason.repository} {reason.item}"
     return RunPart(key, title, reason.obstacle, (*text, _NEXT + reason.next), titled(subject, about))
 

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, replace
 from datetime import datetime
 
 from hasteward.app.news import notice_part, reason_part, titled
 from hasteward.app.results import Envelope
-from hasteward.domain.gaps import NOT_COMPARED, BackupGap
+from hasteward.domain.gaps import MORE, NOT_COMPARED, BackupGap
 from hasteward.domain.run import RunPart
 from hasteward.scheduling.evidence import Damaged, Fact, FailedRun, Gaps, NearlyFull
 from hasteward.scheduling.verdict import DAMAGED, FULL, GAP, SPACE, Reason, verdict
@@ -33,6 +34,8 @@ class Assignment:
     selection: str = ""
     succeeded: datetime | None = None
     is_job: bool = False
+    #: completes a command that is about the whole repository
+    for_repository: Callable[[str], str] = str
 
     @property
     def subject(self) -> str:
@@ -66,14 +69,14 @@ def parts_of(work: Assignment, answer: Envelope) -> list[RunPart]:
     is_check = answer.command == "check"
     for reason in verdict(facts, answer.timestamp):
         if reason.promise == GAP:
-            part = _part(work, work.subject, reason)
+            part = reason_part(work.subject, replace(reason, next=work.completed(reason.next)))
             found.append(replace(part, key=f"gap {reason.item}", scope=series, job=job))
         elif reason.obstacle == DAMAGED:
-            part = _part(work, work.repository, reason)
+            part = _of_repository(work, reason)
             found.append(replace(part, key=damage, scope=damage, job=job if is_check else ""))
         elif reason.promise == SPACE:
             # it is never "well again": after a small backup, the lack of a warning proves nothing
-            found.append(_part(work, reason.repository, reason))
+            found.append(_of_repository(work, reason))
         else:
             own = replace(reason_part(work.subject, reason), key=work.key, job=job and failing(job))
     for warning in answer.warnings:
@@ -84,14 +87,14 @@ def parts_of(work: Assignment, answer: Envelope) -> list[RunPart]:
     return [replace(own, topic=topic, covers=covers), *found]
 
 
-def _part(work: Assignment, subject: str, reason: Reason) -> RunPart:
-    return reason_part(subject, replace(reason, next=work.completed(reason.next)))
+def _of_repository(work: Assignment, reason: Reason) -> RunPart:
+    return reason_part(reason.repository, replace(reason, next=work.for_repository(reason.next)))
 
 
 def _knows_gaps(answer: Envelope) -> bool:
-    """Only an ordinary backup that was compared with the earlier ones shows that a gap has closed."""
+    """Only an ordinary backup that was compared, and names all its gaps, shows that one has closed."""
     is_saved = answer.command == "backup" and getattr(answer.data, "type", "") == "backup"
-    return is_saved and all(gap.code != NOT_COMPARED for gap in gaps_of(answer))
+    return is_saved and all(gap.accepted or gap.code not in {NOT_COMPARED, MORE} for gap in gaps_of(answer))
 
 
 def _failure(work: Assignment, answer: Envelope) -> FailedRun:
@@ -104,6 +107,7 @@ def _failure(work: Assignment, answer: Envelope) -> FailedRun:
     if commands[1:]:
         lines = lines[: lines.index(commands[0])]  # the rest explains the other commands
     hint = "\n".join(line.removeprefix("hint: ") for line in lines if line not in commands)
+    hint = re.sub(r"(?m)^then ", "after the command below, ", hint)
     command = commands[0].removeprefix("next: ") if commands else work.again
     return FailedRun(
         answer.command, work.repository, code, cause, command, answer.timestamp, work.succeeded, hint

@@ -15,7 +15,7 @@ from hasteward.app.state import StateFile
 from hasteward.cli.flags import flags
 from hasteward.cli.render.hints import hint_lines
 from hasteward.cli.shared import ACCESS, REPOSITORY, SELECTION
-from hasteward.config.resolve import Origin, Settings, resolve_job
+from hasteward.config.resolve import Origin, Resolved, Settings, resolve_job
 from hasteward.config.tables import tables
 from hasteward.domain.errors import DependencyError
 from hasteward.domain.saved import without_passwords
@@ -40,11 +40,17 @@ def described(work: Assignment, settings: Settings, complete: Callable[[str], st
             if text
         ]
 
+    def for_repository(command: str) -> str:
+        naming = (settings.resolved(name) for name in ("engine", "namespace", "cluster") if name in settings)
+        command = _without(f"{complete(command)} ", map(_option, naming))
+        return _shortened(command.rstrip(), work.cluster, settings)
+
     location = without_passwords(settings.text("backups_path")) if "backups_path" in settings else ""
     return replace(
         work,
         name=_table(settings, "cluster") or work.name,
         advice=advice,
+        for_repository=for_repository,
         repository=_table(settings, "backups_path") or location,
         location=location,
         selection=_selection(settings, *Origin),
@@ -84,9 +90,7 @@ def _shortened(command: str, cluster: tuple[str, str, str], settings: Settings) 
     if not command.startswith("hasteward "):
         return command
     command += " "
-    in_tables = {
-        value.setting.name: f" {shlex.join(flags(value))} " for value in settings.all() if value.table
-    }
+    in_tables = {value.setting.name: _option(value) for value in settings.all() if value.table}
     of_repository = {name: in_tables.pop(name) for name in _REPOSITORY & in_tables.keys()}
     place = f" --backups-path {shlex.quote(_table(settings, 'backups_path'))} "
     if (location := of_repository.pop("backups_path", "")) and (location in command or place in command):
@@ -101,6 +105,10 @@ def _shortened(command: str, cluster: tuple[str, str, str], settings: Settings) 
             if {"-e", "--engine", "-n", "--namespace"}.isdisjoint(short.split()):
                 return short.rstrip()
     return command.rstrip()
+
+
+def _option(value: Resolved) -> str:
+    return f" {shlex.join(flags(value))} "
 
 
 def _without(command: str, options: Iterable[str]) -> str:

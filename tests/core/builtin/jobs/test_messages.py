@@ -111,8 +111,8 @@ def test_a_monthly_job_is_told_each_week_until_it_is_removed(host: Watched) -> N
 
 def test_fifty_gaps_fit_a_phone_and_the_one_command_runs(host: Watched) -> None:
     host.configured(
-        '[repositories.far]\nbackups_path = "/nowhere/far"\n[clusters.site]\ncluster = "box"\nengine = "toy"\n'
-        '[jobs.backup]\nrepositories = "far"\n'
+        '[repositories.far]\nbackups_path = "/nowhere/far"\n[clusters.site]\ncluster = "box"\n'
+        'engine = "toy"\n[jobs.backup]\nrepositories = "far"\n'
     )
     host.emits(*(live(f"table{number}") for number in range(50)))
 
