@@ -55,7 +55,7 @@ class Server(ToyEngine):
         for name in names:
             writer.text("database", name, b"x" * self.databases[name])
         options.announce(["too late"])
-        self.given.append(options)
+        self.expected = options.expected
         return DumpProof("box-1", "1", writer.sections, {"databases": {n: {"tables": ["t"]} for n in names}})
 
 
@@ -111,7 +111,7 @@ def test_a_gap_keeps_its_id_and_its_last_good_backup_until_it_is_accepted(site: 
     assert (gap,) == first.gaps == site.entries()[0].gaps
     assert (gap.lost, gap.last_without, first.dropped) == (True, good.snapshot, ())
     assert site.kept()[good.snapshot] == (f"last without gap {gap.id}",)
-    assert "api" in site.server.given[-1].expected()
+    assert "api" in site.server.expected()
     assert not any(isinstance(event, Gap) for event in site.world.reporter.events)
     site.accept()
     assert site.night(unreadable("api")).gaps[0].accepted
@@ -318,7 +318,7 @@ def test_each_of_many_lost_databases_stays_expected(site: Site) -> None:
     site.night()
     for _ in range(2):
         assert all(gap.lost for gap in site.night(*map(unreadable, names)).gaps)
-    assert {*names} <= site.server.given[-1].expected()
+    assert {*names} <= site.server.expected()
 
 
 def test_with_a_baseline_only_a_change_is_listed_and_an_acceptance_is_recorded(site: Site) -> None:
@@ -330,7 +330,8 @@ def test_with_a_baseline_only_a_change_is_listed_and_an_acceptance_is_recorded(s
     assert not after(last).gaps
     site.fail("")
     del site.databases["api"]
-    assert (last := after(last)).dropped == ("api",)
+    last = after(last)
+    assert last.dropped == ("api",)
     site.databases["main"] = 1
     (gap,) = (last := after(after(last), "unknown")).gaps
     assert not after(last, gap.id).gaps

@@ -78,6 +78,10 @@ class Comparison:
             self._reported[event.code, event.subject] = event
             self._context.reporter.emit(Warned(event.code, event.text))
 
+    def __getattr__(self, name: str) -> object:
+        """An engine may use more of the run's reporter than `emit`."""
+        return getattr(self._context.reporter, name)
+
     @cached_property
     def listed(self) -> Sequence[Snapshot] | None:
         """The snapshots; None if they cannot be listed, which must not cost the new backup."""
