@@ -27,7 +27,7 @@ from hasteward.cli.render import schema
 ROOT = Path(__file__).resolve().parents[3]
 REFERENCE = ROOT / "docs" / "reference"
 #: written by hand, and the tables of performance.md by `make bench`
-OTHERS = {REFERENCE / name for name in ("findings.md", "lab.md", "performance.md", "supported.md")}
+OTHERS = {REFERENCE / name for name in ("findings.md", "gaps.md", "lab.md", "performance.md", "supported.md")}
 MADE = "<!-- Made by tools/docs from the code; do not edit. -->\n"
 
 
