@@ -5,11 +5,19 @@ from __future__ import annotations
 import time
 from pathlib import Path
 
+import pytest
 from fast_operator import FastOperator, Fate
 from receivers import Inbox, Mailbox
 
+from hasteward import ClusterRef
+from hasteward.app.news import notice_part, reason_part
+from hasteward.builtin.operator.messenger import Messenger
 from hasteward.builtin.operator.policies.kinds import POLICIES
 from hasteward.domain.errors import ExitCode
+from hasteward.domain.gaps import BackupGap
+from hasteward.scheduling.evidence import Gaps
+from hasteward.scheduling.verdict import verdict
+from hasteward.testing import VirtualClock
 
 HOURLY = "5 * * * *"
 BROKEN = Fate(status=ExitCode.FAILED, error="toy.key", message="the key broke")
@@ -28,13 +36,13 @@ def test_one_message_tells_of_all_that_fail_together_and_one_that_they_are_well(
     operator.wait(70)
 
     assert [subject for subject, _ in mailbox.received] == [
-        "hasteward operator: 2 failed",
-        "hasteward operator: 2 well again",
+        "db/box: backup failed, and 1 more - hasteward operator",
+        "db/box: backup well again, and 1 more - hasteward operator",
     ]
     assert mailbox.received[0][1].splitlines()[:3] == [
-        "toy/db/box: backup, repository near",
-        "  no backup to near has succeeded since one was due at 2026-03-01 12:05 UTC: the key broke",
-        "    next: hasteward get status -n db",
+        "db/box: backup failed",
+        "Cause: no backup to near has succeeded since one was due at 2026-03-01 12:05 UTC: the key broke",
+        "Repository: near",
     ]
 
 
@@ -52,7 +60,9 @@ def test_a_deleted_policy_is_told_once_the_mail_server_answers_and_an_excluded_c
     operator.wait(3)
 
     assert operator.unsent[0].startswith("no message was sent by mailto://")
-    assert [subject for subject, _ in mailbox.received] == ["hasteward operator: toy/db/box: policy failed"]
+    assert [subject for subject, _ in mailbox.received] == [
+        "db/box: policy is not carried out - hasteward operator"
+    ]
 
 
 def test_an_unhealthy_cluster_is_told(tmp_path: Path, mailbox: Mailbox) -> None:
@@ -65,8 +75,31 @@ def test_an_unhealthy_cluster_is_told(tmp_path: Path, mailbox: Mailbox) -> None:
     operator.wait(2)
 
     ((subject, text),) = mailbox.received
-    assert subject == "hasteward operator: toy/db/box: triage failed"
+    assert subject == "db/box: unhealthy - hasteward operator"
     assert text.splitlines()[-1] == "    next: hasteward triage -e toy -c box -n db"
+
+
+def test_a_gap_is_told_each_week_until_it_is_accepted_and_a_notice_once(
+    tmp_path: Path, mailbox: Mailbox
+) -> None:
+    (tmp_path / "notify").write_text(mailbox.url)
+    clock, box = VirtualClock(), ClusterRef("toy", "db", "box")
+    messenger = Messenger(tmp_path, clock, pytest.fail)
+    gap = BackupGap("0a1b2c3d", "toy.live", "a", "a was in use", clock.now())
+    (reason,) = verdict([Gaps("near", (gap,), box.flags)], clock.now())
+    messenger.update(box, "gaps", [reason_part(box, reason)], ["default"])
+    clock.sleep(60)
+    messenger.notice(notice_part(box, "backup.dropped", "b was dropped", "", "hasteward get backups"), [])
+    clock.sleep(7 * 86400)
+    messenger.update(box, "gaps", [], ["default"], accepted=[gap.id])
+    clock.sleep(60)
+
+    assert [subject.removesuffix(" - hasteward operator") for subject, _ in mailbox.received] == [
+        "db/box: backup has a gap",
+        "db/box: b was dropped",
+        "db/box: backup has a gap (still)",
+        "db/box: backup gap accepted",
+    ]
 
 
 def test_each_backup_is_pinged(tmp_path: Path, inbox: Inbox) -> None:
