@@ -50,6 +50,10 @@ spec:
         - name: Kept
           type: string
           jsonPath: .status.conditions[?(@.type=="Kept")].status
+        - name: Attention
+          type: string
+          jsonPath: .status.conditions[?(@.type=="NeedsAttention")].reason
+          priority: 1
         - name: Age
           type: date
           jsonPath: .metadata.creationTimestamp
@@ -243,7 +247,7 @@ spec:
                 - message: copyTo contains a repository that is also in repositories
                   rule: '!has(self.copyTo) || !has(self.repositories) || self.copyTo.all(one, !(one in self.repositories))'
             status:
-              description: The status that the operator writes.
+              description: The status that the operator writes. The conditions are Ready, Kept and NeedsAttention.
               type: object
               properties:
                 conditions:
@@ -302,5 +306,9 @@ spec:
                         type: string
                       message:
                         type: string
+                uncoveredTold:
+                  description: The operator has told of the clusters without a policy that were created by then.
+                  type: string
+                  format: date-time
       subresources:
         status: {}

@@ -162,7 +162,7 @@ spec:
               type: object
               properties:
                 ready:
-                  description: Whether the repository could be opened.
+                  description: Whether the repository could be opened, and is not full.
                   type: boolean
                 lastCheck:
                   description: When the last check that found no damage ended.
@@ -178,7 +178,13 @@ spec:
                   description: The size of the repository, in bytes.
                   type: integer
                 lastError:
-                  description: Why it could not be opened; empty if it could.
+                  description: Why it is not ready; empty if it is.
+                  type: string
+                shortage:
+                  description: Why the next backups may not fit; empty if they do.
+                  type: string
+                lastFull:
+                  description: When it was last found full; empty if it has room again.
                   type: string
                 damage:
                   description: The damage that a check has found; empty if it is gone.
@@ -226,6 +232,13 @@ spec:
                       obstacle:
                         description: Its text.
                         type: string
+                      hint:
+                        description: What to do about it.
+                        type: string
+                      retry:
+                        description: When it is tried again.
+                        type: string
+                        format: date-time
                 conditions:
                   type: array
                   items:

@@ -149,5 +149,23 @@ spec:
                 size:
                   description: The size of the backup in bytes.
                   type: integer
+                gaps:
+                  description: The gaps that were open when it was saved.
+                  type: array
+                  items:
+                    description: Something that a backup lacks or holds inconsistently.
+                    type: object
+                    required:
+                      - id
+                      - code
+                      - message
+                    properties:
+                      id:
+                        description: For the annotation accept-gaps of the cluster.
+                        type: string
+                      code:
+                        type: string
+                      message:
+                        type: string
       subresources:
         status: {}

@@ -104,7 +104,7 @@ groups:
         for: 15m
         labels: {severity: critical}
         annotations:
-          summary: Repository {{ $labels.repository }} cannot be opened
+          summary: Repository {{ $labels.repository }} cannot be opened, or is full
           description: kubectl describe backuprepository {{ $labels.repository }}
 
       - alert: HastewardQueueStuck
@@ -138,3 +138,18 @@ groups:
         annotations:
           summary: No hasteward operator is at work
           description: Nothing is backed up, and no database is looked at.
+
+  - name: hasteward-verdict
+    rules:
+      # All reasons of `hasteward get status` that have no alert above.
+      - alert: HastewardNeedsAttention
+        expr: >-
+          max by (engine, namespace, cluster, repository, about, code) (
+          hasteward_needs_attention{about!~"health|policy|status|repository|backup|native|copy|verify|prune|check",
+          code!~"backup.shrunk|backup.incomplete"}
+          or hasteward_needs_attention{code="status.unlisted"})
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ or $labels.cluster $labels.repository "hasteward" }} needs attention ({{ $labels.code }})'
+          description: "`hasteward get status -A` or `kubectl describe backuppolicies` says why, and what to do."

@@ -74,6 +74,7 @@ class Fate:
     pending: Json | None = None
     refused: str = ""
     deleted: bool = False
+    hint: str = ""
 
 
 class _Line:
@@ -147,9 +148,15 @@ class FastOperator:
         change = {"metadata": {"annotations": _prefixed(annotations)}}
         self.api.patch(BOXES, CLUSTER.namespace, CLUSTER.name, change)
 
-    def status(self) -> StatusData:
+    def status(self, *, published: bool = False) -> StatusData:
         """What `hasteward get status` finds."""
-        return StatusRequest().perform(Execution("get status", self._world(self.api), Confirmation()))
+        run = Execution("get status", self._world(self.api), Confirmation())
+        return StatusRequest(published=published).perform(run)
+
+    def condition(self, name: str) -> Json:
+        """A condition of the policy."""
+        conditions = self.api.get(POLICIES, "", "default")["status"]["conditions"]
+        return next(condition for condition in conditions if condition["type"] == name)
 
     def events(self, reason: str = "") -> list[str]:
         """The warnings, or the Events with one reason."""
@@ -272,7 +279,9 @@ class FastOperator:
                     self.api.remove(PODS, NAMESPACE, name)
             elif runs and fate.minutes is not None and now - begun >= timedelta(minutes=fate.minutes):
                 end = {"type": "Complete" if fate.status is ExitCode.OK else "Failed"}
-                summary = Summary("", "", fate.status, begun, now, fate.error, fate.message, fate.facts)
+                summary = Summary(
+                    "", "", fate.status, begun, now, fate.error, fate.message, fate.facts, fate.hint
+                )
                 state = {"reason": "OOMKilled"} if fate.status is None else {"message": text_of(summary)}
                 self._pod(name, {"phase": "Failed", "containerStatuses": [{"state": {"terminated": state}}]})
             else:

@@ -140,6 +140,7 @@ DEFINITIONS = (
             ("Clusters", "integer", ".status.clusters", 0),
             ("Ready", "string", READY, 0),
             ("Kept", "string", READY.replace("Ready", "Kept"), 0),
+            ("Attention", "string", '.status.conditions[?(@.type=="NeedsAttention")].reason', 1),
             AGE,
         ),
         BackupPolicySpec,

@@ -5,10 +5,11 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import groupby
 
-from hasteward.scheduling.metrics import FAMILIES, PREFIX, STATUSES, Family, MetricType
+from hasteward.scheduling.metrics import ATTENTION, FAMILIES, PREFIX, STATUSES, Family, MetricType
 
 #: section titles by the first word of a metric's name
 ABOUT = {
+    "needs": "The verdict",
     "promise": "Promises",
     "backup": "Backups",
     "verify": "Test restores",
@@ -28,7 +29,7 @@ def metrics() -> Iterator[str]:
     yield "Timestamps are in seconds since 1970. Ages are computed when the metrics are read."
     yield "The metrics of a cluster are removed when it is deleted or excluded. Only the leader exports them."
     for title, families in groupby(
-        FAMILIES, lambda family: ABOUT.get(family.name.split("_")[0], "The operator")
+        (ATTENTION, *FAMILIES), lambda family: ABOUT.get(family.name.split("_")[0], "The operator")
     ):
         yield ""
         yield f"## {title}"

@@ -43,6 +43,7 @@ READ = {
     "heal-timeout": "Overrides `healTimeout`.",
     "delete-timeout": "Overrides `deleteTimeout`.",
     "restore-to": "The other namespaces that may restore the cluster's backups, separated by commas.",
+    "accept-gaps": "The ids of the gaps that are accepted, separated by commas.",
 }
 WRITTEN = {
     "managed": "`true` if the operator manages the cluster, `false` after it was excluded.",
@@ -60,7 +61,7 @@ WRITTEN = {
     "last-triage-report": "JSON: the answer of that triage, if it is not healthy and fits in 32 KiB.",
     "last-repair": "The last repair.",
     "promises": "JSON: for each backup, copy and verify, when it last succeeded, when it is due,"
-    " and what hinders it.",
+    " and what hinders it; for each repository, the `gaps` of its last backup.",
     "next-backup": "When the next backup is due, as of the last one.",
 }
 

@@ -28,8 +28,8 @@ _LENGTHS = (1500, 700, 300, 100, 30)
 @dataclass(frozen=True, slots=True)
 class Summary:
     """How a run has ended. `status` is None if it is not known, for example after a kill. `error` and
-    `message` are the code and the text of the error, "" if there is none. `facts` come from
-    `Result.summarize`.
+    `message` are the code and the text of the error, "" if there is none; `hint` is its advice, if the run
+    has no result. `facts` come from `Result.summarize`.
     """
 
     command: str
@@ -40,6 +40,7 @@ class Summary:
     error: str = ""
     message: str = ""
     facts: Facts = field(default_factory=dict, hash=False)
+    hint: str = ""
 
 
 def summary_of(made: Envelope, clean: Callable[[str], str]) -> Summary:
@@ -49,6 +50,8 @@ def summary_of(made: Envelope, clean: Callable[[str], str]) -> Summary:
     if "token" in facts:
         # whoever confirms a plan must see them
         facts["warnings"] = [one.message for one in made.warnings]
+    if any(warning.code == "repository.space" for warning in made.warnings):
+        facts["nearlyFull"] = True
     return Summary(
         made.command,
         made.run_id,
@@ -58,6 +61,7 @@ def summary_of(made: Envelope, clean: Callable[[str], str]) -> Summary:
         error.code if error else "",
         clean(error.message) if error else "",
         _each_text(facts, clean),
+        clean(error.hint) if error and not facts else "",
     )
 
 
@@ -72,7 +76,7 @@ def text_of(summary: Summary) -> str:
         "error": summary.error,
         "message": summary.message,
         "facts": summary.facts,
-    }
+    } | ({"hint": summary.hint} if summary.hint else {})
     for length in _LENGTHS:
         text = json.dumps(_cut(document, length), separators=(",", ":"))
         if len(text) <= LIMIT:
@@ -93,6 +97,7 @@ def parse(text: str) -> Summary | None:
             str(found["error"]),
             str(found["message"]),
             dict(found["facts"]),
+            str(found.get("hint", "")),
         )
     except (ValueError, KeyError, TypeError):
         return None

@@ -16,7 +16,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.ports.context import Clock
 from hasteward.scheduling.promise import Breach
 from hasteward.scheduling.tasks import Subject, TaskKind
-from hasteward.scheduling.verdict import breaks_promise
+from hasteward.scheduling.verdict import Reason, breaks_promise, promise_of
 
 PREFIX = "hasteward_"
 
@@ -43,17 +43,18 @@ class Family:
 _CLUSTER = ("engine", "cluster", "namespace")
 _COPY = (*_CLUSTER, "repository")
 _AGE, _COUNTER = MetricType.AGE, MetricType.COUNTER
+#: the verdict; `FAMILIES` are the measurements
+ATTENTION = Family(
+    "needs_attention",
+    "1 for each reason that `hasteward get status` gives; absent while all is well. `about` is health, gap,"
+    " space, repository, policy, status or a command, and `code` the code of the cause.",
+    (*_COPY, "about", "code"),
+)
 FAMILIES = (
-    Family(
-        "needs_attention",
-        "1 for each reason that `hasteward get status` gives; absent while all is well. `about` is health,"
-        " gap, space, policy, status or a command, and `code` the code of the cause.",
-        (*_COPY, "about", "code"),
-    ),
     Family(
         "promise_broken_seconds",
         "How long a promise of a policy has been due or broken; absent while it is kept. `promise` is backup,"
-        " native, copy, verify, prune, check, policy or status, and `obstacle` the code of the cause.",
+        " native, copy, verify, prune, check, gap, policy or status, and `obstacle` the code of the cause.",
         (*_CLUSTER, "promise", "repository", "obstacle"),
         _AGE,
     ),
@@ -83,7 +84,7 @@ FAMILIES = (
     ),
     Family("repair_total", "Repairs that have ended.", (*_CLUSTER, "status"), _COUNTER),
     Family("repair_last_timestamp", "When the last repair ended.", _CLUSTER),
-    Family("repository_ready", "1 if the repository can be opened, else 0.", ("repository",)),
+    Family("repository_ready", "1 if the repository can be opened and is not full, else 0.", ("repository",)),
     Family("repository_snapshot_count", "The number of snapshots in the repository.", ("repository",)),
     Family(
         "repository_total_size_bytes", "The size of all snapshots if they were restored.", ("repository",)
@@ -143,12 +144,13 @@ class Metrics:
             self._verdicts.clear()
 
     def judged(self, subject: Subject, breaches: Iterable[Breach]) -> None:
-        """Set the reasons why a cluster or repository needs attention."""
+        """Set the reasons why a cluster or repository needs attention. A plain `Breach` is no verdict."""
         about = ("", "", "") if isinstance(subject, str) else _subject(subject)
         values: _Values = {}
         for breach in breaches:
-            promise, repository, code = breach.promise, breach.repository, breach.obstacle
-            values["needs_attention", *about, repository, promise, code] = 1
+            promise, repository, code = promise_of(breach), breach.repository, breach.obstacle
+            if isinstance(breach, Reason):
+                values[ATTENTION.name, *about, repository, breach.promise, code] = 1
             if breaks_promise(breach):
                 values["promise_broken_seconds", *about, promise, repository, code] = breach.since.timestamp()
         with self._lock:
@@ -351,7 +353,7 @@ class Metrics:
                 for values in self._verdicts.values():
                     for (name, *more), value in values.items():
                         rows[name].append((tuple(more), value))
-        for family in FAMILIES:
+        for family in (ATTENTION, *FAMILIES):
             create = CounterMetricFamily if family.type is MetricType.COUNTER else GaugeMetricFamily
             metric = create(PREFIX + family.name, family.help, labels=family.labels)
             for labels, value in rows[family.name]:

@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from enum import StrEnum
 
+from hasteward.domain.gaps import BackupGap
 from hasteward.domain.units import duration
 
 #: how late a run may be; the first retry of a failed one comes after ten minutes
@@ -71,7 +72,9 @@ class PromiseRecord:
     `due` is the first time for which no run has succeeded; None if none is expected. `succeeded` is the end
     of the last successful run, and `seconds` how long one usually takes. A run that is under way has waited
     for others since `queued`, or has `begun`. `error` and `obstacle` are the code and the text of the last
-    failure since the last success.
+    failure since the last success, `hint` is its advice, and `retry` the end of the delay after it.
+
+    `gaps` were open in the last backup that was saved, and `baseline` is what the next one compares with.
     """
 
     due: datetime | None = None
@@ -81,15 +84,20 @@ class PromiseRecord:
     begun: datetime | None = None
     error: str = ""
     obstacle: str = ""
+    hint: str = ""
+    retry: datetime | None = None
+    gaps: tuple[BackupGap, ...] = ()
+    baseline: str = ""
 
     def after_success(self, ended: datetime, seconds: float, due: datetime | None) -> PromiseRecord:
-        """A run has succeeded, and the next one is `due`."""
-        return PromiseRecord(due, ended, round(max(seconds, _DECAY * (self.seconds or 0))))
+        """A run has succeeded, and the next one is `due`. That alone closes no gap."""
+        usual = round(max(seconds, _DECAY * (self.seconds or 0)))
+        return PromiseRecord(due, ended, usual, gaps=self.gaps, baseline=self.baseline)
 
-    def after_failure(self, ended: datetime, error: str, obstacle: str) -> PromiseRecord:
+    def after_failure(self, ended: datetime, error: str, obstacle: str, hint: str = "") -> PromiseRecord:
         """A run has failed, or could not start."""
         due, obstacle = min(self.due or ended, ended), obstacle[:_MAX_OBSTACLE]
-        return replace(self, due=due, queued=None, begun=None, error=error, obstacle=obstacle)
+        return replace(self, due=due, queued=None, begun=None, error=error, obstacle=obstacle, hint=hint)
 
 
 @dataclass(frozen=True, slots=True)

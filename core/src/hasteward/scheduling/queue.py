@@ -8,9 +8,9 @@
   starts at some time.
 - After a failure, the next task of the series is delayed, longer each time. Failed backups are retried after
   the delay, and so are other tasks if the error may be temporary; `ledger` queues the rest again. A backup
-  that has shrunk is not repeated: the next would be as small, and soon count as usual.
+  that was saved with a gap is not repeated: the next would have it too.
 - STATS is retried soon, because a new BackupRepository may refer to a repository that is created later. When
-  it succeeds, the tasks that have failed because of the repository are not delayed any longer.
+  it succeeds and finds room, the tasks that have failed because of the repository are not delayed any longer.
 """
 
 from __future__ import annotations
@@ -91,6 +91,10 @@ class Queue:
         """Whether a task of the series runs."""
         return series in self._running
 
+    def delayed_until(self, series: Series) -> datetime | None:
+        """When the delay after a failure ends; None if the series is not delayed."""
+        return self._delays.get(series)
+
     def put(self, task: Task) -> None:
         """Add a task. It takes the position of a waiting task of the same series, and replaces it."""
         series = task.series
@@ -159,7 +163,7 @@ class Queue:
         self._dropped.discard(series)
         if outcome.succeeded or (task.kind is TaskKind.BACKUP and outcome.status is ExitCode.PARTIAL):
             self._end_delay(series)
-            if task.kind is TaskKind.STATS:
+            if task.kind is TaskKind.STATS and not outcome.facts.get("shortage"):
                 self._repository_opened(task.repository, outcome.ended)
         # `auto_repair` has delays of its own
         elif task.kind is not TaskKind.REPAIR and not dropped:
@@ -234,8 +238,8 @@ def retry_delay(kind: TaskKind, outcome: Outcome, failures: int) -> timedelta:
 
 def is_retried(kind: TaskKind, outcome: Outcome) -> bool:
     """Whether a failed task is tried again after the delay, and not only at its next time."""
-    shrunk = kind is TaskKind.BACKUP and outcome.status is ExitCode.PARTIAL
-    return not shrunk and (kind is TaskKind.STATS or kind in _BACKUPS or outcome.status in _TEMPORARY)
+    saved = kind is TaskKind.BACKUP and outcome.status is ExitCode.PARTIAL
+    return not saved and (kind is TaskKind.STATS or kind in _BACKUPS or outcome.status in _TEMPORARY)
 
 
 class _Used:

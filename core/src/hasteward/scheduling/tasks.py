@@ -77,7 +77,7 @@ class Task:
 class Outcome:
     """How a task has ended. `status` is None if it is not known, for example because the pod was killed.
 
-    `error` and `message` are the code and the text of the error. `facts` come from `hasteward.app.summary`.
+    `error`, `message` and `hint` are those of the error. `facts` come from `hasteward.app.summary`.
     `published` is set after `Runner.mark_published` was called, by any replica.
     """
 
@@ -88,11 +88,17 @@ class Outcome:
     message: str = ""
     facts: Mapping[str, Any] = field(default_factory=dict, hash=False)
     published: bool = field(default=False, compare=False)
+    hint: str = ""
 
     @property
     def succeeded(self) -> bool:
         """Whether the exit code is 0."""
         return self.status is ExitCode.OK
+
+    @property
+    def is_done(self) -> bool:
+        """Whether it has succeeded, or has saved a backup and reports the gaps of that."""
+        return self.succeeded or (self.status is ExitCode.PARTIAL and bool(self.facts.get("gaps")))
 
     @property
     def is_repository_error(self) -> bool:

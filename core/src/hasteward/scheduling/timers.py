@@ -31,6 +31,10 @@ class Timers(Generic[KeyT]):
     def __contains__(self, key: KeyT) -> bool:
         return key in self._times
 
+    def get(self, key: KeyT) -> datetime | None:
+        """The time of the timer of `key`, if there is one."""
+        return self._times.get(key)
+
     def set(self, key: KeyT, time: datetime) -> None:
         """Set the timer of `key`, or replace it."""
         self._times[key] = time

@@ -75,6 +75,11 @@ def breaks_promise(reason: Breach) -> bool:
     return not undecided and reason.promise not in {HEALTH, SPACE}
 
 
+def promise_of(reason: Breach) -> str:
+    """The promise that it breaks. Alerts know a backup that has shrunk or is incomplete as `backup`."""
+    return TaskKind.BACKUP.value if reason.obstacle in SAVED_WITH_GAP else reason.promise
+
+
 def _is_outdated(reason: Reason, facts: Sequence[Fact]) -> bool:
     """A backup that ended with 5 is saved. Its gaps say more, and may have been accepted since."""
     saved = reason.promise == TaskKind.BACKUP and reason.obstacle in SAVED_WITH_GAP
@@ -138,7 +143,7 @@ def _unkept(fact: Promised, now: datetime) -> Iterator[Reason]:
         what = "native backup" if promise.kind is TaskKind.NATIVE else promise.kind.value
         summary = _failed(what, record.error) if record.error else f"{what} is late"
         said = breach.promise, breach.repository, breach.since, breach.obstacle, breach.text
-        yield Reason(*said, summary, fact.next, last_good=record.succeeded, retrying=broken is None)
+        yield Reason(*said, summary, fact.next, record.hint, record.succeeded, retrying=broken is None)
 
 
 def _late(fact: Scheduled, now: datetime) -> Iterator[Reason]:

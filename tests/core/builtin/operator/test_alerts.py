@@ -13,13 +13,14 @@ from typing import Any
 import pytest
 import yaml
 
-from hasteward.scheduling.metrics import FAMILIES, PREFIX
+from hasteward.scheduling.metrics import ATTENTION, FAMILIES, PREFIX
 
 MONITORING = Path(__file__).parents[4] / "deploy" / "monitoring"
 ALERTS = MONITORING / "alerts.yaml"
-RULES = {rule["alert"]: rule for rule in yaml.safe_load(ALERTS.read_text())["groups"][0]["rules"]}
+GROUPS = yaml.safe_load(ALERTS.read_text())["groups"]
+RULES = {rule["alert"]: rule for group in GROUPS for rule in group["rules"]}
 DASHBOARD = json.loads((MONITORING / "dashboard.json").read_text())
-LABELS = {PREFIX + family.name: set(family.labels) for family in FAMILIES}
+LABELS = {PREFIX + family.name: set(family.labels) for family in (ATTENTION, *FAMILIES)}
 
 CLUSTER = {"engine": "cnpg", "namespace": "db", "cluster": "pg"}
 REPOSITORY = {"repository": "s3"}
@@ -39,6 +40,7 @@ CASES: dict[str, tuple[str, dict[str, str], str, int, int]] = {
         8,
         9,
     ),
+    "HastewardNeedsAttention": ("needs_attention", CLUSTER | {"about": "gap", "code": "x.y"}, "1x9", 4, 5),
     "HastewardStalled": ("step_age_seconds", {}, "0+60x20", 7, 8),
     "HastewardBackupOverdue": ("backup_overdue_seconds", CLUSTER, "0+60x200", 65, 66),
     "HastewardBackupMissing": ("backup_overdue_seconds", CLUSTER, "0+3600x60", 24, 25),

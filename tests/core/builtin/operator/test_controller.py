@@ -332,7 +332,7 @@ def test_a_new_repository_is_counted_again_after_its_first_backup() -> None:
 
     stage.wait(hours=3)
 
-    assert stage.api.get(REPOSITORIES, "", "far")["status"]["snapshotCount"] == 1
+    assert stage.api.get(REPOSITORIES, "", "far")["status"]["snapshotCount"] == 3
     assert [task.repository for task in stage.runs.begun if task.kind is TaskKind.STATS] == [
         "near",
         "far",

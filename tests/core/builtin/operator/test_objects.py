@@ -25,7 +25,7 @@ from hasteward.builtin.operator.policies.kinds import BACKUPS, REPOSITORIES, RES
 from hasteward.builtin.operator.policies.rules import PREFIX
 from hasteward.cli.main import main
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import ExitCode
+from hasteward.domain.errors import ExitCode, Refused
 from hasteward.ports.kubernetes import EVENTS, SECRETS, ApiNotFound, Json, Resource
 from hasteward.scheduling.tasks import TaskKind
 from hasteward.testing import VirtualClock
@@ -130,7 +130,7 @@ class Site(FastOperator):
                 break
         summary = parse(self.summary.read_text())
         assert summary is not None
-        return Fate(1, summary.status, summary.error, summary.message, summary.facts)
+        return Fate(1, summary.status, summary.error, summary.message, summary.facts, hint=summary.hint)
 
     def _step(self) -> None:
         before, self._where = self._where, "operator"
@@ -215,6 +215,33 @@ def test_a_job_lists_the_snapshots_only_if_its_backup_may_have_shrunk(site: Site
 
     site.servers.live = b"-- the end\n"
     assert f"{size} B are usual" in json.dumps(site.done(BACKUPS, "emptied"))
+
+
+def test_a_collapse_stays_open_until_its_acceptance_reaches_the_repository(site: Site) -> None:
+    site.servers.live = b"row\n" * 100 + END
+    for number in range(2):
+        site.done(BACKUPS, f"whole{number}")
+    site.servers.live = END
+    (gap,) = site.done(BACKUPS, "emptied")["gaps"]
+    site.policy(backupSchedule="*/2 * * * *")
+    site.wait(14)
+    site.policy()
+    site.restart()
+
+    assert [later["id"] for later in site.done(BACKUPS, "later")["gaps"]] == [gap["id"]]
+    assert [(row.promise, row.obstacle) for row in site.status().broken] == [("backup", "backup.shrunk")]
+    site.annotate(accept_gaps=gap["id"])
+    assert site.status().reasons == ()
+    assert "gaps" not in site.done(BACKUPS, "accepted")
+    site.annotate(accept_gaps=None)
+    assert "gaps" not in site.done(BACKUPS, "still")
+    assert site.status().reasons == ()
+
+
+def test_the_hint_of_a_refusal_is_in_the_status(site: Site) -> None:
+    site.toy.toy.trouble = Refused("it is frozen", hint="ask the release team", code="freeze.on")
+
+    assert site.done(BACKUPS, "frozen")["message"] == "it is frozen; hint: ask the release team"
 
 
 def test_a_failed_backup_is_not_repeated_and_its_job_stays_as_long_as_its_object(site: Site) -> None:

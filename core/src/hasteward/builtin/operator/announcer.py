@@ -12,6 +12,8 @@ from functools import partial
 
 from hasteward.app.document import stamp
 from hasteward.app.execution import Finished
+from hasteward.app.gaps import gaps_of
+from hasteward.app.news import notice_part, reason_part
 from hasteward.builtin.operator.clusters import ManagedCluster
 from hasteward.builtin.operator.events import Events
 from hasteward.builtin.operator.messenger import Messenger
@@ -25,24 +27,28 @@ from hasteward.builtin.operator.outcomes import (
     event_of,
     recent_backups,
     triage_report,
+    with_hint,
 )
-from hasteward.builtin.operator.policies.kinds import POLICIES
+from hasteward.builtin.operator.policies.facts import SHOW_POLICIES, open_gaps
+from hasteward.builtin.operator.policies.kinds import POLICIES, location_of
 from hasteward.builtin.operator.policies.promises import ANNOTATION, LAST, Records, annotation_of
 from hasteward.builtin.operator.policies.rules import PREFIX
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.statuses import policy_status, write
+from hasteward.builtin.operator.uncovered import TOLD, UncoveredClusters
 from hasteward.builtin.triage.verdict import TriageState, verdict
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.events import PhaseStarted, StepDone, Warned
 from hasteward.domain.report import Health
-from hasteward.domain.run import RunPart
 from hasteward.ports.context import Reporter
 from hasteward.ports.discovery import ClusterObject, FoundCluster, annotated_time
 from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes
+from hasteward.scheduling.evidence import Triaged
 from hasteward.scheduling.metrics import Metrics
-from hasteward.scheduling.promise import POLICY, STATUS, Breach
+from hasteward.scheduling.promise import PATIENCE, POLICY, STATUS
 from hasteward.scheduling.queue import Queue
 from hasteward.scheduling.tasks import Outcome, Subject, Task, TaskKind
+from hasteward.scheduling.verdict import GAP, HEALTH, SPACE, Reason, breaks_promise, promise_of
 
 _REASONS = {
     TriageState.HEALTHY: "Healthy",
@@ -52,23 +58,19 @@ _REASONS = {
 }
 #: Events expire after an hour, so those of broken promises are repeated
 _REPEAT = timedelta(minutes=50)
-_BREACHES = {POLICY: "ProtectionLost", STATUS: "StatusNotWritten"}
+_EVENTS = {POLICY: "ProtectionLost", STATUS: "StatusNotWritten", GAP: "BackupGap", SPACE: "NearlyFull"}
 
 
-def _part(subject: Subject, breach: Breach) -> RunPart:
-    """A broken promise, for a message."""
-    if isinstance(subject, str):
-        title, command = f"{subject}: {breach.promise}", ["kubectl", "describe", "backuprepository", subject]
-    else:
-        title = f"{subject}: {breach.promise}" + (
-            f", repository {breach.repository}" if breach.repository else ""
-        )
-        command = ["hasteward", "get", "status", "-n", subject.namespace]
-    # a policy can have several gaps at once
-    key = f"{title} {breach.text}" if breach.promise == POLICY else title
-    return RunPart(
-        key, title, breach.obstacle, (title, f"  {breach.text}", f"    next: {shlex.join(command)}")
-    )
+def _event(reason: Reason) -> EventText:
+    name = _EVENTS.get(reason.promise, f"{reason.promise.capitalize()}Overdue")
+    command = f"   [{reason.next}]" if reason.promise == SPACE else ""
+    return EventText(name, with_hint(reason.text, reason.hint) + command, warning=True)
+
+
+def _may_pass(reason: Reason, now: datetime) -> bool:
+    """Whether it is too early for a message: a retry is to come, or evidence has only just gone missing."""
+    missing = reason.unread or reason.obstacle == "health.unknown"
+    return reason.retrying or (missing and now < reason.since + PATIENCE)
 
 
 class Announcer:
@@ -104,13 +106,17 @@ class Announcer:
         self._changes: dict[ClusterRef, dict[str, str | None]] = {}
         #: the records of each cluster as they are written or about to be, and the version of the object then
         self._recorded: dict[ClusterRef, tuple[str, str]] = {}
-        #: the broken promises, each with the time of its last Event
-        self._broken: dict[Subject, dict[tuple[str, str, str], tuple[Breach, datetime]]] = {}
+        #: the reasons of each subject, with the time of their last Event; "" is the operator itself
+        self._verdicts: dict[Subject, dict[tuple[str, ...], tuple[Reason, datetime]]] = {}
+        self._uncovered = UncoveredClusters()
+        #: the databases that each cluster has dropped last, and the repository whose backup has found that
+        self._dropped: dict[ClusterRef, tuple[str, str]] = {}
         self._policies: Mapping[str, tuple[Json, str]] = {}
         self._managed: Mapping[ClusterRef, ManagedCluster] = {}
         self._policies_changed = False
-        #: the last triage result of each cluster; its annotation may be older
-        self._results: dict[ClusterRef, str] = {}
+        #: the last triage result of each cluster, and its reason; the annotations may be older
+        self._results: dict[ClusterRef, tuple[str, str]] = {}
+        self._health_changed: set[ClusterRef] = set()
         #: the recent backups of each cluster, and their days; its annotations may be older
         self._recent: dict[ClusterRef, tuple[str, str]] = {}
         #: why unhealthy clusters are not repaired
@@ -148,8 +154,7 @@ class Announcer:
         """Publish the number of managed clusters, and each new problem once."""
         for cluster in self._known - managed.keys():
             self._metrics.forget(cluster)
-            if self._messenger:
-                self._messenger.update(cluster, "health", (), ())
+            self._dropped.pop(cluster, None)
             self._outbox.drop(("status", cluster))
             for known in (self._changes, self._recorded, self._not_repaired, self._results, self._recent):
                 known.pop(cluster, None)
@@ -172,6 +177,16 @@ class Announcer:
         """Set the BackupPolicies, whose status is updated by the next `flush`."""
         self._policies, self._managed, self._policies_changed = policies, managed, True
 
+    def update_uncovered(self, uncovered: Iterable[FoundCluster], now: datetime) -> None:
+        """Tell once of each cluster that has no policy. Call this after `update_policies`."""
+        text = f"it has no BackupPolicy; set its annotation {PREFIX}policy, or {PREFIX}exclude=true"
+        for found in self._uncovered.new(uncovered, [body for body, _ in self._policies.values()], now):
+            event = partial(self.event, found.cluster, found.declared_by, EventText("NotCovered", text))
+            self.write_later("uncovered", found.cluster, event)
+            if self._messenger:
+                said = "backup.uncovered", "no backup covers it", text, SHOW_POLICIES
+                self._messenger.notice(notice_part(found.cluster, *said), ())
+
     def _write_policies(self, now: datetime) -> None:
         """The status says whether a policy is valid, how many clusters have it, and whether it is kept."""
         clusters: Counter[str] = Counter()
@@ -179,16 +194,21 @@ class Announcer:
         for cluster, one in self._managed.items():
             policy = one.policy
             clusters[policy.policy] += 1
-            if self._broken:
-                subjects[policy.policy] |= self._broken.keys() & {
-                    cluster,
-                    *policy.repositories,
-                    *policy.copy_to,
-                }
+            if self._verdicts:
+                used = {cluster, *policy.repositories, *policy.copy_to}
+                subjects[policy.policy] |= self._verdicts.keys() & used
+        # the clusters that the operator cannot see may have any policy
+        unmanaged = self._verdicts.keys() - self._managed.keys()
+        unseen = {subject for subject in unmanaged if subject == "" or isinstance(subject, ClusterRef)}
         for name, (body, problem) in self._policies.items():
-            named = sorted(subjects[name], key=str)
-            broken = [(str(one), breach) for one in named for breach, _ in self._broken[one].values()]
-            status = policy_status(body, clusters[name], problem, now, broken)
+            reasons = [
+                (str(subject), reason)
+                for subject in sorted(subjects[name] | unseen, key=str)
+                for reason, _ in self._verdicts[subject].values()
+            ]
+            status = policy_status(body, clusters[name], problem, now, reasons)
+            if told := self._uncovered.told:
+                status[TOLD] = stamp(told)
             self._outbox.put(("policy", name), partial(self._write_policy, body, status))
 
     def _write_policy(self, body: Json, status: Json) -> None:
@@ -206,25 +226,35 @@ class Announcer:
             healths = Counter(member.health for member in finished.data.members)
         self._metrics.reconciled(cluster.engine, succeeded=finished.error is None)
         self._metrics.triaged(cluster, state, healthy=healths[Health.HEALTHY], total=healths.total(), at=now)
-        before = self._results.get(cluster) or managed.found.annotation("last-triage-result")
-        self._results[cluster] = state
-        if self._messenger and state is not TriageState.UNKNOWN:
-            text = (f"{cluster} is {state}", f"  {reason}", f"    next: {managed.request.command('triage')}")
-            failing = (
-                []
-                if state is TriageState.HEALTHY
-                else [RunPart(str(cluster), f"{cluster}: triage", state, text)]
-            )
-            self._messenger.update(cluster, "health", failing, [managed.policy.policy])
+        before, reason = self._last_triage(managed)[0], reason[:1000]
+        if self._last_triage(managed) != (state, reason):
+            self._health_changed.add(cluster)
+        self._results[cluster] = str(state), reason
         if state != before and (before or state != TriageState.HEALTHY):
             message = f"{reason or 'every member is healthy'}   [{managed.request.command('triage')}]"
             self._publish(managed, EventText(_REASONS[state], message, warning=state != TriageState.HEALTHY))
         changes = {"last-triage": stamp(now.replace(microsecond=0)), "last-triage-result": str(state)}
         findings = {
-            "last-triage-reason": reason[:1000] or None,
+            "last-triage-reason": reason or None,
             "last-triage-report": triage_report(finished.data),
         }
         self._annotate(managed.found, changes | findings)
+
+    def health(self, managed: ManagedCluster) -> list[Triaged]:
+        """The result of the last triage, if the policy keeps it up to date."""
+        state, reason = self._last_triage(managed)
+        known = managed.policy.active and managed.policy.triage and state in _REASONS
+        return [Triaged(state, reason, managed.found.cluster.flags)] if known else []
+
+    def health_changed(self) -> set[ClusterRef]:
+        """The clusters whose `health` has changed since the last call."""
+        clusters, self._health_changed = self._health_changed, set()
+        return clusters
+
+    def _last_triage(self, managed: ManagedCluster) -> tuple[str, str]:
+        found = managed.found
+        written = found.annotation("last-triage-result"), found.annotation("last-triage-reason")
+        return self._results.get(found.cluster, written)
 
     def repairing(self, task: Task, managed: ManagedCluster, reason: str) -> None:
         """The operator has decided to repair a cluster."""
@@ -244,7 +274,7 @@ class Announcer:
 
     # -- promises ----------------------------------------------------------------------------------------
 
-    def recorded(self, managed: ManagedCluster, records: Records, breaches: Collection[Breach]) -> None:
+    def recorded(self, managed: ManagedCluster, records: Records, reasons: Collection[Reason]) -> None:
         """Publish the records of a cluster's promises."""
         cluster, text = managed.found.cluster, annotation_of(records)
         version = managed.found.declared_by.version if managed.found.declared_by else ""
@@ -256,7 +286,7 @@ class Announcer:
             self._annotate(managed.found, {ANNOTATION: text})
         backups = (TaskKind.BACKUP, TaskKind.NATIVE)
         failed = (one.due for promise, one in records.items() if promise.kind in backups and one.error)
-        late = (one.since for one in breaches if one.promise in backups)
+        late = (reason.since for reason in reasons if promise_of(reason) in backups)
         self._metrics.backup_due(cluster, min(filter(None, (*failed, *late)), default=None))
 
     def is_recorded(self, managed: ManagedCluster) -> bool:
@@ -265,35 +295,46 @@ class Announcer:
         return text == managed.found.annotations.get(PREFIX + ANNOTATION, "[]")
 
     def judged(
-        self, subject: Subject, about: ClusterObject | None, breaches: Iterable[Breach], now: datetime
+        self, subject: Subject, about: ClusterObject | None, reasons: Iterable[Reason], now: datetime
     ) -> None:
-        """Publish which promises of a subject are broken. `about` is its object, if it has one."""
-        before, after = self._broken.pop(subject, {}), {}
-        for breach in breaches:
-            key = (
-                breach.promise,
-                breach.repository,
-                breach.text if breach.promise == POLICY else breach.obstacle,
-            )
-            old, told = before.get(key, (breach, now - _REPEAT))
-            if abs(now - told) >= _REPEAT:
-                reason = _BREACHES.get(breach.promise, f"{breach.promise.capitalize()}Overdue")
-                event, told = EventText(reason, breach.text, warning=True), now
-                self._outbox.put((str(key), subject), partial(self.event, subject, about, event))
-            after[key] = replace(breach, since=min(old.since, breach.since)), told
+        """Publish the verdict on a subject. `about` is its object, if it has one."""
+        before, after = self._verdicts.pop(subject, {}), {}
+        for reason in reasons:
+            # what cannot be read is the same reason, whatever the last error says
+            item = reason.summary if reason.unread else reason.item
+            key: tuple[str, ...] = reason.promise, reason.repository, reason.obstacle, item
+            old, told = before.get(key, (reason, now - _REPEAT))
+            # `triaged` writes the Events about health
+            if abs(now - told) >= _REPEAT and (breaks_promise(reason) or reason.promise == SPACE):
+                told = now
+                self._outbox.put((str(key), subject), partial(self.event, subject, about, _event(reason)))
+            after[key] = replace(reason, item=item, since=min(old.since, reason.since)), told
         if after:
-            self._broken[subject] = after
-        self._policies_changed |= before.keys() != after.keys()
-        self._metrics.judged(subject, (breach for breach, _ in after.values()))
+            self._verdicts[subject] = after
+        self._policies_changed |= before != after
+        current = [reason for reason, _ in after.values()]
+        self._metrics.judged(subject, current)
         if self._messenger and (before or after):
-            failing = [_part(subject, breach) for breach, _ in after.values()]
-            self._messenger.update(subject, "promises", failing, self._policies_of(subject))
+            self._tell(self._messenger, subject, current, now)
 
-    def _policies_of(self, subject: Subject) -> set[str]:
-        """The policies in force for a cluster, or for the clusters that use a repository."""
+    def _tell(self, messenger: Messenger, subject: Subject, reasons: list[Reason], now: datetime) -> None:
+        managed = None if isinstance(subject, str) else self._managed.get(subject)
+        policies, accepted = self.policies_of(subject), managed.policy.accepted if managed else ()
+        health = [reason for reason in reasons if reason.promise == HEALTH]
+        # a cluster whose health has become unknown is not well again
+        if not any(_may_pass(reason, now) for reason in health):
+            messenger.update(subject, HEALTH, [reason_part(subject, reason) for reason in health], policies)
+        others = (reason for reason in reasons if reason.promise != HEALTH and not _may_pass(reason, now))
+        parts = [reason_part(subject, reason) for reason in others]
+        messenger.update(subject, "promises", parts, policies, accepted)
+
+    def policies_of(self, subject: Subject) -> set[str]:
+        """The policies in force for a cluster, or for the clusters that use a repository; all for ""."""
+        if subject == "":
+            return set(self._policies)
         if isinstance(subject, str):
             using = (one.policy for one in self._managed.values())
-            policies = [one for one in using if subject in {*one.repositories, *one.copy_to}]
+            policies = [one for one in using if subject in one.repositories or subject in one.copy_to]
         else:
             policies = [self._managed[subject].policy] if subject in self._managed else []
         return {one.policy for one in policies if one.active}
@@ -319,12 +360,28 @@ class Announcer:
         the cluster is no longer managed.
         """
         self._measure(task, outcome, managed)
-        self._ping(task, "" if outcome.succeeded else "/fail")
+        has_gap = managed and open_gaps(gaps_of(outcome.facts), managed.policy)
+        self._ping(task, "" if outcome.is_done and not has_gap else "/fail")
+        if managed and (dropped := outcome.facts.get("dropped")):
+            self._tell_dropped(managed, str(dropped), task.repository)
         if task.kind in {TaskKind.RESTORE, TaskKind.PLAN}:
             return  # the Events are on the DatabaseRestore
         found, policy = (managed.found, managed.policy) if managed else (None, None)
         event = event_of(task, outcome, self._requests.command(task, found, policy))
         self.event(task.subject, found.declared_by if found else None, event)
+
+    def _tell_dropped(self, managed: ManagedCluster, names: str, repository: str) -> None:
+        cluster = managed.found.cluster
+        told, first = self._dropped.get(cluster, ("", ""))
+        if told == names and first != repository:
+            return  # the backup to each repository finds the same
+        self._dropped[cluster] = names, repository
+        text = f"dropped since the last backup: {names}; older backups have the data until they are pruned"
+        command = f"hasteward get backups {cluster.flags} --backups-path {location_of(repository)}"
+        self._publish(managed, EventText("DatabaseDropped", f"{text}   [{command}]"))
+        if self._messenger:
+            part = notice_part(cluster, "backup.dropped", "a database was dropped", text, command)
+            self._messenger.notice(part, [managed.policy.policy])
 
     def succeeded(self, task: Task, outcome: Outcome, managed: ManagedCluster) -> None:
         """Show on the object of a cluster when a task of this kind last succeeded."""
@@ -353,6 +410,7 @@ class Announcer:
                 seconds=(ended - outcome.begun).total_seconds(),
                 size=outcome.facts.get("size"),
             )
+            self._metrics.set_times(cluster, proven=ended if outcome.is_done else None)
         elif task.kind is TaskKind.NATIVE and succeeded:
             self._metrics.set_times(cluster, native=ended)
         elif task.kind is TaskKind.VERIFY:

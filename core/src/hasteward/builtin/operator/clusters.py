@@ -17,6 +17,7 @@ from hasteward.builtin.operator.policies.rules import (
     PolicyGap,
     PolicySpec,
     belongs_to,
+    is_uncovered,
     policy_name,
 )
 from hasteward.domain.cluster import ClusterRef
@@ -131,6 +132,12 @@ class Clusters:
             for cluster in self._history
             if cluster.engine not in self._found
         }
+
+    def uncovered(self) -> list[FoundCluster]:
+        """The clusters that have no policy and are not excluded; none while some cannot be listed."""
+        every = (found for rows in self._found.values() for _, found in rows if found.declared_by)
+        others = (found for found in every if found.cluster not in self._managed)
+        return [] if self.unlisted else [found for found in others if is_uncovered(found.annotations)]
 
     def _with_policy(self, engine: Engine, found: FoundCluster) -> ManagedCluster | None:
         cluster, declared = found.cluster, found.declared_by

@@ -17,7 +17,7 @@ from hasteward.builtin.operator.clusters import Clusters, ManagedCluster
 from hasteward.builtin.operator.ledger import Ledger
 from hasteward.builtin.operator.objects.keeper import Objects
 from hasteward.builtin.operator.policies.kinds import OBJECTS, POLICIES, REPOSITORIES
-from hasteward.builtin.operator.repositories import Repositories
+from hasteward.builtin.operator.repositories import NO_ROOM, Repositories
 from hasteward.builtin.operator.runner import Runner
 from hasteward.builtin.operator.timetable import Timetable, copy_tasks
 from hasteward.builtin.operator.triage_schedule import TriageSchedule
@@ -114,6 +114,7 @@ class Controller:
         self._triages.start(now)
         for task in self._queue.start(now):
             self._start(task, now)
+        self._ledger.mark(*self._announcer.health_changed())
         self._ledger.review(now)
         self._flush(now)
         self._announcer.update_queue(self._queue)
@@ -241,11 +242,14 @@ class Controller:
         """Handle the end of a task, and queue the tasks that follow it."""
         managed, now = self._cluster_of(task), self._clock.now()
         self._queue.ended(task, outcome)
+        self._ledger.mark(*filter(None, (task.repository, task.target)))
         if not self._is_wanted(task):
             self._queue.drop(task.series)  # otherwise it would be retried
         if task.owner:
             self._objects.seen({task: outcome})
-            if task.kind in {TaskKind.RESTORE, TaskKind.PLAN} or not outcome.succeeded:
+            if task.kind in {TaskKind.RESTORE, TaskKind.PLAN} or not outcome.is_done:
+                if task.kind is TaskKind.BACKUP and outcome.error == NO_ROOM:
+                    self._repositories.ended(task, outcome, now)
                 return
             # a backup on request counts like one of the schedule; its failure breaks no promise
             task = replace(task, owner="", due=outcome.ended.replace(second=0, microsecond=0))
@@ -254,7 +258,7 @@ class Controller:
         news = self._ledger.ended(task, outcome, now) or not outcome.published
         if task.kind is TaskKind.REPAIR and task.cluster:
             self._triages.repair_ended(task.cluster, outcome)
-        if managed and outcome.succeeded:
+        if managed and outcome.is_done:
             if news:
                 self._announcer.succeeded(task, outcome, managed)
             for copy in copy_tasks(task, managed.policy):
@@ -360,6 +364,8 @@ class Controller:
         stale.end()
         self._announcer.update_clusters(managed, self._clusters.problems)
         self._announcer.update_policies(self._clusters.policies, managed)
+        self._announcer.update_uncovered(self._clusters.uncovered(), now)
+        self._ledger.review_engines(self._clusters.unlisted, now)
         for found in self._clusters.released:
             self._announcer.released(found)
 

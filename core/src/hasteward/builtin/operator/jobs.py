@@ -16,6 +16,7 @@ from hasteward.builtin.operator.pending import PendingJobs, pods_of
 from hasteward.builtin.operator.policies.kinds import REPOSITORIES
 from hasteward.builtin.operator.policies.models import Restic
 from hasteward.builtin.operator.policies.objects import repository
+from hasteward.builtin.operator.policies.promises import cluster_records
 from hasteward.builtin.operator.policies.rules import ClusterPolicy
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.task_records import (
@@ -29,6 +30,7 @@ from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
 from hasteward.ports.context import Clock
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import ApiForbidden, Json, Kubernetes, Resource
+from hasteward.scheduling.promise import PromiseRecord
 from hasteward.scheduling.tasks import Outcome, Task, TaskKind
 
 JOBS = Resource("batch", "v1", "jobs")
@@ -83,9 +85,13 @@ class JobRunner:
         if task.kind is not TaskKind.BACKUP or cluster is None:
             return task
         usual = largest_backup(cluster.annotation(RECENT))
-        if usual is None or self._is_damaged(task.repository):
+        records = cluster_records(cluster)
+        last = records.get(task.promise, PromiseRecord())
+        # the sizes may be of another repository, and only this one knows whether a gap is still open
+        unsure = last.gaps or (records and not last.succeeded)
+        if usual is None or unsure or self._is_damaged(task.repository):
             return task
-        return replace(task, values={"usual_size": usual})
+        return replace(task, values={"usual_size": usual, "baseline": last.baseline or None})
 
     def _is_damaged(self, name: str) -> bool:
         return any(

@@ -10,29 +10,43 @@ from collections.abc import Collection, Iterator, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 
+from hasteward.app.gaps import gaps_of
 from hasteward.builtin.operator.announcer import Announcer
 from hasteward.builtin.operator.clusters import ManagedCluster
-from hasteward.builtin.operator.outcomes import FLAGGED, failure_of
-from hasteward.builtin.operator.policies.promised import gaps, promises
+from hasteward.builtin.operator.outcomes import failure_of
+from hasteward.builtin.operator.policies.facts import (
+    cluster_facts,
+    not_carried_out,
+    policy_facts,
+    repository_facts,
+    unwritten,
+)
+from hasteward.builtin.operator.policies.promised import promises
 from hasteward.builtin.operator.policies.promises import (
     awaits_first_backup,
     cluster_records,
+    paused,
     records_of,
     rows_of,
 )
 from hasteward.builtin.operator.repositories import Repositories
 from hasteward.builtin.operator.timetable import Timetable
+from hasteward.builtin.status.reasons import UNLISTED
 from hasteward.domain.cluster import ClusterRef
-from hasteward.scheduling.promise import POLICY, STATUS, UPKEEP, Breach, Promise, PromiseRecord, judge
+from hasteward.domain.gaps import SAVED_WITH_GAP
+from hasteward.scheduling.evidence import Fact, Obstacle
+from hasteward.scheduling.promise import UPKEEP, Promise, PromiseRecord
 from hasteward.scheduling.queue import Queue
 from hasteward.scheduling.schedule import Schedule
 from hasteward.scheduling.tasks import Outcome, Series, Subject, Task, TaskKind
 from hasteward.scheduling.timers import Timers
+from hasteward.scheduling.verdict import HEALTH, verdict
 
 #: a run is recorded as under way only when it is this late, which saves two writes for each short one
 _LATE = timedelta(minutes=5)
 #: how often a subject is judged while something is late
 _AGAIN = timedelta(minutes=1)
+_SHOW_RIGHTS = "kubectl describe clusterrole hasteward-operator"
 
 _Promised = Mapping[Promise, Collection[Schedule]]
 
@@ -79,7 +93,7 @@ class Ledger:
     def missed(self, task: Task, outcome: Outcome) -> bool:
         """Whether this run did what still counts as owed: another leader began and ended it unseen."""
         record = self._records.get(task.subject, {}).get(task.promise)
-        if not outcome.succeeded or record is None or record.due is None or record.error:
+        if not outcome.is_done or record is None or record.due is None or record.error:
             return False
         ended = outcome.ended.replace(microsecond=0)
         return record.due <= ended and (record.succeeded is None or record.succeeded < ended)
@@ -99,18 +113,28 @@ class Ledger:
         self.mark(task.subject)
         if outcome.published and record.succeeded and ended <= record.succeeded <= now:
             settled = not record.error and task.series not in self._queue
-            if outcome.succeeded and ended == record.succeeded and settled:
+            if outcome.is_done and ended == record.succeeded and settled:
                 # it counted as owed while we waited to start what another leader had already run
                 records[task.promise] = replace(record, due=due and max(due, record.due or due))
             return False
-        if not outcome.succeeded:
-            records[task.promise] = record.after_failure(ended, *failure_of(task, outcome))
+        if not outcome.is_done:
+            records[task.promise] = record.after_failure(ended, *failure_of(task, outcome), outcome.hint)
             return True
+        if task.kind is TaskKind.BACKUP and (facts := outcome.facts):
+            record = replace(record, gaps=gaps_of(facts), baseline=str(facts.get("baseline", "")))
         seconds = (outcome.ended - min(begun, outcome.begun)).total_seconds()
         records[task.promise] = record.after_success(ended, seconds, due)
         if (held := self._held.pop(task.subject, None)) and self._timetable.contains(held):
             self.put(held)
         return True
+
+    def review_engines(self, unlisted: Mapping[str, str], now: datetime) -> None:
+        """Publish why the clusters of these engines cannot be listed."""
+        facts = (
+            Obstacle(HEALTH, UNLISTED, f"clusters of {engine} are not listed", why, _SHOW_RIGHTS, unread=True)
+            for engine, why in unlisted.items()
+        )
+        self._announcer.judged("", None, verdict(facts, now), now)
 
     def review(self, now: datetime) -> None:
         """Bring the records up to date, and publish them together with the judgement."""
@@ -124,8 +148,8 @@ class Ledger:
             for known in (self._records, self._held):
                 known.pop(subject, None)
             why = self.unseen.get(subject)
-            unseen = [Breach(POLICY, "", now, "cluster.unseen", why)] if why else []
-            self._announcer.judged(subject, None, unseen, now)
+            unseen = [not_carried_out("cluster.unseen", why, _SHOW_RIGHTS)] if why else []
+            self._announcer.judged(subject, None, verdict(unseen, now), now)
 
     def _review(self, subject: Subject, now: datetime) -> None:
         managed = None if isinstance(subject, str) else self.managed[subject]
@@ -134,26 +158,26 @@ class Ledger:
             promise: self._current(subject, promise, before.get(promise, PromiseRecord()), schedules, now)
             for promise, schedules in promised.items()
         }
-        if managed is None or managed.policy.gaps or not managed.policy.active:
-            # only interrupted: the usual time and the last failure count again afterwards
-            paused = {one: replace(old, due=None, queued=None, begun=None) for one, old in before.items()}
-            records = paused | records
-        self._records[subject] = records
-        breaches = [one for promise, record in records.items() if (one := judge(promise, record, now))]
+        records = self._records[subject] = paused(before, managed.policy if managed else None) | records
+        facts = [*self._unwritten(subject, now)]
         if managed:
-            breaches += gaps(managed.policy, self._repositories.names, now)
-            self._announcer.recorded(managed, records, breaches)
-            about = managed.found.declared_by
+            facts += self._announcer.health(managed)
+            facts += policy_facts(managed.policy, self._repositories.names, now)
+            facts += cluster_facts(managed.found, managed.policy, records)
+            reasons, about = verdict(facts, now), managed.found.declared_by
+            self._announcer.recorded(managed, records, reasons)
         else:
+            name = str(subject)
             # with no promise of its own, an operator leaves those of one for another namespace alone
             if promised or subject in self._kept_up:
                 self._kept_up.add(subject)
-                self._repositories.update(str(subject), {"promises": rows_of(records)})
-            about = self._repositories.object(str(subject))
-        breaches += self._unwritten(subject, now)
-        self._announcer.judged(subject, about, breaches, now)
+                self._repositories.update(name, {"promises": rows_of(records)})
+            if self._announcer.policies_of(name):
+                facts += repository_facts(name, self._repositories.status(name), records)
+            reasons, about = verdict(facts, now), self._repositories.object(name)
+        self._announcer.judged(subject, about, reasons, now)
         times = [record.due + _LATE for record in records.values() if record.due]
-        if breaches or self._announcer.unwritten(subject):
+        if reasons or self._announcer.unwritten(subject):
             times.append(now)
         if times:
             self._timers.set(subject, max(min(times), now + _AGAIN))
@@ -175,11 +199,13 @@ class Ledger:
         if self._awaits_backup(subject, promise):
             return replace(record, due=None)
         due = record.due if record.due and record.due <= now else _next(schedules, now)
+        retry = self._queue.delayed_until(series) if record.error else None
+        record = replace(record, retry=retry)
         if series in self._queue or record.error:
             due = min(due or second, second)
         if due is None or now < due + _LATE:
             return replace(record, due=due, queued=None, begun=None)
-        if series not in self._queue and record.error not in FLAGGED:
+        if series not in self._queue and record.error not in SAVED_WITH_GAP:
             # The queue delays it if the last one has failed. A later minute gives it a name of its own.
             self._queue.put(Task(promise.kind, now + _AGAIN, *series[1:]))
         if record.error:
@@ -189,12 +215,12 @@ class Ledger:
             return replace(record, due=due, queued=None, begun=begun)
         return replace(record, due=due, queued=record.queued or second, begun=None)
 
-    def _unwritten(self, subject: Subject, now: datetime) -> Iterator[Breach]:
+    def _unwritten(self, subject: Subject, now: datetime) -> Iterator[Fact]:
         failure = self._announcer.unwritten(subject)
         if failure and now >= failure.since + _LATE:
             text = f"the operator cannot write its status, which is therefore outdated: {failure.message}"
             repository = subject if isinstance(subject, str) else ""
-            yield Breach(STATUS, repository, failure.since, "status.unwritten", text)
+            yield unwritten(text, repository, failure.since)
 
     def _promised(self, subject: Subject) -> _Promised:
         if isinstance(subject, str):

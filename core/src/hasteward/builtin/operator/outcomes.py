@@ -16,14 +16,11 @@ from hasteward.builtin.operator.policies.promises import LAST
 from hasteward.builtin.operator.policies.rules import ClusterPolicy
 from hasteward.builtin.triage.request import TriageData
 from hasteward.domain.errors import ExitCode
+from hasteward.domain.gaps import SAVED_WITH_GAP, SHRUNK
 from hasteward.domain.units import counted, size
 from hasteward.scheduling.tasks import Outcome, Task, TaskKind
+from hasteward.scheduling.verdict import DAMAGED
 
-#: the code of a backup that was saved, but is much smaller than usual
-SHRUNK = "backup.shrunk"
-#: the codes of backups that are saved, and would be no better if they were repeated; each with its reason
-FLAGGED = {SHRUNK: "Shrunk", "backup.incomplete": "Incomplete"}
-DAMAGED = "check.damaged"
 #: the annotation with the last backups of a cluster, and their number
 RECENT, _MAX_RECENT = "recent-backups", 5
 #: the annotation that says on which days a cluster was backed up, and their number
@@ -47,7 +44,7 @@ def annotations_of(task: Task, outcome: Outcome, policy: ClusterPolicy) -> dict[
     The time of the next backup is for users who may not read the BackupPolicy.
     """
     name = LAST.get(task.kind)
-    if name is None or not outcome.succeeded:
+    if name is None or not outcome.is_done:
         return {}
     found = {name: stamp(outcome.ended.replace(microsecond=0))}
     if task.kind is TaskKind.BACKUP:
@@ -77,7 +74,7 @@ def recent_backups(before: str, task: Task, outcome: Outcome) -> str:
     new = {
         "snapshot": str(outcome.facts.get("snapshot"))[:8],
         "time": stamp(outcome.begun.replace(microsecond=0)),
-        "size": _number(outcome.facts, "size"),
+        "size": number_in(outcome.facts, "size"),
         "repository": task.repository,
     }
     rows = sorted(
@@ -108,15 +105,23 @@ def event_of(task: Task, outcome: Outcome, command: Sequence[str]) -> EventText:
     kind, shown = task.kind.capitalize(), shlex.join(command)
     if outcome.succeeded:
         return EventText(f"{kind}Succeeded", f"{result_of(task, outcome)}   [{shown}]")
-    return EventText(f"{kind}Failed", f"{failure_of(task, outcome)[1]}   [{shown}]", warning=True)
+    text = with_hint(failure_of(task, outcome)[1], outcome.hint)
+    return EventText(f"{kind}Failed", f"{text}   [{shown}]", warning=True)
+
+
+def with_hint(text: str, hint: str) -> str:
+    """A cause and its advice, in one line."""
+    return "; ".join((text, *(f"hint: {line}" for line in hint.splitlines())))
 
 
 def failure_of(task: Task, outcome: Outcome) -> tuple[str, str]:
     """The code and the text of what made a task fail. A run with a result may have reported no error."""
     facts, status = outcome.facts, outcome.status
     if task.kind is TaskKind.BACKUP and status is ExitCode.PARTIAL:
-        sizes = f"{size(_number(facts, 'size'))} instead of the usual {size(_number(facts, 'shrunkFrom'))}"
-        code = outcome.error if outcome.error in FLAGGED else SHRUNK
+        sizes = (
+            f"{size(number_in(facts, 'size'))} instead of the usual {size(number_in(facts, 'shrunkFrom'))}"
+        )
+        code = outcome.error if outcome.error in SAVED_WITH_GAP else SHRUNK
         return code, outcome.message or f"the backup was saved, but has {sizes}"
     if task.kind is TaskKind.CHECK and status is ExitCode.UNPROVEN:
         return DAMAGED, outcome.message or _listed(facts.get("findings")) or "the check has found damage"
@@ -140,7 +145,7 @@ def _listed(texts: object) -> str:
 def result_of(task: Task, outcome: Outcome) -> str:
     """What a task has done that has succeeded."""
     facts: Mapping[str, object] = outcome.facts
-    count = partial(_number, facts)
+    count = partial(number_in, facts)
     snapshot = f"snapshot {str(facts.get('snapshot'))[:8]}"
     match task.kind:
         case TaskKind.BACKUP:
@@ -169,6 +174,7 @@ def result_of(task: Task, outcome: Outcome) -> str:
     return text
 
 
-def _number(facts: Mapping[str, object], name: str) -> int:
+def number_in(facts: Mapping[str, object], name: str) -> int:
+    """A number in the facts of an outcome; 0 if they lack it."""
     found = facts.get(name)
     return found if isinstance(found, int) else 0

@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable
 from datetime import datetime, timedelta
 
+from hasteward.app.document import stamp
 from hasteward.builtin.operator import statuses
-from hasteward.builtin.operator.outcomes import DAMAGED, failure_of
+from hasteward.builtin.operator.outcomes import failure_of, number_in
 from hasteward.builtin.operator.policies.kinds import REPOSITORIES
 from hasteward.builtin.operator.policies.rules import belongs_to
 from hasteward.domain.errors import ExitCode
@@ -15,14 +16,19 @@ from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes
 from hasteward.scheduling.metrics import Metrics
 from hasteward.scheduling.tasks import Outcome, Task, TaskKind
 from hasteward.scheduling.timers import Timers
+from hasteward.scheduling.verdict import DAMAGED
 
-_STATS_INTERVAL = timedelta(days=1)
+#: the error of a write that has found no room
+NO_ROOM = "restic.full"
+#: a failed write is repeated at least daily; after this time, nothing writes there any more
+_FULL_FOR = timedelta(days=2)
+_WRITES = (TaskKind.BACKUP, TaskKind.COPY)
 _INIT_TIME = timedelta(minutes=1)
 
 
 class Repositories:
-    """Schedules a STATS task for each BackupRepository once a day, after it was created or changed, and
-    after its first backup.
+    """Schedules a STATS task for each BackupRepository once a day, after it was created or changed, after
+    its first backup, after a prune, and when space runs short. In between, new backups are added up.
 
     `cached` is used to read the objects, and `api` to write them. What this leader has set in a status counts
     even if it could not be written. `operator` is the operator's own namespace.
@@ -81,7 +87,8 @@ class Repositories:
             if before is None or before["metadata"].get("generation") != body["metadata"].get("generation"):
                 observed = (body.get("status") or {}).get("observedGeneration")
                 last = self._last.get(name) if observed == body["metadata"].get("generation") else None
-                self._timers.set(name, last + _STATS_INTERVAL if last else _first_stats(body, now))
+                interval = _stats_interval(body.get("status") or {})
+                self._timers.set(name, last + interval if last else _first_stats(body, now))
             if before is None:
                 self._measure(name, body.get("status") or {})
             if self._own.get(name, {}).keys() - (body.get("status") or {}).keys():
@@ -92,29 +99,28 @@ class Repositories:
         """The STATS tasks that are due."""
         names = self._timers.expired(now)
         for name in names:
-            self._timers.set(name, now + _STATS_INTERVAL)
+            self._timers.set(name, now + _stats_interval(self.status(name)))
         return [Task(TaskKind.STATS, now, repository=name) for name in names]
 
     def ended(self, task: Task, outcome: Outcome, now: datetime) -> None:
         """Update the status of a task's repository with what the outcome shows."""
-        name, body = task.repository, self._bodies.get(task.repository)
-        if body is None:
+        name = task.target or task.repository
+        if name not in self._bodies:
             return
         self._note_damage(task, outcome)
         if outcome.published:
             return
-        if outcome.succeeded and task.kind in {TaskKind.BACKUP, TaskKind.COPY}:
-            self._count_if_empty(task.target or name, now)
+        self._count(name, task, outcome, now)
+        full = self._note_space(name, task, outcome, now)
         # every error of STATS is about the repository, for example a missing Secret
         stats = task.kind is TaskKind.STATS and outcome.status is not None
-        # the error of a copy does not tell which of its two repositories has failed
-        failed = outcome.is_repository_error and task.kind is not TaskKind.COPY
-        if outcome.succeeded or stats or failed:
-            problem = "" if outcome.succeeded else failure_of(task, outcome)[1]
+        # the other errors of a copy do not tell which of its two repositories has failed
+        failed = outcome.error == NO_ROOM or (outcome.is_repository_error and task.kind is not TaskKind.COPY)
+        if outcome.is_done or stats or failed:
+            problem = full if outcome.is_done else failure_of(task, outcome)[1]
             found = outcome.facts if task.kind is TaskKind.STATS and outcome.succeeded else None
-            self.update(
-                name, statuses.repository_status(body | {"status": self.status(name)}, problem, now, found)
-            )
+            body = self._bodies[name] | {"status": self.status(name)}
+            self.update(name, statuses.repository_status(body, problem, now, found))
 
     def update(self, name: str, fields: Json) -> None:
         """Set fields of the status, if the BackupRepository exists."""
@@ -152,10 +158,39 @@ class Repositories:
             elif status.get("damage") and not facts["damageFound"] and not ours:
                 self.update(name, {"damage": ""})
 
-    def _count_if_empty(self, name: str, now: datetime) -> None:
-        """Run STATS now if the status shows no snapshots, or a new repository would look empty for a day."""
-        if self.status(name).get("snapshotCount") == 0:
+    def _count(self, name: str, task: Task, outcome: Outcome, now: datetime) -> None:
+        """Add what a run has written, because STATS reads the whole repository."""
+        status, facts = self.status(name), outcome.facts
+        wrote = outcome.is_done and task.kind in _WRITES
+        if facts.get("removed") or (wrote and status.get("snapshotCount") == 0):
             self._timers.set(name, now)
+        elif wrote:
+            added = {
+                "snapshotCount": number_in(facts, "copied") if task.target else 1,
+                "totalSize": number_in(facts, "size"),
+                "deduplicatedSize": number_in(facts, "added"),
+            }
+            self.update(name, {key: status[key] + more for key, more in added.items() if key in status})
+
+    def _note_space(self, name: str, task: Task, outcome: Outcome, now: datetime) -> str:
+        """Returns a text while the repository is full. That it can be read does not show that it has room."""
+        status, facts = self.status(name), outcome.facts
+        shortage, full = status.get("shortage", ""), status.get("lastFull", "")
+        if not shortage and (facts.get("nearlyFull") or (outcome.error == NO_ROOM and not full)):
+            self._timers.set(name, now)
+        if task.kind is TaskKind.STATS and outcome.succeeded:
+            enlarged = shortage and not facts.get("shortage")
+            if enlarged or (full and now - datetime.fromisoformat(full) > _FULL_FOR):
+                full = ""
+            if shortage := facts.get("shortage", ""):
+                self._timers.set(name, now + _stats_interval(dict(facts)))
+        if outcome.error == NO_ROOM or facts.get("free") == 0:
+            full = stamp(outcome.ended)
+        elif outcome.is_done and task.kind in _WRITES:
+            full = ""
+        fields = {"shortage": shortage, "lastFull": full}
+        self.update(name, {key: text for key, text in fields.items() if text or key in status})
+        return f"it is full: {shortage or 'the last write has found no room'}" if full else ""
 
     def _measure(self, name: str, status: Json) -> None:
         if checked := _checked(status):
@@ -168,6 +203,11 @@ class Repositories:
                 size=status.get("totalSize"),
                 deduplicated=status.get("deduplicatedSize"),
             )
+
+
+def _stats_interval(status: Json) -> timedelta:
+    """Nobody tells the operator that a volume was enlarged."""
+    return timedelta(hours=1) if status.get("shortage") else timedelta(days=1)
 
 
 def _first_stats(body: Json, now: datetime) -> datetime:

@@ -48,6 +48,8 @@ class Requests:
         ):
             # one name for all policies: a cluster has only one at a time
             more |= {"schedule": policy.backup.text, "schedule_name": "policy"}
+        if policy and policy.accepted and task.kind is TaskKind.BACKUP:
+            more["accepted"] = policy.accepted
         undone = task.values.get("undo", "latest")
         arguments = {} if undone == "latest" else {"run": (str(undone),)}
         return Description(

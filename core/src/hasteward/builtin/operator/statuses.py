@@ -2,34 +2,62 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from datetime import datetime
 
 from hasteward.app.document import stamp
+from hasteward.builtin.operator.outcomes import with_hint
+from hasteward.builtin.operator.policies.facts import SHOW_POLICIES, not_carried_out
 from hasteward.builtin.operator.policies.kinds import status_of
+from hasteward.builtin.status.reasons import UNLISTED
 from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes, Resource
-from hasteward.scheduling.promise import STATUS, Breach
+from hasteward.scheduling.promise import STATUS
+from hasteward.scheduling.verdict import Reason, breaks_promise, rank, verdict
 
-#: the maximum length of an error
-_MAX_ERROR = 1000
-#: the maximum number of objects that a status names
-_MAX_NAMED = 50
+#: the maximum length of an error, and of the message of a condition
+_MAX_ERROR, _MAX_MESSAGE = 1000, 32768
+#: the maximum number of objects that a status names, and of reasons that it explains
+_MAX_NAMED, _MAX_EXPLAINED = 50, 10
 
 
 def policy_status(
-    body: Json, clusters: int, problem: str, now: datetime, broken: Sequence[tuple[str, Breach]] = ()
+    body: Json, clusters: int, problem: str, now: datetime, reasons: Sequence[tuple[str, Reason]] = ()
 ) -> Json:
-    """The status of a BackupPolicy with this number of clusters. `problem` is "" if it is valid. `broken` are
-    the broken promises of its clusters and repositories, with their names.
+    """The status of a BackupPolicy with this number of clusters. `problem` is "" if it is valid. `reasons`
+    are the verdicts on its clusters and repositories, with their names.
     """
     status = {"clusters": clusters, **_common(body, problem, now)}
-    texts = "; ".join(f"{name}: {one.text}" for name, one in broken[:_MAX_NAMED])
-    status["conditions"].append(_condition(body, "Kept", "Broken", texts, now))
-    unwritten = [{"name": name, "message": one.text} for name, one in broken if one.promise == STATUS]
+    # the clusters that cannot be listed may have any policy
+    unkept = [(name, why) for name, why in reasons if breaks_promise(why) or why.obstacle == UNLISTED]
+    texts = "; ".join(_named(name, reason.text) for name, reason in unkept[:_MAX_NAMED])
+    if problem:
+        # its last valid values apply only until the operator restarts
+        (invalid,) = verdict([not_carried_out("policy.gone", problem, SHOW_POLICIES)], now)
+        reasons = [("", invalid), *reasons]
+    status["conditions"] += _condition(body, "Kept", "Broken", texts, now), _attention(body, reasons, now)
+    unwritten = [{"name": name, "message": why.text} for name, why in reasons if why.promise == STATUS]
     if unwritten or "unwritten" in (body.get("status") or {}):
         status["unwritten"] = unwritten[:_MAX_NAMED]
     return status
+
+
+def _attention(body: Json, reasons: Sequence[tuple[str, Reason]], now: datetime) -> Json:
+    """The whole verdict, a line for each reason. The worst comes first, and its code names the condition."""
+    ranked = sorted(reasons, key=lambda row: rank(row[1]))
+    lines = [
+        _named(name, f"{why.summary} ({why.obstacle}): {with_hint(why.text, why.hint)}; next: {why.next}")
+        for name, why in ranked[:_MAX_EXPLAINED]
+    ]
+    if rest := ranked[_MAX_EXPLAINED:]:
+        lines.append(f"and {len(rest)} more: hasteward get status -A")
+    word = re.sub("[^A-Za-z]", "", ranked[0][1].obstacle.title())[:_MAX_ERROR] if ranked else "None"
+    return condition(body, "NeedsAttention", word, "\n".join(lines)[:_MAX_MESSAGE], now, true=bool(ranked))
+
+
+def _named(name: str, text: str) -> str:
+    return f"{name}: {text}" if name else text
 
 
 def repository_status(

@@ -93,7 +93,7 @@ class TaskRecords:
                 self._published.pop(task, None)
             outcome = outcome or self._published.get(task)
             if outcome:
-                self._series[task.series][task] = outcome.succeeded
+                self._series[task.series][task] = outcome.is_done
             yield TaskRecord(task, body, outcome)
 
     def _bodies(self, names: Collection[str] | None) -> Iterator[Json]:
@@ -134,7 +134,7 @@ class TaskRecords:
         """Save how a task has ended, and that this was published."""
         change = {"metadata": {"annotations": {_SUMMARY: text_of(summary), _RESULT: None}}}
         outcome = self._published[task] = replace(outcome_of(summary), published=True)
-        self._series[task.series][task] = outcome.succeeded
+        self._series[task.series][task] = outcome.is_done
         with contextlib.suppress(ApiNotFound):
             self._api.patch(self._resource, self._namespace, task.name, change)
 
@@ -177,7 +177,13 @@ def labels_of(task: Task) -> dict[str, str]:
 def outcome_of(summary: Summary) -> Outcome:
     """Convert the summary of a run."""
     return Outcome(
-        summary.status, summary.begun, summary.ended, summary.error, summary.message, summary.facts
+        summary.status,
+        summary.begun,
+        summary.ended,
+        summary.error,
+        summary.message,
+        summary.facts,
+        hint=summary.hint,
     )
 
 

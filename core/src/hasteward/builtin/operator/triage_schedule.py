@@ -8,6 +8,7 @@ from datetime import datetime
 from hasteward.builtin.operator.announcer import Announcer
 from hasteward.builtin.operator.auto_repair import History, Observation, decide_repair
 from hasteward.builtin.operator.clusters import ManagedCluster
+from hasteward.builtin.operator.policies.promises import triage_due
 from hasteward.builtin.operator.policies.rules import ClusterPolicy, Mode
 from hasteward.builtin.operator.timetable import repair_task
 from hasteward.builtin.operator.triage_pool import FinishedTriage, TriagePool
@@ -16,6 +17,7 @@ from hasteward.domain.errors import HastewardError
 from hasteward.kit.journal import has_journal
 from hasteward.kit.lease import held_by
 from hasteward.ports.kubernetes import Kubernetes
+from hasteward.scheduling.promise import PATIENCE
 from hasteward.scheduling.queue import Queue
 from hasteward.scheduling.tasks import Outcome, Task, TaskKind
 from hasteward.scheduling.timers import Timers
@@ -47,7 +49,9 @@ class TriageSchedule:
     def set_policy(self, cluster: ClusterRef, policy: ClusterPolicy | None, now: datetime) -> None:
         """Set or replace the policy of a cluster; None removes the cluster."""
         if policy and policy.active and policy.triage:
-            self._timers.set(cluster, policy.triage.next(now))
+            # one that was missed is made up for, before its published result counts as outdated
+            due = triage_due(self.managed[cluster].found, policy, now) or now
+            self._timers.set(cluster, min(policy.triage.next(now), due + PATIENCE / 2))
             return
         self._timers.cancel(cluster)
         for known in (self._histories, self._repairs):

@@ -6,14 +6,18 @@ from collections.abc import Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, ClassVar
+from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.app.document import Result, stamp
 from hasteward.app.execution import Execution, launcher_of
 from hasteward.builtin.stats.rules import growth, sizes
 from hasteward.domain.records import known_damage
 from hasteward.domain.snapshot import Snapshot, SnapshotFilter, SnapshotType, entries
+from hasteward.domain.space import expected_growth, shortage
 from hasteward.ports.request import RepositoryRequest
+
+if TYPE_CHECKING:
+    from hasteward.adapters.restic.disk import Disk
 
 #: each restic process uses a CPU core
 _AT_ONCE = 4
@@ -53,7 +57,8 @@ class StatsData(Result):
     """The clusters by namespace and name. `total` and `stored` always apply to the whole repository.
 
     So do `damageFound`, the time when a check found damage that is still there, else null, and `damaged`, the
-    number of backups that it hurts.
+    number of backups that it hurts. `free` is the room in its file system, null if the storage does not tell;
+    `shortage` says why the next backups may not fit, and is empty if they do.
     """
 
     repository: str
@@ -64,6 +69,8 @@ class StatsData(Result):
     clusters: tuple[ClusterStatsData, ...]
     damage_found: datetime | None = None
     damaged: int = 0
+    free: int | None = None
+    shortage: str = ""
 
     def summarize(self) -> dict[str, Any]:
         """The facts for the operator."""
@@ -73,7 +80,7 @@ class StatsData(Result):
             "stored": self.stored,
             "damageFound": stamp(self.damage_found) if self.damage_found else None,
             "damaged": self.damaged,
-        }
+        } | ({"shortage": self.shortage, "free": self.free} if self.shortage else {})
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,6 +115,8 @@ class StatsRequest:
         tags = [(f"namespace={name[0]}", f"cluster={name[1]}", f"engine={name[2]}") for name in chosen]
         with ThreadPoolExecutor(_AT_ONCE) as pool:
             whole, *taken = pool.map(lambda one: stored(launcher, one), [(), *tags])
+        disk: Disk | None = getattr(repository, "disk", None)
+        space = disk.space() if disk else None
         return StatsData(
             repository=info.id,
             location=info.location,
@@ -117,6 +126,8 @@ class StatsRequest:
             clusters=tuple(_cluster(found[name], size) for name, size in zip(chosen, taken, strict=True)),
             damage_found=damage.found if damage else None,
             damaged=sum(entry.damaged for entry in listed),
+            free=space.free if space else None,
+            shortage=shortage(space, expected_growth(snapshots, run.clock.now())) if space else "",
         )
 
 

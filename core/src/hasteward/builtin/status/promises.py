@@ -43,7 +43,8 @@ class BrokenData(Result):
     """A broken promise of a policy. `cluster` is null if it is about `repository` alone.
 
     `promise` is backup, native, copy, verify, prune or check; policy if the policy does not apply any more,
-    or only in part; status if the operator cannot write to the object. `obstacle` is the code of the cause.
+    or only in part; status if the operator cannot write to the object; gap if the last backup has one.
+    `obstacle` is the code of the cause.
     """
 
     cluster: ClusterData | None
@@ -58,13 +59,14 @@ class Promises:
     """The answer to the hook `promises`. `policy_of` describes the policy of a cluster, if it has one; of
     several plugins, the first is shown. With anything `broken`, ``get status`` ends as unhealthy. `unjudged`
     says why prunes and checks could not be judged. With `evidence`, the verdict is made from that instead of
-    from `broken`.
+    from `broken`. `if_published` only counts with ``--published``, where nothing is triaged.
     """
 
     policy_of: Callable[[FoundCluster], ClusterPolicyData | None] = lambda _: None
     broken: tuple[BrokenData, ...] = ()
     unjudged: str = ""
     evidence: tuple[Evidence, ...] = ()
+    if_published: tuple[Evidence, ...] = ()
 
 
 def _evidence(broken: BrokenData) -> Evidence:
@@ -88,6 +90,7 @@ def read_promises(run: Execution, access: Access, clusters: tuple[FoundCluster, 
         tuple(
             evidence for answer in answers for evidence in answer.evidence or map(_evidence, answer.broken)
         ),
+        tuple(evidence for answer in answers for evidence in answer.if_published),
     )
 
 

@@ -183,7 +183,7 @@ class StatusRequest:
             Evidence(cluster.cluster, () if policy else _uncovered(cluster)) for _, cluster, policy in rows
         ]
         data = StatusData(clusters, unlisted, now, promises.broken, promises.unjudged)
-        return data, [*evidence, *promises.evidence]
+        return data, [*evidence, *promises.evidence, *(promises.if_published if self.published else ())]
 
     def _with_named(
         self, run: Execution, listed: Sequence[ClusterStatusData], named: Mapping[str, ClusterRequest]

@@ -122,10 +122,19 @@ class Status(Part):
     observed_generation: int | None = Field(None, description="The generation that the status refers to.")
 
 
+class GapStatus(Part):
+    """Something that a backup lacks or holds inconsistently."""
+
+    id: str = Field(description="For the annotation accept-gaps of the cluster.")
+    code: str
+    message: str
+
+
 class DatabaseBackupStatus(Status):
     """The status that the operator writes. The conditions are Complete and Failed."""
 
     size: int | None = Field(None, description="The size of the backup in bytes.")
+    gaps: tuple[GapStatus, ...] = Field((), description="The gaps that were open when it was saved.")
 
 
 class PlanStatus(Part):

@@ -15,14 +15,16 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime
 
 from hasteward.app.document import stamp
+from hasteward.app.gaps import gaps_of
 from hasteward.builtin.operator.objects.models import DatabaseBackupSpec, DatabaseRestoreSpec, Phase
 from hasteward.builtin.operator.objects.once import TAKEN
 from hasteward.builtin.operator.objects.reach import KnownClusters, Obstacle, reach
-from hasteward.builtin.operator.outcomes import FLAGGED, failure_of, result_of
+from hasteward.builtin.operator.outcomes import failure_of, result_of, with_hint
 from hasteward.builtin.operator.policies.kinds import BACKUPS, OBJECTS, RESTORES
 from hasteward.builtin.operator.policies.objects import read
 from hasteward.builtin.operator.statuses import condition
-from hasteward.domain.errors import InvalidInput
+from hasteward.domain.errors import ExitCode, InvalidInput
+from hasteward.domain.gaps import SAVED_WITH_GAP, SHRUNK
 from hasteward.domain.units import some_of
 from hasteward.ports.kubernetes import Json, Resource
 from hasteward.scheduling.tasks import Outcome, Task, TaskKind
@@ -34,6 +36,7 @@ _FINAL = (Phase.SUCCEEDED, Phase.FAILED)
 _PLANNED = ("plan", "token", "snapshot", "repository", "job")
 _MAX_MESSAGE = 2000
 _ID_LENGTH = 64
+_GAP_REASONS = {SHRUNK: "Shrunk", "backup.incomplete": "Incomplete"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -183,12 +186,14 @@ def _started(body: Json, runs: Tasks) -> ObjectState:
         return ObjectState(Phase.RUNNING, "Running", f"the {task.kind} runs as {task.name}", fields)
     times = {"startTime": outcome.begun, "completionTime": outcome.ended}
     fields |= {name: stamp(time.replace(microsecond=0)) for name, time in times.items()}
-    flagged = None if outcome.succeeded else FLAGGED.get(failure_of(task, outcome)[0])
-    if outcome.succeeded or flagged:
+    code, text = ("", result_of(task, outcome)) if outcome.succeeded else failure_of(task, outcome)
+    if outcome.succeeded or code in SAVED_WITH_GAP:
         fields |= {name: value for name in ("size", "restored", "kept") if (value := outcome.facts.get(name))}
-        if flagged:
-            return ObjectState(Phase.SUCCEEDED, flagged, failure_of(task, outcome)[1], fields)
-        return ObjectState(Phase.SUCCEEDED, "Succeeded", result_of(task, outcome), fields)
+        if gaps := gaps_of(outcome.facts):
+            fields["gaps"] = [{"id": gap.id, "code": gap.code, "message": gap.text} for gap in gaps]
+            text += "" if code else f", with a gap: {gaps[0].text}"
+        reason = _GAP_REASONS.get(code, "Gap") if code or gaps else "Succeeded"
+        return ObjectState(Phase.SUCCEEDED, reason, text, fields)
     why = _failure(task, outcome)
     if run := (body.get("status") or {}).get("run"):
         why += (
@@ -205,7 +210,9 @@ def _started(body: Json, runs: Tasks) -> ObjectState:
 def _failure(task: Task, outcome: Outcome) -> str:
     if outcome.succeeded:
         return f"the result of {task.name} is lost"
-    return failure_of(task, outcome)[1].rstrip(".")
+    # the hints of other errors and of our own gates are about flags, which an object does not have
+    vetoed = outcome.status is ExitCode.REFUSED and not outcome.error.startswith("gate.")
+    return with_hint(failure_of(task, outcome)[1], outcome.hint if vetoed else "").rstrip(".")
 
 
 def _named(task: Task, outcome: Outcome | None) -> Json:

@@ -1,4 +1,4 @@
-"""Find the broken promises of clusters and repositories from what their objects show, without an operator."""
+"""Read the evidence on clusters and repositories from their objects, without an operator."""
 
 from __future__ import annotations
 
@@ -9,36 +9,38 @@ from typing import TYPE_CHECKING
 
 from hasteward.app.results import ClusterData
 from hasteward.builtin.operator.policies.cluster_policy import policies_for, policy_data
+from hasteward.builtin.operator.policies.facts import (
+    SHOW_PODS,
+    SHOW_POLICIES,
+    cluster_facts,
+    policy_facts,
+    repository_facts,
+    unwritten,
+)
 from hasteward.builtin.operator.policies.kinds import REPOSITORIES
-from hasteward.builtin.operator.policies.promised import gaps, promises
+from hasteward.builtin.operator.policies.promised import promises
 from hasteward.builtin.operator.policies.promises import (
     LAST,
     awaits_first_backup,
     cluster_records,
+    paused,
     policy_in_effect,
     records_of,
+    triage_due,
 )
 from hasteward.builtin.status.promises import BrokenData, Promises
 from hasteward.domain.errors import HastewardError
-from hasteward.domain.reading import Known, Reading, Unread
+from hasteward.domain.reading import Forbidden, Known, Reading, Unread
 from hasteward.ports.discovery import FoundCluster, annotated_time
 from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes
-from hasteward.scheduling.promise import (
-    GRACE,
-    STATUS,
-    UPKEEP,
-    Breach,
-    Promise,
-    PromiseRecord,
-    TaskKind,
-    judge,
-)
+from hasteward.scheduling.evidence import Evidence, Fact, Obstacle, Scheduled, Uncovered
+from hasteward.scheduling.promise import GRACE, POLICY, UPKEEP, Promise, PromiseRecord, TaskKind
+from hasteward.scheduling.verdict import breaks_promise, promise_of, verdict
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
     from hasteward.builtin.operator.policies.reading import Policies
     from hasteward.builtin.operator.policies.rules import ClusterPolicy
-    from hasteward.plugins import Engine
     from hasteward.ports.request import Access
 
 
@@ -48,48 +50,72 @@ def promises_of(run: Execution, access: Access, clusters: Sequence[FoundCluster]
     if isinstance(policies, Unread):
         run.recorder.detail(f"no policy is shown: {policies.reason}")
     annotated = [(run.plugins.engine(found.cluster.engine), found) for found in clusters if found.annotations]
-    broken, unjudged = broken_promises(run.kubernetes(access), annotated, policies, now)
-    return Promises(lambda found: policy_data(found, policies, now), broken, unjudged)
-
-
-def broken_promises(
-    api: Kubernetes,
-    found: Sequence[tuple[Engine, FoundCluster]],
-    policies: Reading[Policies],
-    now: datetime,
-) -> tuple[tuple[BrokenData, ...], str]:
-    """The broken promises, and why those of the repositories could not be judged; "" if they could."""
     known = policies.value if isinstance(policies, Known) else None
-    statuses = _statuses(api) if known else policies if isinstance(policies, Unread) else None
+    statuses = _statuses(run.kubernetes(access)) if known else None
     repositories = statuses.value if isinstance(statuses, Known) else None
-    unwritten = known.unwritten if known else {}
-    rows: list[BrokenData] = []
+    specs = known.specs if known else {}
+    in_effect = ((found, policy_in_effect(engine, found, specs)) for engine, found in annotated)
+    active = [(found, policy) for found, policy in in_effect if policy and policy.active]
+    evidence = [*_evidence(active, known, repositories, now)]
+    unjudged = next((reading.reason for reading in (policies, statuses) if isinstance(reading, Unread)), "")
+    # a tenant may not list the policies, and judges by the records on the objects
+    if unjudged and active and not isinstance(policies, Forbidden):
+        said = "policy.unread", "what is scheduled cannot be read", unjudged
+        command = "kubectl get backuppolicies,backuprepositories"
+        evidence.append(Evidence("", (Obstacle(POLICY, *said, command, unread=True),)))
+    return Promises(
+        lambda found: policy_data(found, policies, now),
+        tuple(_broken(evidence, now)),
+        unjudged,
+        tuple(evidence),
+        tuple(_triages(active, now)),
+    )
+
+
+def _evidence(
+    active: Sequence[tuple[FoundCluster, ClusterPolicy]],
+    known: Policies | None,
+    repositories: Mapping[str, Json] | None,
+    now: datetime,
+) -> Iterator[Evidence]:
+    """`known` and `repositories` are None if they were not read."""
+    failures = known.unwritten if known else {}
     upkeep: dict[str, dict[Promise, PromiseRecord]] = {}
-    for engine, one in found:
-        policy = policy_in_effect(engine, one, known.specs if known else {})
-        if policy is None or not policy.active:
-            continue
-        if known is None and policy.policy:
-            records, breaches = cluster_records(one), []
-        else:
-            since = _since(one, known.created.get(policy.policy) if known else None)
-            records = _expected(one, policy, repositories or {}, since, now)
-            breaches = [*gaps(policy, repositories, now)]
+    for found, policy in active:
+        facts: list[Fact] = []
+        records = cluster_records(found)
+        if known or not policy.policy:
+            since = _since(found, known.created.get(policy.policy) if known else None)
+            records = paused(records, policy) | _expected(found, policy, repositories or {}, since, now)
+            facts += policy_facts(policy, repositories, now)
+            if not policy.backup and not policy.gaps:
+                facts.append(Uncovered(str(found.cluster), "its policy schedules no backup", SHOW_POLICIES))
         for name in (*policy.repositories, *policy.copy_to):
-            upkeep.setdefault(name, {})
-        for promise, record in records.items():
-            if promise.kind in UPKEEP:
-                upkeep[promise.repository].setdefault(promise, record)
-            elif breach := judge(promise, record, now):
-                breaches.append(breach)
-        breaches += _unwritten(unwritten.get(str(one.cluster), ""), "", now)
-        rows += [_data(ClusterData.of(one.cluster), breach) for breach in breaches]
+            shared = (Promise(kind, name) for kind in UPKEEP)
+            own = {promise: records.pop(promise) for promise in shared if promise in records}
+            upkeep[name] = own | upkeep.get(name, {})
+        facts += cluster_facts(found, policy, records)
+        if text := failures.get(str(found.cluster)):
+            facts.append(unwritten(text))
+        yield Evidence(found.cluster, tuple(facts))
     for name, status in sorted((repositories or {}).items()):
         if name in upkeep:
-            breaches = [*_of_repository(name, status, upkeep[name], now)]
-            breaches += _unwritten(unwritten.get(name, ""), name, now)
-            rows += [_data(None, breach) for breach in breaches]
-    return tuple(rows), statuses.reason if isinstance(statuses, Unread) else ""
+            outdated = [unwritten(failures[name], name)] if name in failures else []
+            yield Evidence(name, (*repository_facts(name, status, upkeep[name]), *outdated))
+
+
+def _triages(active: Sequence[tuple[FoundCluster, ClusterPolicy]], now: datetime) -> Iterator[Evidence]:
+    for found, policy in active:
+        if due := triage_due(found, policy, now):
+            last = annotated_time(found, "last-triage")
+            yield Evidence(found.cluster, (Scheduled("triage", "", last, due, SHOW_PODS),))
+
+
+def _broken(found: Sequence[Evidence], now: datetime) -> Iterator[BrokenData]:
+    for evidence in found:
+        cluster = None if isinstance(evidence.subject, str) else ClusterData.of(evidence.subject)
+        for reason in filter(breaks_promise, verdict(evidence.facts, now)):
+            yield BrokenData(cluster, reason.repository, promise_of(reason), reason.obstacle, reason.text)
 
 
 def _statuses(api: Kubernetes) -> Reading[Mapping[str, Json]]:
@@ -137,23 +163,3 @@ def _last_success(kind: TaskKind, found: FoundCluster, repository: Json) -> date
     if kind is TaskKind.CHECK and repository.get("lastCheck"):
         return datetime.fromisoformat(repository["lastCheck"])
     return annotated_time(found, LAST[kind]) if kind in LAST else None
-
-
-def _of_repository(
-    name: str, status: Json, records: Mapping[Promise, PromiseRecord], now: datetime
-) -> Iterator[Breach]:
-    damage = str(status.get("damage") or "")
-    if damage:
-        yield Breach(TaskKind.CHECK.value, name, now, "check.damaged", f"it is damaged: {damage}")
-    for promise, record in records.items():
-        breach = judge(promise, record, now)
-        if breach and not (damage and breach.obstacle == "check.damaged"):
-            yield breach
-
-
-def _unwritten(text: str, repository: str, now: datetime) -> list[Breach]:
-    return [Breach(STATUS, repository, now, "status.unwritten", text)] if text else []
-
-
-def _data(cluster: ClusterData | None, breach: Breach) -> BrokenData:
-    return BrokenData(cluster, breach.repository, breach.promise, breach.obstacle, breach.text)

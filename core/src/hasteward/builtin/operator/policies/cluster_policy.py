@@ -7,16 +7,22 @@ from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING
 
+from hasteward.builtin.operator.policies.promised import promises
+from hasteward.builtin.operator.policies.promises import cluster_records
 from hasteward.builtin.operator.policies.rules import ClusterPolicy
 from hasteward.builtin.status.promises import ClusterPolicyData
 from hasteward.domain.errors import HastewardError
-from hasteward.domain.reading import Absent, Known, Reading, Unread
+from hasteward.domain.reading import Absent, Forbidden, Known, Reading, Unread
 from hasteward.ports.discovery import FoundCluster, annotated_time
+from hasteward.ports.kubernetes import ApiForbidden
+from hasteward.scheduling.promise import PromiseRecord, TaskKind
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
     from hasteward.builtin.operator.policies.reading import Policies
     from hasteward.ports.request import Access
+
+_COMMANDS = {TaskKind.BACKUP: "backup", TaskKind.NATIVE: "backup", TaskKind.VERIFY: "verify"}
 
 
 def policies_for(run: Execution, access: Access, found: Sequence[FoundCluster]) -> Reading[Policies]:
@@ -28,6 +34,8 @@ def policies_for(run: Execution, access: Access, found: Sequence[FoundCluster]) 
 
     try:
         return Known(read_policies(run.kubernetes(access)), "the API server")
+    except ApiForbidden as error:
+        return Forbidden(error.message)
     except HastewardError as error:
         return Unread(error.message)
 
@@ -36,11 +44,13 @@ def policy_data(found: FoundCluster, policies: Reading[Policies], now: datetime)
     """The policy of a cluster; None if it has none and never had one."""
     policy = policies.value.of(found) if isinstance(policies, Known) else None
     if policy is not None:
-        due, command = _next(policy, now)
+        due, command = _next(found, policy, now)
         data = ClusterPolicyData(policy.policy, policy.mode.value, policy.suspended, problems=policy.problems)
         return replace(_with_times(data, found), next_run=due, next_command=command)
     if isinstance(policies, Unread) and (name := found.annotation("policy")):
-        due = annotated_time(found, "next-backup")
+        records = cluster_records(found).items()
+        retries = (record.retry for promise, record in records if _COMMANDS.get(promise.kind) == "backup")
+        due = min(filter(None, retries), default=annotated_time(found, "next-backup"))
         data = _with_times(ClusterPolicyData(name), found)
         return replace(data, next_run=due, next_command="backup" if due else "")
     data = replace(_with_times(ClusterPolicyData(), found), managed=False)
@@ -57,10 +67,11 @@ def _with_times(data: ClusterPolicyData, found: FoundCluster) -> ClusterPolicyDa
     )
 
 
-def _next(policy: ClusterPolicy, now: datetime) -> tuple[datetime | None, str]:
-    """The next backup or drill."""
-    if not policy.active:
-        return None, ""
-    schedules = ((policy.backup, "backup"), (policy.verify, "verify"))
-    times = [(schedule.next(now), command) for schedule, command in schedules if schedule]
+def _next(found: FoundCluster, policy: ClusterPolicy, now: datetime) -> tuple[datetime | None, str]:
+    """The next backup or drill. After a failure, the delay counts instead of the schedule."""
+    records, times = cluster_records(found), []
+    for promise, schedule in promises(policy):
+        if schedule and promise.kind in _COMMANDS:
+            retry = records.get(promise, PromiseRecord()).retry
+            times.append((retry if retry and retry > now else schedule.next(now), _COMMANDS[promise.kind]))
     return min(times, default=(None, ""))

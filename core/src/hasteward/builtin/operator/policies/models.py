@@ -276,10 +276,12 @@ class PromiseStatus(Part):
     begun: datetime | None = Field(None, description="When a late run has begun.")
     error: str | None = Field(None, description="The code of the last failure since the last success.")
     obstacle: str | None = Field(None, description="Its text.")
+    hint: str | None = Field(None, description="What to do about it.")
+    retry: datetime | None = Field(None, description="When it is tried again.")
 
 
 class BackupPolicyStatus(Part):
-    """The status that the operator writes."""
+    """The status that the operator writes. The conditions are Ready, Kept and NeedsAttention."""
 
     conditions: Conditions = ()
     observed_generation: int | None = Field(None, description="The generation that the status refers to.")
@@ -287,19 +289,26 @@ class BackupPolicyStatus(Part):
     unwritten: tuple[Unwritten, ...] = Field(
         (), description="The clusters and repositories whose own status the operator cannot write, and why."
     )
+    uncovered_told: datetime | None = Field(
+        None, description="The operator has told of the clusters without a policy that were created by then."
+    )
 
 
 class BackupRepositoryStatus(Part):
     """The status that the operator writes after each run on the repository."""
 
-    ready: bool | None = Field(None, description="Whether the repository could be opened.")
+    ready: bool | None = Field(None, description="Whether the repository could be opened, and is not full.")
     last_check: datetime | None = Field(None, description="When the last check that found no damage ended.")
     snapshot_count: int | None = Field(None, description="The number of backups.")
     total_size: int | None = Field(
         None, description="The size of all backups if they were restored, in bytes."
     )
     deduplicated_size: int | None = Field(None, description="The size of the repository, in bytes.")
-    last_error: str | None = Field(None, description="Why it could not be opened; empty if it could.")
+    last_error: str | None = Field(None, description="Why it is not ready; empty if it is.")
+    shortage: str | None = Field(None, description="Why the next backups may not fit; empty if they do.")
+    last_full: str | None = Field(
+        None, description="When it was last found full; empty if it has room again."
+    )
     damage: str | None = Field(None, description="The damage that a check has found; empty if it is gone.")
     last_damage: datetime | None = Field(None, description="When a check last found damage.")
     promises: tuple[PromiseStatus, ...] = Field(

@@ -12,17 +12,20 @@ from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING, Any
 
-from hasteward.app.document import stamp
+from hasteward.app.document import dumps, stamp
+from hasteward.app.gaps import gaps_of
 from hasteward.builtin.operator.policies.promised import promises
 from hasteward.builtin.operator.policies.rules import (
     PREFIX,
     ClusterPolicy,
+    Method,
     Mode,
     PolicySpec,
     cluster_policy,
     lost_policy,
 )
 from hasteward.domain.capability import Capability, Unsupported
+from hasteward.domain.gaps import BackupGap
 from hasteward.ports.discovery import FoundCluster, annotated_time
 from hasteward.scheduling.promise import Promise, PromiseRecord, TaskKind
 
@@ -41,7 +44,7 @@ LAST = {
     TaskKind.VERIFY: "last-verify",
     TaskKind.REPAIR: "last-repair",
 }
-_TIMES = ("due", "succeeded", "queued", "begun")
+_TIMES = ("due", "succeeded", "queued", "begun", "retry")
 #: anybody may edit an annotation; with values beyond these, times could not be computed
 _YEARS, _MAX_SECONDS = range(1970, 9000), 10**8
 
@@ -95,6 +98,28 @@ def awaits_first_backup(promise: Promise, found: FoundCluster, policy: ClusterPo
     return annotated_time(found, LAST[TaskKind.BACKUP]) is None
 
 
+def paused(records: Records, policy: ClusterPolicy | None) -> dict[Promise, PromiseRecord]:
+    """The records that stay even if nothing is due. `policy` is None for those of a repository.
+
+    While a policy is interrupted, that is all: the usual time and the last failure count again afterwards.
+    Otherwise it is what a backup on request must compare with.
+    """
+    interrupted = policy is None or policy.gaps or not policy.active
+    dumped_to = policy.repositories if policy and policy.method is not Method.NATIVE else ()
+    return {
+        promise: replace(record, due=None, queued=None, begun=None, retry=None)
+        for promise, record in records.items()
+        if interrupted or (promise.repository in dumped_to and (record.gaps or record.baseline))
+    }
+
+
+def triage_due(found: FoundCluster, policy: ClusterPolicy, now: datetime) -> datetime | None:
+    """The first time for which no triage is published; None if none is scheduled."""
+    created = found.declared_by.created if found.declared_by else None
+    last = annotated_time(found, "last-triage") or annotated_time(found, "managed-since") or created or now
+    return policy.triage.next(min(last, now)) if policy.active and policy.triage else None
+
+
 def cluster_records(found: FoundCluster) -> dict[Promise, PromiseRecord]:
     """The records in the annotation of a cluster; none if it is missing or invalid."""
     try:
@@ -114,6 +139,9 @@ def records_of(rows: Any) -> dict[Promise, PromiseRecord]:
                 seconds=min(abs(int(row["seconds"])), _MAX_SECONDS) if "seconds" in row else None,
                 error=str(row.get("error", "")),
                 obstacle=str(row.get("obstacle", "")),
+                hint=str(row.get("hint", "")),
+                gaps=_gaps(row),
+                baseline=str(row.get("baseline", "")),
             )
             for row in rows or ()
         }
@@ -128,13 +156,23 @@ def rows_of(records: Records) -> list[Json]:
         row: Json = {"kind": promise.kind.value, "repository": promise.repository, "target": promise.target}
         row |= {name: stamp(at.replace(microsecond=0)) for name in _TIMES if (at := getattr(record, name))}
         row |= {"seconds": record.seconds, "error": record.error, "obstacle": record.obstacle}
-        rows.append({name: value for name, value in row.items() if value not in {None, ""}})
+        row |= {"hint": record.hint, "baseline": record.baseline}
+        gaps = {"gaps": json.loads(dumps(record.gaps))} if record.gaps else {}
+        rows.append({name: value for name, value in row.items() if value not in {None, ""}} | gaps)
     return rows
 
 
 def annotation_of(records: Records) -> str:
     """The value of `ANNOTATION`."""
     return json.dumps(rows_of(records), separators=(",", ":"))
+
+
+def _gaps(row: Json) -> tuple[BackupGap, ...]:
+    gaps = gaps_of(row)
+    for gap in gaps:
+        for time in filter(None, (gap.since, gap.last_without_time)):
+            _time(time.isoformat())
+    return gaps
 
 
 def _time(text: Any) -> Any:

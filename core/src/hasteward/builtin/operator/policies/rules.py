@@ -44,6 +44,7 @@ SETTINGS = (
     "heal-timeout",
     "delete-timeout",
     "restore-to",
+    "accept-gaps",
 )
 #: used if a schedule is invalid
 _FALLBACKS = {"backup": "H H * * *", "triage": "H/15 * * * *"}
@@ -125,7 +126,7 @@ class ClusterPolicy:
     `policy` is the name of the BackupPolicy. Backups are stored in `repositories`, and copied from the first
     of them to `copy_to`; `upkeep` is for all of these. If `retention` is None, it is not known, and no backup
     of the cluster may be removed. `problems` describe invalid values; those that end a protection are
-    also in `gaps`.
+    also in `gaps`. `accepted` are the ids of the gaps of backups that a person has accepted.
     """
 
     policy: str
@@ -147,6 +148,7 @@ class ClusterPolicy:
     time_zone: str = UTC_ZONE
     selection: Selection = WHOLE
     verify_pull_secrets: tuple[str, ...] = ()
+    accepted: tuple[str, ...] = ()
 
     @property
     def active(self) -> bool:
@@ -196,6 +198,7 @@ def cluster_policy(
         retention=None if spec is _MISSING else _retention(given, spec),
         heal_seconds=given.seconds("heal-timeout", spec.heal_timeout),
         delete_seconds=given.seconds("delete-timeout", spec.delete_timeout),
+        accepted=_accepted(given),
         mode=_mode(given, spec.mode),  # last, because any ambiguous annotation disables repairs
         problems=tuple(dict.fromkeys(given.problems)),
         gaps=tuple(dict.fromkeys(given.gaps)),
@@ -214,6 +217,12 @@ def policy_name(annotations: Mapping[str, str]) -> str:
     return _Annotations(annotations).text("policy").lower()
 
 
+def is_uncovered(annotations: Mapping[str, str]) -> bool:
+    """Whether a cluster's object names no policy, never did, and is not excluded."""
+    given = _Annotations(annotations)
+    return not (given.text("policy") or given.text("managed") or given.flag("exclude"))
+
+
 def lost_policy(annotations: Mapping[str, str]) -> ClusterPolicy | None:
     """What is left for a cluster that had a policy and names none any more; None if it is excluded."""
     given = _Annotations(annotations)
@@ -228,6 +237,7 @@ def lost_policy(annotations: Mapping[str, str]) -> ClusterPolicy | None:
         mode=_mode(given, Mode.TRIAGE),
         suspended=given.flag("suspend"),
         retention=None,
+        accepted=_accepted(given),
         gaps=(PolicyGap("policy.annotation_gone", text),),
     )
 
@@ -371,6 +381,14 @@ def _selection(given: _Annotations) -> Selection:
         given.invalid("exclude-databases", "names a selected database; everything is backed up")
         return WHOLE
     return selection
+
+
+def _accepted(given: _Annotations) -> tuple[str, ...]:
+    words = list(filter(None, re.split(r"[\s,+]+", given.text("accept-gaps"))))
+    ids = [word for word in words if re.fullmatch("[0-9a-f]{8}", word)]
+    if ids != words:
+        given.invalid("accept-gaps", "is not a list of the ids of gaps; `hasteward get status` prints them")
+    return tuple(ids)
 
 
 def _upkeep(given: _Annotations, spec: PolicySpec, zone: str, repository: str) -> Maintenance:
