@@ -42,3 +42,7 @@ def test_a_list_is_separated_by_commas() -> None:
     container = Container("db", labels={f"{LABEL_PREFIX}databases": " a b, c,, "})
 
     assert (container.items("databases"), container.items("paths")) == (("a b", "c"), ())
+
+
+def test_only_a_container_of_compose_has_a_service() -> None:
+    assert (of_compose(service="db").service, Container("db").service) == ("db", "")

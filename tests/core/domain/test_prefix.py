@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward.domain.prefix import host_name, place_name
+from hasteward.domain.prefix import host_name, place_name, stays_here
 
 
 @pytest.mark.parametrize(
@@ -44,3 +44,9 @@ def test_a_place_is_named_by_its_container_or_host(prefix: str, name: str) -> No
 )
 def test_without_kubernetes_the_namespace_is_the_name_of_the_host(prefix: str, name: str) -> None:
     assert host_name(prefix.split(), "Web-1.example.org") == name
+
+
+def test_only_ssh_and_exec_lead_away_from_this_machine() -> None:
+    prefixes = ("", "sudo -u dba", "ssh db1", "docker exec -i db")
+
+    assert [stays_here(prefix.split()) for prefix in prefixes] == [True, True, False, False]

@@ -33,8 +33,8 @@ _USUAL_PORTS = {DbType.POSTGRES: 5432, DbType.MYSQL: 3306, DbType.MARIADB: 3306,
 
 def survey(directories: tuple[str, ...]) -> tuple[LocalCluster, ...]:
     """The running servers, then one cluster for each directory."""
-    servers: dict[object, LocalCluster] = {}
-    sockets: dict[object, list[Path]] = {}
+    servers: dict[str | Path, LocalCluster] = {}
+    sockets: dict[str | Path, list[Path]] = {}
     for socket, owner in _sockets():
         if found := _server(socket, owner):
             # PostgreSQL may listen in several directories; its lock files name the one process

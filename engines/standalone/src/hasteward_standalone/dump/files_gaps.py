@@ -67,7 +67,7 @@ def check_volumes(
         last = last_backup(earlier, folder) if has_empty or "empty" in states.values() else None
     except HastewardError as error:
         text = f"the volumes in {folder} could not be compared with the last backup: {error.message}"
-        context.reporter.emit(Warned("backup.not_compared", text))
+        context.reporter.emit(Warned("files.not_compared", text))
         return filled
     recorded = last.catalog.get(VOLUMES, {}).get(folder, ()) if last else ()
     missed = [path for path in recorded if path not in filled and is_watched(path) and state(path) == "empty"]

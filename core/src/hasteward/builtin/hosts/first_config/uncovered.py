@@ -59,8 +59,6 @@ def uncovered(inputs: Inputs) -> list[Uncovered]:
     """Nothing unless the file has clusters of this machine, or containers. A failure is only a warning."""
     file, run = inputs.settings.file, inputs.execution
     found: list[Uncovered] = []
-    if run.plugins.is_off("first_config"):
-        return found
     try:
         clusters = list(_configured(inputs))
         if has_containers(file) or any(stays_here(cluster.prefix) for cluster in clusters):
