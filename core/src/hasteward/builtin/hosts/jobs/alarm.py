@@ -15,7 +15,8 @@ from hasteward.domain.errors import HastewardError
 def update_alarm(alarm: Alarm, settings: Settings, planned: Sequence[PlannedJob]) -> None:
     """If this fails, the alarm goes by what it knew before."""
     scheduled = (entry for entry in planned if entry.job.schedule)
-    with suppress(OSError, HastewardError):
+    # nor may an apprise that is broken, or has changed, stop the jobs
+    with suppress(OSError, HastewardError, ImportError, AttributeError):
         alarm.set_jobs({JobHistory(entry.key).file.path().name: _title(entry) for entry in scheduled})
         alarm.set_addresses(settings)
 
