@@ -161,6 +161,7 @@ MOVED_NAMES = {
     "builtin.operator.claims.messages.Question": "builtin.operator.claims.messages.PlanQuestion",
     "builtin.operator.objects.phases.State": "builtin.operator.objects.phases.ObjectState",
     "builtin.operator.objects.reach.Known": "builtin.operator.objects.reach.KnownClusters",
+    "builtin.operator.objects.reach.Obstacle": "builtin.operator.objects.reach.ObjectObstacle",
     "builtin.operator.policies.broken.BrokenData": "builtin.status.promises.BrokenData",
     "builtin.operator.policies.cluster_policy.ClusterPolicyData": "builtin.status.promises.ClusterPolicyData",
     "builtin.operator.policies.rules.Gap": "builtin.operator.policies.rules.PolicyGap",

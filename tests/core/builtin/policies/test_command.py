@@ -96,7 +96,7 @@ def test_status_tells_what_was_done_and_what_comes_next(shelf: Any) -> None:
     assert "no operator has taken over db/new: " in shelf("get", "status").out
     wide = shelf("get", "status", "-o", "wide").out.splitlines()
     assert wide[0].split()[-3:] == ["POLICY", "MODE", "REASON"]
-    assert cells(wide[2])[9:11] == ["daily", "triage"]
+    assert wide[2].rpartition("UTC")[2].split()[:2] == ["daily", "triage"]
 
 
 def test_a_suspended_cluster_has_no_next_run(cli: Any) -> None:

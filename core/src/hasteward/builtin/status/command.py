@@ -41,7 +41,7 @@ def _work(inputs: Inputs) -> Work:
         from hasteward.builtin.fleet.settings import fleet_of
 
         return Work(FleetRequest(fleet_of(inputs)), text, every=60, timeless=timeless)
-    from hasteward.builtin.status.machine import Machine
+    from hasteward.builtin.status.machine import LocalMachine
 
     request = StatusRequest(
         inputs.access,
@@ -49,7 +49,7 @@ def _work(inputs: Inputs) -> Work:
         namespace=inputs.listed_namespace(),
         options=inputs.engine_options(),
         published=inputs.settings.flag("published"),
-        machine=partial(Machine, inputs),
+        machine=partial(LocalMachine, inputs),
     )
     work = Work(request, text, timeless=timeless)
     # each round lists the repositories

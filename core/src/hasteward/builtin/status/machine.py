@@ -20,7 +20,7 @@ from hasteward.ports.request import ClusterRequest
 from hasteward.scheduling.evidence import Evidence, Obstacle, Scheduled
 
 
-class Machine:
+class LocalMachine:
     """One reading. `named` are the clusters by the names of their tables; that at the top of the file has
     "". Only flags select among them, as with ``--fleet``.
     """

@@ -37,7 +37,7 @@ from hasteward.scheduling.verdict import HEALTH
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
     from hasteward.builtin.fleet.request import Fleet
-    from hasteward.builtin.status.machine import Machine
+    from hasteward.builtin.status.machine import LocalMachine
     from hasteward.domain.option import Value
 
 
@@ -136,7 +136,7 @@ class StatusRequest:
     options: Mapping[str, Mapping[str, Value]] = field(default_factory=dict)
     at_once: int = 4
     published: bool = False
-    machine: Callable[[], Machine] | None = None
+    machine: Callable[[], LocalMachine] | None = None
 
     def perform(self, run: Execution) -> StatusData:
         """Triage them. If one cannot be read, the others are still triaged."""

@@ -18,7 +18,7 @@ from hasteward.app.document import stamp
 from hasteward.app.gaps import gaps_of
 from hasteward.builtin.operator.objects.models import DatabaseBackupSpec, DatabaseRestoreSpec, Phase
 from hasteward.builtin.operator.objects.once import TAKEN
-from hasteward.builtin.operator.objects.reach import KnownClusters, Obstacle, reach
+from hasteward.builtin.operator.objects.reach import KnownClusters, ObjectObstacle, reach
 from hasteward.builtin.operator.outcomes import failure_of, result_of, with_hint
 from hasteward.builtin.operator.policies.kinds import BACKUPS, OBJECTS, RESTORES
 from hasteward.builtin.operator.policies.objects import read
@@ -70,7 +70,7 @@ def state_of(
     except InvalidInput as error:
         return ObjectState(Phase.FAILED, "Invalid", error.message)
     found = reach(spec, meta["namespace"], known)
-    if isinstance(found, Obstacle):
+    if isinstance(found, ObjectObstacle):
         return ObjectState(Phase.PENDING, found.reason, found.message)
     created, owner = datetime.fromisoformat(meta["creationTimestamp"]), f"{meta['name']}/{meta['uid']}"
     task = Task(TaskKind.BACKUP, created, found.cluster, found.repository, owner=owner)

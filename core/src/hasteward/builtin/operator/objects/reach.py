@@ -46,28 +46,28 @@ class Reach:
 
 
 @dataclass(frozen=True, slots=True)
-class Obstacle:
+class ObjectObstacle:
     """Why an object waits. `reason` is one word in CamelCase."""
 
     reason: str
     message: str
 
 
-FOREIGN = Obstacle("Foreign", "another operator carries it out")
+FOREIGN = ObjectObstacle("Foreign", "another operator carries it out")
 
 
 def reach(
     spec: DatabaseBackupSpec | DatabaseRestoreSpec, namespace: str, known: KnownClusters
-) -> Reach | Obstacle:
+) -> Reach | ObjectObstacle:
     """What an object of this namespace may work on."""
     cluster = _target(spec, namespace, known)
-    if isinstance(cluster, Obstacle):
+    if isinstance(cluster, ObjectObstacle):
         return cluster
     if cluster in known.foreign:
         return FOREIGN
     policy = known.policy(cluster)
     if policy and policy.mode is Mode.DISABLED:
-        return Obstacle("Disabled", f"the mode of {cluster} is disabled")
+        return ObjectObstacle("Disabled", f"the mode of {cluster} is disabled")
     if isinstance(spec, DatabaseBackupSpec):
         if policy and policy.method is Method.NATIVE and not spec.repository:
             return Reach(cluster)
@@ -75,7 +75,9 @@ def reach(
     return Reach(cluster) if spec.undo else _for_restore(spec, cluster, known)
 
 
-def _for_restore(spec: DatabaseRestoreSpec, cluster: ClusterRef, known: KnownClusters) -> Reach | Obstacle:
+def _for_restore(
+    spec: DatabaseRestoreSpec, cluster: ClusterRef, known: KnownClusters
+) -> Reach | ObjectObstacle:
     namespace = cluster.namespace
     source = _source(spec, cluster)
     if source in known.foreign and not known.policy(cluster):
@@ -83,7 +85,7 @@ def _for_restore(spec: DatabaseRestoreSpec, cluster: ClusterRef, known: KnownClu
     if source is None or (source.namespace != namespace and not _consents(source, namespace, known)):
         # the same text if it does not exist, which is not this namespace's to know
         text = f"{spec.from_cluster} does not exist, or its annotation {CONSENT} does not name {namespace}"
-        return Obstacle("NoConsent", text)
+        return ObjectObstacle("NoConsent", text)
     policies = filter(None, map(known.policy, (source, cluster)))
     allowed = tuple(name for one in policies for name in (*one.repositories, *one.copy_to))
     return _with_repository(cluster, spec.repository, allowed)
@@ -97,21 +99,21 @@ def _source(spec: DatabaseRestoreSpec, cluster: ClusterRef) -> ClusterRef | None
         return None
 
 
-def _target(spec: Spec, namespace: str, known: KnownClusters) -> ClusterRef | Obstacle:
+def _target(spec: Spec, namespace: str, known: KnownClusters) -> ClusterRef | ObjectObstacle:
     there = known.of(namespace)
     named = [one for one in there if one.name == spec.cluster and spec.engine in {None, one.engine}]
     if not named:
         others = f"; it has {some_of(sorted(f'{one.engine}/{one.name}' for one in there))}" if there else ""
         others += "".join(f"; {why}" for name, why in known.unlisted.items() if spec.engine in {None, name})
         wanted = "/".join(filter(None, (spec.engine, spec.cluster)))
-        return Obstacle("NoCluster", f"namespace {namespace} has no cluster {wanted}{others}")
+        return ObjectObstacle("NoCluster", f"namespace {namespace} has no cluster {wanted}{others}")
     if len(named) > 1:
         engines = " or ".join(sorted(one.engine for one in named))
-        return Obstacle(
+        return ObjectObstacle(
             "NoCluster", f"several clusters are named {spec.cluster}: set spec.engine to {engines}"
         )
     problem = there[named[0]].problem
-    return Obstacle("InvalidCluster", problem) if problem else named[0]
+    return ObjectObstacle("InvalidCluster", problem) if problem else named[0]
 
 
 def _consents(source: ClusterRef, namespace: str, known: KnownClusters) -> bool:
@@ -119,14 +121,16 @@ def _consents(source: ClusterRef, namespace: str, known: KnownClusters) -> bool:
     return found is not None and namespace in re.split(r"[\s,]+", found.annotations.get(CONSENT, ""))
 
 
-def _with_repository(cluster: ClusterRef, wanted: str | None, allowed: tuple[str, ...]) -> Reach | Obstacle:
+def _with_repository(
+    cluster: ClusterRef, wanted: str | None, allowed: tuple[str, ...]
+) -> Reach | ObjectObstacle:
     if not allowed:
         text = (
             f"{cluster} has no policy with a repository: name a BackupPolicy in its annotation {PREFIX}policy"
         )
-        return Obstacle("NoRepository", text)
+        return ObjectObstacle("NoRepository", text)
     if wanted and wanted not in allowed:
-        return Obstacle(
+        return ObjectObstacle(
             "NoRepository", f"the policy allows {', '.join(dict.fromkeys(allowed))}, not {wanted}"
         )
     return Reach(cluster, wanted or allowed[0])
