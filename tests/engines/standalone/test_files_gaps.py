@@ -14,18 +14,16 @@ from files_kit import *  # noqa: F403  fixtures
 from files_kit import ELSEWHERE, busybox, exported, with_tool, write
 from test_files_tree import behind
 
-from hasteward import Gap
+from hasteward.domain.gaps import BackupGap
 from hasteward.domain.snapshot import entries
 
 #: SQLite cannot open it, so its copy fails
 BROKEN = "SQLite format 3\0".ljust(512, "x")
 
 
-def gaps(keeper: Any, **options: Any) -> dict[tuple[str, str], Gap]:
+def gaps(keeper: Any, **options: Any) -> dict[tuple[str, str], BackupGap]:
     """Those of one more backup."""
-    keeper.reporter.events.clear()
-    keeper.backup(**options)
-    return {(event.code, event.subject): event for event in keeper.reporter.events if isinstance(event, Gap)}
+    return {(gap.code, gap.subject): gap for gap in keeper.backup(**options).gaps}
 
 
 def around_each_pass(keeper: Any, tmp_path: Path, site: Path, before: str, after: str = ":") -> None:
@@ -113,13 +111,15 @@ def test_a_volume_that_had_files_is_missed(streamed: Any, site: Path, tmp_path: 
     (site / "uploads").mkdir()
     gap = ("files.volume", volume := f"{site}/uploads")
     mount = ("unshare", "--mount", "sh", "-c", 'mount --bind "$0" "$1" && shift && exec "$@"')
-    streamed.via = standalone_kit.HostRef((*mount, str(disk), volume))
+    streamed.via = mounted = standalone_kit.HostRef((*mount, str(disk), volume))
     assert gaps(streamed) == {}
     write(disk, {"photo": ""})
     assert gaps(streamed) == {}
 
-    (disk / "photo").unlink()
-    assert not gaps(streamed)[gap].missing
     streamed.via = ELSEWHERE
-    assert gaps(streamed)[gap].missing
+    assert [gaps(streamed)[gap].lost for _ in range(2)] == [True, True]
+    streamed.via = mounted
+    assert gaps(streamed) == {}
+    (disk / "photo").unlink()
+    assert not gaps(streamed)[gap].lost
     assert gaps(streamed, may_be_empty=(volume,)) == {}

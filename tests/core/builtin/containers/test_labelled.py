@@ -249,6 +249,7 @@ def test_data_that_no_backup_covers_is_listed_by_status_and_doctor(machine: Mach
 
     status, checks = machine("get", "status"), machine("doctor")["data"]["checks"]
 
+    assert status["errors"] == []
     texts = [check["text"] for check in checks if (check["name"], check["state"]) == ("uncovered", "warning")]
     names = {row["message"]: row["name"] for row in status["data"]["uncovered"]}
     assert ([names[text] for text in texts], status["exitCode"]) == (
