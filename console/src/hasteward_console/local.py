@@ -5,24 +5,25 @@ from __future__ import annotations
 import asyncio
 import shlex
 from collections import defaultdict
-from collections.abc import Iterator
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import UTC, datetime
 from typing import Any
 
 import hasteward as hw
-from hasteward_console import overview
+from hasteward_console import overview, verdict
 from hasteward_console.orders import ACTS, READS, Declarations, Order
-from hasteward_console.overview import Cluster, Health, Overview, Protection, Repository, full_name
+from hasteward_console.overview import Cluster, Health, Protection, Reason, Repository, Uncovered, full_name
 from hasteward_console.problem import Problem, refused, unknown
-from hasteward_console.processes import PATIENCE, Answer, Processes, Words, flag
+from hasteward_console.processes import Answer, Processes, Words, flag
 from hasteward_console.site import SURVEY_PATIENCE, Draft, Listing, Site, status_words
 
 #: the name of the repository that has no table; requests never name a location
 DEFAULT = "(default)"
 #: the repositories of one cluster whose backups its page lists
 _LISTED = 4
-_TRIAGES = 2
+#: seconds after which the overview no longer waits for the triage
+_SLOW = 10.0
 _FLEET = ("get", "status", "--fleet")
 
 
@@ -30,8 +31,21 @@ def _repository(name: str) -> Words:
     return () if name in {"", DEFAULT} else flag("backups_path", name)
 
 
-def _kubernetes(inputs: hw.Inputs) -> tuple[str, str]:
-    return inputs.settings.text("kubeconfig"), inputs.settings.text("context")
+def _of_tables(status: hw.Json) -> hw.Json:
+    """What an answer of ``get status`` says of named clusters."""
+    rows = [row for row in status["clusters"] if row["table"]]
+    named = [row["cluster"] for row in rows]
+    reasons = [reason for reason in status["reasons"] if reason["cluster"] in named]
+    uncovered = [data for data in status["uncovered"] if data["name"] in map(full_name, named)]
+    return {"clusters": rows, "reasons": reasons, "uncovered": uncovered}
+
+
+def _contradicts(triage: Answer, health: Health) -> bool:
+    """Whether this is a later triage with another result."""
+    report = triage.data or {"healthy": False, "authority": ""}
+    seen = report["healthy"], report["authority"] == "diverged"
+    known = health.state == "healthy", health.state == "split-brain"
+    return health.time is not None and health.time < triage.time and seen != known
 
 
 class Local(Site):
@@ -45,10 +59,12 @@ class Local(Site):
         #: the clusters with a name of their own
         self._tables: dict[str, hw.Inputs] = {}
         self._named: dict[str, hw.ClusterRequest] = {}
-        #: the clusters that Kubernetes lists, and those that have backups, by their full names
-        self._found: dict[str, hw.Json] = {}
+        #: the rows of `get status` by key, and the clusters that have backups by their full names
+        self._listed: dict[str, hw.Json] = {}
         self._stored: dict[str, tuple[hw.Json, Protection]] = {}
-        self._policies: dict[str, Protection] = {}
+        self._reasons: list[Reason] = []
+        self._fleet_reasons: list[Reason] = []
+        self._uncovered: list[Uncovered] = []
         self._repositories: tuple[Repository, ...] = ()
         self._due: dict[str, datetime] = {}
         #: by key, from the last triage of each
@@ -64,8 +80,15 @@ class Local(Site):
         self._named = {name: one.cluster() for name, one in self._tables.items()}
         self._readings["file"] = datetime.now(UTC), problems
         self._compose()
-        more = (self._read_kubernetes(), self._triage_named()) if whole else ()
-        await asyncio.gather(self._read_repositories(), *more)
+        # not side by side: both list the repositories, and the second can use the cache of the first
+        await self._read_repositories()
+        async with asyncio.TaskGroup() as group:
+            reading = group.create_task(self._read_status(triage=whole))
+            await asyncio.wait([reading], timeout=_SLOW)
+            if whole and not reading.done():
+                # a triage that hangs must not hide what else is wrong
+                meanwhile = group.create_task(self._read_status(triage=False))
+                reading.add_done_callback(lambda _: meanwhile.cancel())
 
     def _read_file(self) -> tuple[dict[str, hw.Inputs], dict[str, datetime], list[Problem]]:
         """The named clusters, the next run of each, and what is wrong. This may ask for containers."""
@@ -85,46 +108,54 @@ class Local(Site):
             errors.append(Problem(error.code, error.message, error.hint))
         return tables, due, errors
 
-    async def _read_kubernetes(self) -> None:
-        answer = await self.processes.ask(self.surveys[0], SURVEY_PATIENCE)
-        problems = [answer.problem] if answer.problem else overview.unlisted(answer.data)
-        if answer.problem is None:
-            self._found = {full_name(one["cluster"]): one for one in answer.data["clusters"]}
-            self._policies = overview.by_policy(answer.data)
-        elif answer.problem.code == "kubeconfig.missing":
-            problems = []
-        for key, one in self._found.items():
-            told = {"state": "unread", "reason": answer.problem.message} if answer.problem else one
-            self._health[key] = Health(told["state"], told["reason"], answer.time)
-        self._readings["kubernetes"] = answer.time, problems
+    async def _ask_status(self, *flags: str) -> Answer:
+        """With a namespace, the command leaves out the named clusters of others. The console shows them."""
+        answer = await self.processes.ask((*self.surveys[0], *flags), SURVEY_PATIENCE)
+        own = self._inputs.settings.text("namespace")
+        others = {request.cluster.namespace for request in self._named.values()} - {own} if own else ()
+        status = answer.data or {"clusters": [], "reasons": [], "uncovered": []}
+        problem = None if answer.problem and answer.problem.code == "kubeconfig.missing" else answer.problem
+        for namespace in sorted(others):
+            words = ("get", "status", *flag("namespace", namespace), *flags)
+            other = await self.processes.ask(words, SURVEY_PATIENCE)
+            problem = problem or other.problem
+            for field, rows in _of_tables(other.data).items() if other.data else ():
+                status[field] += rows
+        return replace(answer, data=status, problem=problem)
+
+    async def _read_status(self, *, triage: bool) -> None:
+        """Without `triage`, the health of the clusters stays as it was read last."""
+        begun, common = datetime.now(UTC), self.processes.common
+        answer = await self._ask_status(*(() if triage else ("--published",)))
+        rows = {row["table"] or full_name(row["cluster"]): row for row in answer.data["clusters"]}
+        reasons = verdict.reasons_in(answer.data, common)
+        if not triage:
+            health = [reason for reason in self._reasons if reason.of_health]
+            reasons = health + [reason for reason in reasons if not reason.of_health]
+        if answer.problem:
+            # what was wrong is not known to be well again
+            read = {full_name(row["cluster"]) for row in rows.values()}
+            reasons += [old for old in self._reasons if old.cluster not in read and old not in reasons]
+        self._listed = self._listed | rows if answer.problem else rows
+        self._reasons, self._uncovered = reasons, verdict.uncovered_in(answer.data, common)
+        self._readings["status"] = answer.time, [answer.problem] if answer.problem else []
+        if triage:
+            self._triaged(rows, begun, answer.problem)
         self._compose()
 
-    async def _triage_named(self) -> None:
-        begun, slots = datetime.now(UTC), asyncio.Semaphore(_TRIAGES)
-
-        async def triage(cluster: Cluster) -> None:
-            async with slots:
-                self._triaged(cluster, await self.processes.ask(self.words("triage", cluster), PATIENCE))
-
-        named = (one for one in self.overview.clusters if one.key in self._named)
-        await asyncio.gather(*(triage(one) for one in named if self._has_triage(one.key)))
-        self._readings["triage"] = begun, []
-        self._compose()
-
-    def _has_triage(self, key: str) -> bool:
-        return self._inputs.has_triage(self._named[key])
-
-    def _triaged(self, cluster: Cluster, answer: Answer) -> Answer:
-        """Let the overview say what this answer says, unless it knows of a later triage."""
-        if problem := answer.problem or self._other_cluster(cluster, answer):
-            answer, health = replace(answer, data=None, problem=problem), Health("unread", problem.message)
-        else:
-            health = overview.health(answer.data)
-        known = self._health.get(cluster.key, Health()).time
-        if known is None or known < answer.time:
-            self._health[cluster.key] = replace(health, time=answer.time)
-            self._compose()
-        return answer
+    def _triaged(self, rows: Mapping[str, hw.Json], time: datetime, problem: Problem | None) -> None:
+        """A command reads the file anew, and may have another cluster under the name of a table, or none."""
+        self._health, problems = {}, [problem] if problem else []
+        for key in self._listed | self._named:
+            row, request = rows.get(key), self._named.get(key)
+            if row and (request is None or full_name(row["cluster"]) == str(request.cluster)):
+                self._health[key] = Health(row["state"], row["reason"], time)
+            else:
+                why = problem or Problem("console.stale", f"cluster {key} has changed", "restart the console")
+                self._health[key] = Health("unread", why.message, time)
+                problems.append(why)
+        self._readings["triage"] = time, problems
+        self.outdated.clear()
 
     async def _read_repositories(self) -> None:
         answer = await self.processes.ask(_FLEET, SURVEY_PATIENCE)
@@ -143,44 +174,63 @@ class Local(Site):
         self._repositories = tuple(
             overview.repository(one, names[one["name"]]) for one in fleet["repositories"]
         )
-        self._readings["repositories"] = answer.time, problems + overview.troubles(self._repositories)
+        self._fleet_reasons = [] if answer.problem else verdict.reasons_in(answer.data, self.processes.common)
+        self._readings["repositories"] = answer.time, problems
         self._compose()
 
     def _compose(self) -> None:
-        complete = self._readings.keys() == {"file", "kubernetes", "triage", "repositories"}
-        self.overview = Overview(
-            time=min(time for time, _ in self._readings.values()) if complete else None,
-            clusters=overview.worst_first(self._clusters()),
+        complete = self._readings.keys() == {"file", "status", "triage", "repositories"}
+        # the repositories alone judge only those clusters of which nothing else is known
+        judged = {full_name(row["cluster"]) for row in self._listed.values()}
+        if "status" not in self._readings:
+            judged = {str(request.cluster) for request in self._named.values()}
+        reasons = self._reasons + [reason for reason in self._fleet_reasons if reason.cluster not in judged]
+        self.overview = verdict.overview_of(
+            min(time for time, _ in self._readings.values()) if complete else None,
+            self._clusters(verdict.by_cluster(reasons)),
+            reasons,
             repositories=self._repositories,
-            problems=tuple(dict.fromkeys(one for _, found in self._readings.values() for one in found)),
+            problems=(problem for _, problems in self._readings.values() for problem in problems),
+            uncovered=self._uncovered,
         )
 
-    def _clusters(self) -> Iterator[Cluster]:
-        named, same = set(), set()
-        for key, request in self._named.items():
-            ref, health = request.cluster, Health() if self._has_triage(key) else Health("untriaged")
-            yield (
-                cluster := self._cluster(key, (ref.engine, ref.namespace, ref.name), health, reachable=True)
-            )
-            named.add(cluster.full_name)
-            # otherwise it may be a namesake in another Kubernetes, or on a host
-            if request.via is None and _kubernetes(self._tables[key]) == _kubernetes(self._inputs):
-                same.add(cluster.full_name)
-        for key in self._found.keys() - same - self._named.keys():
-            yield self._cluster(key, overview.parts(self._found[key]["cluster"]), Health(), reachable=True)
-        elsewhere = Health("elsewhere" if "kubernetes" in self._readings else "pending")
-        for key in self._stored.keys() - named - self._found.keys() - self._named.keys():
-            self._health.pop(key, None)
-            yield self._cluster(key, overview.parts(self._stored[key][0]), elsewhere, reachable=False)
+    def _clusters(self, reasons: Mapping[str, Sequence[Reason]]) -> Iterator[Cluster]:
+        def cluster(key: str, parts: tuple[str, str, str], health: Health, *, reachable: bool) -> Cluster:
+            name = "/".join(parts)
+            # a namesake on another host has the same backups, but not the same health
+            is_well = health.state in {"healthy", "untriaged"}
+            own = tuple(reason for reason in reasons.get(name, ()) if not (is_well and reason.of_health))
+            return Cluster(key, *parts, reachable, health, self._protection(key, name, own), own)
 
-    def _cluster(self, key: str, parts: tuple[str, str, str], health: Health, *, reachable: bool) -> Cluster:
-        name = "/".join(parts)
-        # the operator's repositories need not be configured here
-        policy = self._policies.get(name)
+        for key, request in self._named.items():
+            ref, health = (
+                request.cluster,
+                Health() if self._inputs.has_triage(request) else Health("untriaged"),
+            )
+            yield cluster(
+                key, (ref.engine, ref.namespace, ref.name), self._health.get(key, health), reachable=True
+            )
+        found = {key: row for key, row in self._listed.items() if row["reachable"] and not row["table"]}
+        for key in found.keys() - self._named.keys():
+            parts = overview.parts(found[key]["cluster"])
+            yield cluster(key, parts, self._health.get(key, Health()), reachable=True)
+        named = {str(request.cluster) for request in self._named.values()}
+        elsewhere = Health("elsewhere" if "status" in self._readings else "pending")
+        for key in self._stored.keys() - named - found.keys() - self._named.keys():
+            yield cluster(key, overview.parts(self._stored[key][0]), elsewhere, reachable=False)
+
+    def _protection(self, key: str, name: str, reasons: Sequence[Reason]) -> Protection:
+        policy = self._listed.get(key, {}).get("policy")
+        promised = verdict.promised(policy, reasons)
         stored = self._stored[name][1] if name in self._stored else None
-        protection = stored if stored and stored.repositories else policy or stored or self._unprotected(key)
-        due = self._due.get(key) or (policy and policy.due) or protection.due
-        return Cluster(key, *parts, reachable, self._health.get(key, health), replace(protection, due=due))
+        protection = stored or promised or self._unprotected(key)
+        if promised and policy and policy["name"] and not protection.repositories:
+            # the operator's repositories need not be configured here
+            protection = promised
+        elif promised and protection.state in {"unscheduled", "late"}:
+            # the schedule of a job counts, not what the last backup has recorded
+            protection = replace(protection, state=promised.state, reason=promised.reason)
+        return replace(protection, due=self._due.get(key) or (promised and promised.due) or protection.due)
 
     def _unprotected(self, key: str) -> Protection:
         if "repositories" not in self._readings:
@@ -220,11 +270,20 @@ class Local(Site):
         return next(iter((*own, *(one.name for one in self._repositories))), "")
 
     def triage(self, cluster: Cluster) -> Answer | None:
-        """Triage it, unless that was done within the last minute."""
+        """Triage it, unless that was done within the last minute. If its health has changed, the overview
+        is read again.
+        """
         if not cluster.reachable or cluster.health.state == "untriaged":
             return Answer("", datetime.now(UTC))
         answer = self.peek(self.words("triage", cluster))
-        return answer and self._triaged(cluster, answer)
+        if answer is None:
+            return None
+        if problem := answer.problem or self._other_cluster(cluster, answer):
+            answer = replace(answer, data=None, problem=problem)
+        if cluster.key not in self.outdated and _contradicts(answer, cluster.health):
+            self.outdated.add(cluster.key)
+            self._changed.set()
+        return answer
 
     def backups(self, cluster: Cluster) -> Listing:
         """List them in the repositories that have any."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime
 
@@ -10,10 +10,40 @@ import hasteward as hw
 from hasteward_console.problem import Problem
 
 DAYS = 30
-#: the states of health and of backups that need a person, worst first
-TROUBLES = ("split-brain", "damaged", "unhealthy", "missing", "late", "unread", "unknown")
+#: a cluster shows the first of these that it has in one of its repositories
+_STATES = ("damaged", "missing", "late", "unknown", "on-time", "unscheduled", "retired")
 #: a day shows the first of these that one of its backups has
 _DAY_STATES = ("damaged", "differs", "verified", "proven", "none")
+
+
+@dataclass(frozen=True, slots=True)
+class Reason(hw.Result):
+    """Why a person is needed, as in ``get status``. `cluster` is ENGINE/NAMESPACE/NAME, or empty."""
+
+    cluster: str
+    repository: str
+    about: str
+    code: str
+    summary: str
+    message: str
+    hint: str
+    next: str
+    last_good: datetime | None
+    unread: bool
+
+    @property
+    def of_health(self) -> bool:
+        """Whether it is the result of a cluster's triage."""
+        return self.about == "health" and bool(self.cluster)
+
+
+@dataclass(frozen=True, slots=True)
+class Uncovered(hw.Result):
+    """Data that no backup covers. It needs no attention."""
+
+    name: str
+    message: str
+    next: str
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +60,7 @@ class Health(hw.Result):
 @dataclass(frozen=True, slots=True)
 class Backup(hw.Result):
     """A backup. `state` is verified, proven, unproven, differs or damaged. `note` says what is special
-    about it.
+    about it, and `gaps` are those of ``get backups``.
     """
 
     id: str
@@ -39,6 +69,7 @@ class Backup(hw.Result):
     state: str
     repository: str
     note: str = ""
+    gaps: tuple[hw.Json, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +93,7 @@ class Protection(hw.Result):
 @dataclass(frozen=True, slots=True)
 class Cluster(hw.Result):
     """A cluster. Requests name it by its `key`: the name of its table, or ENGINE/NAMESPACE/NAME. It is not
-    `reachable` if only its backups are known.
+    `reachable` if only its backups are known. It needs attention if it has `reasons`, the worst first.
     """
 
     key: str
@@ -72,6 +103,7 @@ class Cluster(hw.Result):
     reachable: bool
     health: Health
     protection: Protection
+    reasons: tuple[Reason, ...] = ()
 
     @property
     def full_name(self) -> str:
@@ -82,11 +114,6 @@ class Cluster(hw.Result):
     def title(self) -> str:
         """What people call it, and type to confirm."""
         return self.name if self.key == self.full_name else self.key
-
-    @property
-    def trouble(self) -> str:
-        """The worse of its two states if that needs a person, else ""."""
-        return next((one for one in TROUBLES if one in {self.health.state, self.protection.state}), "")
 
     @property
     def retired(self) -> bool:
@@ -118,21 +145,22 @@ class Repository(hw.Result):
 @dataclass(frozen=True, slots=True)
 class Overview(hw.Result):
     """All clusters, worst first. `time` is that of the oldest reading in it, null until the first is
-    complete. `problems` say what could not be read.
+    complete. `reasons` are those that belong to none of the clusters, such as of a repository or the timer.
+    `problems` repeat them, and say what could not be read.
     """
 
     time: datetime | None = None
     clusters: tuple[Cluster, ...] = ()
     repositories: tuple[Repository, ...] = ()
     problems: tuple[Problem, ...] = ()
+    reasons: tuple[Reason, ...] = ()
+    uncovered: tuple[Uncovered, ...] = ()
 
-
-def worst_first(clusters: Iterable[Cluster]) -> tuple[Cluster, ...]:
-    """Sort them. Retired ones come last."""
-    order = (*TROUBLES, "")
-    return tuple(
-        sorted(clusters, key=lambda one: (order.index(one.trouble), one.retired, one.title, one.key))
-    )
+    @property
+    def other_problems(self) -> list[Problem]:
+        """Those that repeat none of `reasons`."""
+        told = tuple(reason.message for reason in self.reasons if reason.message)
+        return [problem for problem in self.problems if not problem.message.endswith(told)]
 
 
 def when(stamp: str | None) -> datetime | None:
@@ -150,35 +178,6 @@ def full_name(cluster: Mapping[str, str]) -> str:
     return "/".join(parts(cluster))
 
 
-def unlisted(status: hw.Json) -> list[Problem]:
-    """What an answer of ``get status`` lacks, and what is overdue of repositories."""
-    lacking = [
-        Problem(
-            "status.unlisted", f"clusters of {one['engine']} are not listed: {one['reason']}", one["next"]
-        )
-        for one in status["unlisted"]
-        if one["asked"]
-    ]
-    return lacking + [
-        Problem(one["obstacle"], one["message"]) for one in status["broken"] if not one["cluster"]
-    ]
-
-
-def by_policy(status: hw.Json) -> dict[str, Protection]:
-    """What ``get status`` knows of the backups that the operator makes, by the full names of the clusters."""
-    late = {full_name(one["cluster"]): one["message"] for one in status["broken"][::-1] if one["cluster"]}
-    found = {}
-    for row in status["clusters"]:
-        name, policy = full_name(row["cluster"]), row["policy"] or {}
-        proven = when(policy.get("lastBackup") or policy.get("lastNativeBackup"))
-        state, reason = ("on-time", "") if proven else ("missing", "the operator has made no backup yet")
-        if name in late or policy.get("name"):
-            times = proven, when(policy.get("lastVerified"))
-            state, reason = ("late", late[name]) if name in late else (state, reason)
-            found[name] = Protection(state, reason, *times, due=when(policy.get("nextRun")))
-    return found
-
-
 def repository(row: hw.Json, name: str) -> Repository:
     """A repository of ``get status --fleet`` or ``get repositories``."""
     state = "damaged" if row["damageFound"] else row["state"]
@@ -187,26 +186,14 @@ def repository(row: hw.Json, name: str) -> Repository:
     )
 
 
-def troubles(repositories: Iterable[Repository]) -> list[Problem]:
-    """The repositories that need a person."""
-    return [
-        Problem(
-            f"repository.{one.state}", f"repository {one.name}: {one.reason or 'a check has found damage'}"
-        )
-        for one in repositories
-        if one.state in {"unread", "failed", "damaged"}
-    ]
-
-
 def protection(rows: Sequence[hw.Json]) -> Protection:
     """Join the rows that ``get status --fleet`` has for one cluster, one for each repository."""
-    order = (*TROUBLES, "on-time", "unscheduled", "retired")
-    # backups that are made by hand cannot be late, which needs nobody's attention
+    # backups that are made by hand cannot be late
     by_hand = (one["state"] == "unknown" and one["lastProven"] and not one["schedule"] for one in rows)
     rows = [
         row | {"state": "unscheduled"} if is_so else row for row, is_so in zip(rows, by_hand, strict=True)
     ]
-    worst = min(rows, key=lambda row: order.index(row["state"]))
+    worst = min(rows, key=lambda row: _STATES.index(row["state"]))
     strips = [[day["state"] for day in row["days"]] for row in rows if row["days"]]
     days = tuple(min(states, key=_DAY_STATES.index) for states in zip(*strips, strict=True))
 
@@ -253,20 +240,7 @@ def listed(data: hw.Json, repository: str) -> list[Backup]:
             state(one),
             repository,
             note(one),
+            tuple(one["gaps"]),
         )
         for one in data["backups"]
     ]
-
-
-def health(triage: hw.Json) -> Health:
-    """The verdict in an answer of ``triage``."""
-    if triage["healthy"]:
-        return Health("healthy")
-    grave = [one["summary"] for one in triage["diagnoses"] if one["severity"] == "critical"]
-    unwell = [one for one in triage["members"] if one["health"] not in {"healthy", "undeterminable"}]
-    members = "; ".join(f"{one['member']} is {one['health'].replace('_', ' ')}" for one in unwell)
-    if triage["authority"] == "diverged":
-        state = "split-brain"
-    else:
-        state = "unhealthy" if grave or unwell or triage["authority"] != "undeterminable" else "unknown"
-    return Health(state, next(iter(grave), members or triage["authorityReason"]))

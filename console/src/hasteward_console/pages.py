@@ -74,7 +74,7 @@ def views(site: Site, plans: Plans) -> APIRouter:
     ) -> Response:
         every = site.overview.clusters
         groups = {
-            "trouble": [one for one in every if one.trouble],
+            "trouble": [one for one in every if one.reasons],
             "unverified": [one for one in every if one.unverified],
         }
         found = [one for one in groups.get(only, every) if q.lower() in f"{one.key} {one.full_name}".lower()]
@@ -84,6 +84,7 @@ def views(site: Site, plans: Plans) -> APIRouter:
             "only": only,
             "start": start,
             "step": _PAGE,
+            "pending": bool(site.outdated) or any(cluster.health.state == "pending" for cluster in every),
             "local": bool(site.reads),
             "commands": commands,
         }
@@ -133,8 +134,9 @@ def _cluster(site: Site, cluster: Cluster) -> dict[str, Any]:
     triage, listing = site.triage(cluster), site.backups(cluster)
     chart = figures.chart(listing.backups)
     values = {
-        # its health is now that of this triage
-        "cluster": site.cluster(cluster.key),
+        "cluster": cluster,
+        "outdated": cluster.key in site.outdated,
+        "unjudged": site.overview.time is None,
         "acts": site.acts,
         "hint": site.hint,
         "commands": {one: site.processes.line(site.words(one, cluster)) for one in ("triage", "repair")},

@@ -10,6 +10,7 @@ import contextlib
 import json
 import secrets
 import shlex
+from collections.abc import Sequence
 from dataclasses import replace
 from datetime import UTC, date, datetime
 from typing import Any
@@ -17,9 +18,9 @@ from typing import Any
 from pydantic import TypeAdapter
 
 import hasteward as hw
-from hasteward_console import overview
+from hasteward_console import overview, verdict
 from hasteward_console.orders import Declarations, Order
-from hasteward_console.overview import DAYS, Backup, Cluster, Health, Overview, Protection, when
+from hasteward_console.overview import DAYS, Backup, Cluster, Health, Protection, Reason, when
 from hasteward_console.problem import Denied, Problem, refused, unknown
 from hasteward_console.processes import PATIENCE, Answer, Processes
 from hasteward_console.site import SURVEY_PATIENCE, Draft, Listing, Site, status_words
@@ -63,12 +64,20 @@ class Published(Site):
         repositories = tuple(
             overview.repository(one, one["name"]) for one in rows if one["name"].startswith(_SCHEME)
         )
-        found = {overview.full_name(one["cluster"]): one for one in status.data["clusters"]}
+        # a cluster that only the configuration file names has no object to act on
+        listed = (row for row in status.data["clusters"] if row["annotations"] or not row["table"])
+        found = {overview.full_name(row["cluster"]): row for row in listed}
         self._annotations = {key: one["annotations"] for key, one in found.items()}
-        problems += [*overview.unlisted(status.data), *overview.troubles(repositories)]
-        policies, today = overview.by_policy(status.data), status.time.date()
-        clusters = (_cluster(key, one, policies.get(key, _NO_POLICY), today) for key, one in found.items())
-        self.overview = Overview(status.time, overview.worst_first(clusters), repositories, tuple(problems))
+        reasons = verdict.reasons_in(status.data, self.processes.common)
+        by_cluster, today = verdict.by_cluster(reasons), status.time.date()
+        self.overview = verdict.overview_of(
+            status.time,
+            (_cluster(key, row, by_cluster.get(key, ()), today) for key, row in found.items()),
+            reasons,
+            repositories=repositories,
+            problems=problems,
+            uncovered=verdict.uncovered_in(status.data, self.processes.common),
+        )
 
     def triage(self, cluster: Cluster) -> Answer:
         """The operator publishes the report if the cluster is not healthy."""
@@ -76,7 +85,8 @@ class Published(Site):
         with contextlib.suppress(ValueError):  # whoever may edit a cluster can write anything there
             self._report.validate_json(text)
             report = json.loads(text)
-        return Answer(self.processes.line(self.words("triage", cluster)), datetime.now(UTC), report)
+        time = cluster.health.time or datetime.now(UTC)
+        return Answer(self.processes.line(self.words("triage", cluster)), time, report)
 
     def backups(self, cluster: Cluster) -> Listing:
         """The last few."""
@@ -260,12 +270,13 @@ def _recent(annotations: dict[str, str]) -> list[Backup]:
         return []
 
 
-def _cluster(key: str, row: hw.Json, protection: Protection, today: date) -> Cluster:
+def _cluster(key: str, row: hw.Json, reasons: Sequence[Reason], today: date) -> Cluster:
+    protection = verdict.promised(row["policy"], reasons) or _NO_POLICY
     days = _days(row["annotations"].get("backup-days", ""), today)
     repositories = tuple(dict.fromkeys(one.repository for one in _recent(row["annotations"])))
     protection = replace(protection, days=days, repositories=repositories)
     health = Health(row["state"], row["reason"], when(row["triaged"]))
-    return Cluster(key, *overview.parts(row["cluster"]), reachable=True, health=health, protection=protection)
+    return Cluster(key, *overview.parts(row["cluster"]), row["reachable"], health, protection, tuple(reasons))
 
 
 def _days(annotation: str, today: date) -> tuple[str, ...]:

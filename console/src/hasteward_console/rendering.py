@@ -13,7 +13,6 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, Response
 
 import hasteward as hw
-from hasteward_console.overview import TROUBLES
 
 #: control characters, those that turn the direction of text, and halves of characters
 _UNPRINTABLE = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u2069\ud800-\udfff]")
@@ -62,7 +61,6 @@ _TEMPLATES.filters |= {"size": hw.size, "span": span, "relative": relative, "utc
 _TEMPLATES.globals |= {
     "link": link,
     "version": hw.__version__,
-    "troubles": TROUBLES,
     "now": lambda: datetime.now(UTC),
 }
 

@@ -63,6 +63,8 @@ class Site(ABC):
         #: the commands that the overview is made from
         self.surveys = surveys
         self.overview = Overview()
+        #: the clusters whose page has seen another health than the overview has
+        self.outdated: set[str] = set()
         self._changed = asyncio.Event()
 
     async def watch(self, every: float) -> None:
@@ -75,7 +77,7 @@ class Site(ABC):
                 while True:
                     await asyncio.wait_for(self._changed.wait(), due - clock())
                     self._changed.clear()
-                    await self.survey(whole=False)
+                    await self.survey(whole=bool(self.outdated))
 
     def changed(self) -> None:
         """A run has ended."""

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import os
 from pathlib import Path
 from typing import Any
 
@@ -87,3 +88,14 @@ def test_a_machine_that_only_verifies_follows_the_recorded_schedules(office: Off
 
     assert [other["verdict"] for other in drill(office)["data"]["others"]] == ["verified"]
     assert verdicts(office) == ["verified", None, "verified", None]
+
+
+@pytest.mark.long
+def test_the_newest_backup_is_tried_also_if_it_has_a_gap(office: Office) -> None:
+    office.configured(office.directory("site") + "[jobs.backup]\n[jobs.verify]\n")
+    (large := office.folder / "site" / "large").write_bytes(os.urandom(4_000_000))
+    office("run", "backup")
+    large.unlink()
+
+    assert [job["answer"]["exitCode"] for job in office.data("run")["jobs"]] == [5, 0]
+    assert verdicts(office) == [None, "verified"]
