@@ -230,6 +230,8 @@ def test_a_collapse_stays_open_until_its_acceptance_reaches_the_repository(site:
 
     assert [later["id"] for later in site.done(BACKUPS, "later")["gaps"]] == [gap["id"]]
     assert [(row.promise, row.obstacle) for row in site.status().broken] == [("backup", "backup.shrunk")]
+    command = {"args": shlex.split(site.status().reasons[0].next)[1:]}
+    assert site.pod({"spec": {"template": {"spec": {"containers": [command]}}}}) == 0
     site.annotate(accept_gaps=gap["id"])
     assert site.status().reasons == ()
     assert "gaps" not in site.done(BACKUPS, "accepted")

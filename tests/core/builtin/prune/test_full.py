@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import itertools
+import json
 import os
 import re
 import shlex
@@ -178,6 +179,20 @@ def test_nothing_is_removed_without_a_lock_while_another_restic_has_one(location
     done = disk.release_reserve(), disk.remove_empty_folders(), disk.remove_snapshots(["ab"])
 
     assert (done, sorted(location.rglob("*"))) == ((False, False, ["ab"]), before)
+
+
+def test_the_summaries_of_jobs_tell_the_operator_of_the_space(host: Host, tmp_path: Path) -> None:
+    summary = tmp_path / "summary"
+    host.tool.environment["HASTEWARD_SUMMARY"] = str(summary)
+    for _ in range(2):
+        host.back_up(2_200_000)
+    assert json.loads(summary.read_text())["facts"]["nearlyFull"]
+    host.fill(reserve=True)
+
+    host.tool.said("stats", "--total")
+
+    facts = json.loads(summary.read_text())["facts"]
+    assert (facts["free"], facts["shortage"].startswith("0 B of 8.0 MiB free")) == (0, True)
 
 
 def test_the_nightly_run_gets_out_by_the_reserve(host: Host) -> None:
