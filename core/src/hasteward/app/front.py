@@ -17,6 +17,7 @@ from __future__ import annotations
 
 from hasteward.app.run import Finished, run
 from hasteward.app.world import World
+from hasteward.builtin.accept.request import AcceptRequest
 from hasteward.builtin.backup.request import BackupRequest, NativeBackupRequest
 from hasteward.builtin.backups.request import BackupsRequest
 from hasteward.builtin.check.request import CheckRequest
@@ -61,6 +62,7 @@ from hasteward.ports.request import (
 )
 
 __all__ = [
+    "AcceptRequest",
     "Access",
     "BackupRequest",
     "BackupsRequest",

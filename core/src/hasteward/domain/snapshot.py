@@ -243,6 +243,9 @@ def _completed(found: Sequence[SnapshotEntry], damage: records.KnownDamage | Non
             predecessor=predecessors.get(one.snapshot.id),
             suspect=bool(damage and damage.packs and one.snapshot.time >= damage.found),
         )
+        # copying an entry is slow, and most have nothing to add
+        if damage or one.verdict or one.snapshot.path in drills or one.snapshot.id in predecessors
+        else one
         for one in found
     ]
 

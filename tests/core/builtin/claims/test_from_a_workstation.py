@@ -282,3 +282,21 @@ def test_backups_are_copied_from_one_claim_to_another(lab: Lab, tool: Hasteward,
     tool.told("init", "--backups-path", "kubernetes:far", "--from", "kubernetes:near")
 
     assert "1 copied" in tool.told("copy", "--to", "kubernetes:far")[0]
+
+
+@pytest.mark.long
+def test_a_gap_is_accepted_in_a_job(lab: Lab, tool: Hasteward) -> None:
+    declare(lab, "gaps")
+    there = ("--backups-path", "kubernetes:gaps")
+    lab.psql(lab.primary, "CREATE DATABASE wiped", "app")
+    lab.psql(lab.primary, "CREATE TABLE t AS SELECT repeat('x', 100000)", "wiped")
+    back_up = ("backup", *PG, *there, "--database", "wiped")
+    tool.told("init", *there)
+    tool.told(*back_up)
+    lab.psql(lab.primary, "TRUNCATE t", "wiped")
+    tool.told(*back_up, status=5)
+
+    assert "is accepted" in tool.told("accept", *PG, *there, "--yes")[0]
+
+    tool.told(*back_up)
+    lab.psql(lab.primary, "DROP DATABASE wiped", "app")

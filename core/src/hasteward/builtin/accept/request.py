@@ -148,7 +148,8 @@ def _approved(run: Execution, cluster: ClusterRef, found: Mapping[str, list[Back
     )
     if not run.dry_run and run.confirmation.token not in {"", plan.token}:
         raise Refused(
-            "the open gaps are not those of the dry run; nothing was accepted",
+            f"this would accept {some_of(plan.replaced)}, which is not the list of the dry run; nothing was"
+            " accepted",
             hint=f"hasteward accept {cluster.flags} --dry-run",
             code="gate.token",
         )

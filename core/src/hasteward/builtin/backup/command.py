@@ -98,7 +98,7 @@ def _surrounded(request: BackupRequest | NativeBackupRequest, inputs: Inputs) ->
 
 
 def _work(inputs: Inputs) -> Work:
-    from hasteward.builtin.backup.request import BackupRequest, ContinuedBackupRequest, NativeBackupRequest
+    from hasteward.builtin.backup.request import BackupRequest, ContinuedBackup, NativeBackupRequest
     from hasteward.builtin.backup.text import backup
     from hasteward.domain.gaps import split_ids
 
@@ -117,7 +117,7 @@ def _work(inputs: Inputs) -> Work:
         usual = inputs.settings.integer("usual_size")
         asked = cluster, inputs.repository(), instance, inputs.selection(), *schedule, usual
         known = inputs.settings.text("baseline"), tuple(sorted(split_ids(inputs.settings.items("accepted"))))
-        request = ContinuedBackupRequest(*asked, *known) if any(known) else BackupRequest(*asked)
+        request = ContinuedBackup(*asked, *known) if any(known) else BackupRequest(*asked)
         return Work(_surrounded(request, inputs), backup)
     if instance is not None:
         raise InvalidInput(

@@ -214,7 +214,7 @@ class BackupRequest:
 
 
 @dataclass(frozen=True, slots=True)
-class ContinuedBackupRequest(BackupRequest):
+class ContinuedBackup(BackupRequest):
     """The same with the `baseline` of the last backup, and the ids of `accepted` gaps."""
 
     baseline: str = ""
