@@ -155,7 +155,7 @@ def judge(
         return [_concluded(Judgement(BackupState.UNKNOWN), [unproven], now)]
     scheduled = [series for series in every if _scheduled(series)]
     going_on = [old for old in scheduled if not any(_replaces(new, old) for new in scheduled)]
-    hint = f"only if its backups have ended on purpose: hasteward retire --late {naming.flags}"
+    hint = f"only if its backups have ended on purpose: hasteward retire {naming.flags} --late"
     judged = []
     for series in going_on or every[:1]:
         last = replace(none, last=series[0].snapshot.time, hint=hint)

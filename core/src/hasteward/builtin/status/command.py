@@ -80,5 +80,5 @@ COMMAND = Command(
     needs_repository=False,
     metrics="hasteward.builtin.status.text:metrics",
     data="hasteward.builtin.status.request:StatusData",
-    examples=("hasteward get status", "hasteward get status -A --watch", "hasteward get status --fleet"),
+    examples=("hasteward get status -A --watch", "hasteward get status --fleet"),
 )
