@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from hasteward.domain.manifest import Manifest
     from hasteward.domain.option import Value
+    from hasteward.domain.selection import Selection
 
 
 class Capability(StrEnum):
@@ -96,6 +97,12 @@ class DumpLayout:
     excluded: tuple[str, ...] = ()
     tree_format: str = ""
     features: frozenset[Feature] = frozenset()
+
+    def tag(self, selected: Selection) -> str:
+        """The tag `selection` of a backup of what is `selected`."""
+        from hasteward.domain.tags import selection_tag
+
+        return selection_tag(self.selection + selected.included, self.excluded + selected.excluded)
 
     def reads(self, stored_format: str) -> bool:
         """Whether a snapshot of this format can be restored."""

@@ -4,12 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
-from hasteward.domain.tags import exclusions, selection_tag
-
-if TYPE_CHECKING:
-    from hasteward.domain.capability import DumpLayout
+from hasteward.domain.tags import exclusions
 
 _DATABASE, _ROWS = "database:", "rows:"
 
@@ -51,10 +47,6 @@ class Selection:
         if self.databases:
             return "--database"
         return "--exclude-database" if self.exclude_databases else "--exclude-table-data"
-
-    def tag(self, layout: DumpLayout) -> str:
-        """The `selection` tag of a backup that is made with it."""
-        return selection_tag(layout.selection + self.included, layout.excluded + self.excluded)
 
     def only(self, databases: tuple[str, ...]) -> Selection:
         """What is wanted of a cluster with this selection, if `databases` are asked for."""

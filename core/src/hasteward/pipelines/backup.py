@@ -161,7 +161,7 @@ def save_dump(
         tags_of(context, cluster, options.type, layout.format),
         reason=options.reason,
         identity=to_tag(identifiers(engine, context, cluster) if identity is None else identity),
-        selection=selection.tag(layout),
+        selection=layout.tag(selection),
         data=NO_DATA if empty else "",
         host=text_tag(context.run.host),
         version=__version__,

@@ -299,7 +299,7 @@ class Jobs:
         """The `selection` tag of the snapshots of a backup job. No server is asked."""
         settings = planned.settings
         layout = self._run.plugins.engine(settings.text("engine")).layout(settings.options())
-        return Inputs(settings, self._run).selection().tag(layout)
+        return layout.tag(Inputs(settings, self._run).selection())
 
     def _each_series(self, verify: PlannedJob, request: Request) -> Request:
         """Extend the request of a verify job to all that the backup jobs save, unless it names a snapshot."""
