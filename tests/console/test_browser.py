@@ -121,6 +121,7 @@ def test_the_drawing_of_a_split_brain_says_what_triage_says(page: Page, fleet: d
         re.compile(r"billing.*Split brain", re.DOTALL)
     )
     inspect(page)
+    assert page.locator(".clusters tbody").count() == 3  # Kubernetes lists shop too
     before = triage()
     page.get_by_role("link", name="billing").click()
     inspect(page)

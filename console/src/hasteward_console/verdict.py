@@ -20,9 +20,6 @@ from hasteward_console.overview import (
 )
 from hasteward_console.problem import Problem
 
-#: the codes that `Overview.problems` has in place of a reason's
-_AS_PROBLEM = {"check.damaged": "repository.damaged"}
-
 
 def reasons_in(status: hw.Json, common: Sequence[str]) -> list[Reason]:
     """Its reasons. `common` are the flags that all our commands need."""
@@ -88,7 +85,7 @@ def overview_of(
         for reason in reasons
         if reason not in shown
     }.values()
-    problems = tuple(dict.fromkeys((*problems, *map(_problem, own))))
+    problems = tuple(dict.fromkeys((*problems, *(_problem(reason, repositories) for reason in own))))
     return Overview(time, clusters, repositories, problems, tuple(own), tuple(dict.fromkeys(uncovered)))
 
 
@@ -105,6 +102,13 @@ def _worst_first(cluster: Cluster) -> tuple[bool | str, ...]:
     )
 
 
-def _problem(reason: Reason) -> Problem:
+def _problem(reason: Reason, repositories: Iterable[Repository]) -> Problem:
+    """The code for a repository that is damaged or cannot be read has its state."""
     subject = reason.cluster or (f"repository {reason.repository}" if reason.repository else reason.summary)
-    return Problem(_AS_PROBLEM.get(reason.code, reason.code), f"{subject}: {reason.message}", reason.next)
+    is_failed = any(
+        repository.state == "failed" and repository.name.rpartition(":")[2] == reason.repository
+        for repository in repositories
+    )
+    state = {"check.damaged": "damaged", "repository.unread": "failed" if is_failed else ""}.get(reason.code)
+    code = f"repository.{state}" if state else reason.code
+    return Problem(code, f"{subject}: {reason.message}", reason.next)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import shlex
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
@@ -194,7 +195,7 @@ class StatusRequest:
             name: row
             for name, request in named.items()
             if (row := by_cluster.get(ClusterData.of(request.cluster)))
-            if request.via is None and request.access == self.access
+            if request.via is None and _resolved(request.access) == _resolved(self.access)
         }
 
         def look(name: str) -> ClusterStatusData:
@@ -230,6 +231,12 @@ class StatusRequest:
         elsewhere = isinstance(unread, Forbidden) and not self.namespace
         hint = "give --namespace" if elsewhere else ""
         return UnlistedData(engine.info.name, asked=True, reason=unread.reason, next=hint)
+
+
+def _resolved(access: Access) -> tuple[str, str]:
+    """A table may name the very kubeconfig that is used anyway."""
+    path = access.kubeconfig or os.environ.get("KUBECONFIG") or "~/.kube/config"
+    return os.path.realpath(os.path.expanduser(path)), access.context  # noqa: PTH111  it never raises
 
 
 def _uncovered(found: FoundCluster) -> tuple[Uncovered, ...]:

@@ -30,7 +30,7 @@ _Target = tuple[str, str]
 
 
 @dataclass(frozen=True, slots=True)
-class VerifySeriesRequest:
+class VerifyEachSeries:
     """`scheduled` has the `selection` tag of each backup job, with the engine's options that it sets.
     Without any, the schedules that the backups record count. If a series has the tag `only`, the others are
     left out.

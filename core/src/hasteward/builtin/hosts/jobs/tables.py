@@ -304,7 +304,7 @@ class Jobs:
     def _each_series(self, verify: PlannedJob, request: Request) -> Request:
         """Extend the request of a verify job to all that the backup jobs save, unless it names a snapshot."""
         from hasteward.builtin.verify.request import VerifyRequest
-        from hasteward.builtin.verify.series import VerifySeriesRequest
+        from hasteward.builtin.verify.series import VerifyEachSeries
 
         if not isinstance(request, VerifyRequest) or (request.snapshot, request.instance) != ("latest", None):
             return request
@@ -319,7 +319,7 @@ class Jobs:
         with suppress(HastewardError):
             plain = self._planned(replace(verify.job, options={}), verify.clusters, None)
             only = own if (own := self.selection_of(verify)) != self.selection_of(plain) else None
-        return VerifySeriesRequest(request, scheduled, only)
+        return VerifyEachSeries(request, scheduled, only)
 
     @cached_property
     def _backups(self) -> list[PlannedJob]:
