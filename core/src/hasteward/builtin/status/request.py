@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shlex
+import threading
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
@@ -40,6 +41,9 @@ if TYPE_CHECKING:
     from hasteward.builtin.fleet.request import Fleet
     from hasteward.builtin.status.machine import LocalMachine
     from hasteward.domain.option import Value
+
+#: how long the triage of a named cluster may take
+_TRIAGE_SECONDS = 120
 
 
 @dataclass(frozen=True, slots=True)
@@ -201,8 +205,7 @@ class StatusRequest:
         def look(name: str) -> ClusterStatusData:
             request = named[name]
             found = FoundCluster(request.cluster, untriaged="no operator has triaged it" * self.published)
-            row = same.get(name) or _look(run, request, run.plugins.engine(request.cluster.engine), found)
-            return replace(row, table=name)
+            return replace(same.get(name) or _look_in_time(run, request, found), table=name)
 
         return (*(row for row in listed if row not in same.values()), *each(list(named), look, self.at_once))
 
@@ -287,6 +290,16 @@ def _published(found: FoundCluster) -> ClusterStatusData:
         state, reason = TriageState.UNTRIAGED, found.untriaged or "no operator has triaged it"
     triaged = annotated_time(found, "last-triage")
     return ClusterStatusData(ClusterData.of(found.cluster), state, reason, triaged=triaged, annotations=ours)
+
+
+def _look_in_time(run: Execution, request: ClusterRequest, found: FoundCluster) -> ClusterStatusData:
+    """An API server that never answers takes minutes for each read, and would hide all other clusters."""
+    engine, text = run.plugins.engine(request.cluster.engine), f"no answer within {_TRIAGE_SECONDS} s"
+    rows = [ClusterStatusData(ClusterData.of(found.cluster), TriageState.UNREAD, text)]
+    thread = threading.Thread(target=lambda: rows.append(_look(run, request, engine, found)), daemon=True)
+    thread.start()
+    thread.join(_TRIAGE_SECONDS)
+    return rows[-1]
 
 
 def _look(run: Execution, request: ClusterRequest, engine: Engine, found: FoundCluster) -> ClusterStatusData:
