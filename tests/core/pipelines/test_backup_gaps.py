@@ -267,6 +267,7 @@ def test_a_narrower_selection_is_no_collapse(site: Site, selection: Selection) -
 def test_a_gap_follows_its_job_until_its_subject_is_excluded(site: Site) -> None:
     site.night(schedule_name="nightly")
     (gap,) = site.night(unreadable("api"), schedule_name="nightly").gaps
+    site.night(unreadable("api"), reason="escrow")
     site.night(unreadable("api"), schedule_name="nightly", selection=without("logs"))
     site.night(selection=without("api"))
     assert open_gaps(site.entries()) == [gap]
@@ -296,6 +297,36 @@ def test_a_listing_that_fails_closes_no_gap(site: Site) -> None:
     assert site.night().gaps == before
     site.retag(gaps="garbled")
     assert [gap.code for gap in open_gaps(site.entries())] == [NOT_COMPARED]
+
+
+@pytest.mark.parametrize("by_earlier_version", [True, False])
+def test_gaps_outlast_a_backup_that_was_not_compared_and_a_prune(
+    site: Site, by_earlier_version: bool
+) -> None:
+    good = site.night()
+    before = site.night(unreadable("main")).gaps
+    recorded = list(site.store.listed)
+    site.fail("snapshots")
+    site.night(unreadable("main"))
+    site.fail("")
+    if by_earlier_version:
+        site.retag(gaps="", databases="")
+        site.store.listed[: len(recorded)] = recorded
+
+    site.remove(*{entry.snapshot.id for entry in site.entries()} - site.kept().keys())
+
+    assert good.snapshot in site.kept()
+    assert {*before} <= {*open_gaps(site.entries())}
+    assert site.night(unreadable("main")).gaps == before
+
+
+def test_a_collapse_outlasts_a_server_that_is_created_again(site: Site) -> None:
+    site.world.servers.identity = "first"
+    site.night()
+    del site.databases["main"]
+    (gap,) = site.night().gaps
+    for site.world.servers.identity in ("second", "third", "third"):
+        assert site.night().gaps == (gap,)
 
 
 def test_thousands_of_odd_gaps_fit_and_no_later_one_is_accepted_with_them(site: Site) -> None:

@@ -49,7 +49,8 @@ class SnapshotEntry:
     `damaged` means that a check has found that it cannot be restored, `suspect` that it is newer than known
     damage and may need the damaged data too. If it is of an empty or much smaller successor of another
     cluster, `predecessor` is the last backup of that one. `followers` is empty unless it was made before a
-    backup with an earlier date (see `domain.order`). `manifest` is set if it was read already.
+    backup with an earlier date (see `domain.order`). `manifest` is set if it was read already. Unless it
+    `records_gaps`, it is of an earlier version, and may have any.
     """
 
     snapshot: Snapshot
@@ -64,6 +65,7 @@ class SnapshotEntry:
     followers: order.Times = ()
     manifest: Manifest | None = field(default=None, compare=False)
     gaps: tuple[BackupGap, ...] = ()
+    records_gaps: bool = False
 
     @property
     def position(self) -> order.Times:
@@ -153,11 +155,8 @@ def entries(snapshots: Sequence[Snapshot], now: datetime | None = None) -> list[
             found.append(SnapshotEntry(snapshot, proven=False))
             continue
         verdict = verdicts.get(subject(snapshot.tree, manifest.tree))
-        found.append(
-            SnapshotEntry(
-                snapshot, proven=True, manifest_id=manifest.id, manifest_tree=manifest.tree, verdict=verdict
-            )
-        )
+        proof = True, manifest.id, manifest.tree, verdict
+        found.append(SnapshotEntry(snapshot, *proof, records_gaps=bool(manifest.tags.gaps)))
     follows = {manifest.id: manifest.tags.follows for manifest in manifests.values()}
     followers = order.followers(
         ((entry.snapshot, follows[entry.manifest_id]) for entry in found if entry.proven), now

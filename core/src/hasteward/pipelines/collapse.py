@@ -9,6 +9,7 @@ from itertools import takewhile
 
 from hasteward.domain.events import Gap
 from hasteward.domain.gaps import SHRUNK, StoredGap, new_gap
+from hasteward.domain.history import last_compared
 from hasteward.domain.selection import Selection
 from hasteward.domain.shrink import COMPARED, has_collapsed, has_shrunk, usual_size
 from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter, SnapshotType
@@ -34,7 +35,7 @@ class SizeCheck:
         backups = self._compared()
         if not backups:
             return None
-        last = backups[0]
+        last = last_compared(backups)
         if lasting := self._open_in(last):
             return self._continued(lasting, last)
         # the size of a stream of files includes their headers
@@ -68,7 +69,7 @@ class SizeCheck:
 
     def _open_in(self, last: SnapshotEntry) -> StoredGap | None:
         earlier = self.earlier
-        if not earlier.own or earlier.tags.type != SnapshotType.BACKUP:
+        if earlier.tags.type != SnapshotType.BACKUP:
             return None
         collapses = (gap for gap in earlier.gaps(last) if gap.code == SHRUNK)
         return next((gap for gap in collapses if gap.id not in earlier.accepted), None)
@@ -89,7 +90,7 @@ class SizeCheck:
     def _is_of_namesake(self, good: SnapshotEntry) -> bool:
         """A cluster that is still backed up was not replaced by this one."""
         own, identity = self.earlier.own, good.snapshot.tags.identity
-        later = (entry for entry in self.earlier.named if entry.position > own[-1].position)
+        later = (entry for entry in self.earlier.named if own and entry.position > own[-1].position)
         return good not in own and any(entry.snapshot.tags.identity == identity for entry in later)
 
     def _sound(self, backups: Sequence[SnapshotEntry]) -> list[SnapshotEntry]:
@@ -98,7 +99,7 @@ class SizeCheck:
         """
         older = (entry for entry in backups[1:] if all(gap.code != SHRUNK for gap in entry.gaps))
         sound = [entry for entry in (*backups[:1], *older) if entry.snapshot.size is not None]
-        if not sound or not self.earlier.records_gaps(sound[0]):
+        if not sound or not sound[0].records_gaps:
             return sound
         last = sound[0].snapshot.size or 0
         return list(takewhile(lambda entry: not has_shrunk(last, entry.snapshot.size), sound))

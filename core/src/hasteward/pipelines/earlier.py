@@ -10,7 +10,7 @@ from hasteward.domain.contents import databases_in, probes
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.events import Gap
 from hasteward.domain.gaps import NOT_COMPARED, StoredGap, accepted_ids, stored_gaps
-from hasteward.domain.history import newest_by_selection, own_backups
+from hasteward.domain.history import by_selection, last_compared, own_backups
 from hasteward.domain.manifest import Manifest
 from hasteward.domain.selection import Selection
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotFilter, SnapshotTags, entries
@@ -59,15 +59,11 @@ class EarlierBackups:
         """As they are stored."""
         return stored_gaps(self._listed[entry.manifest_id])
 
-    def records_gaps(self, entry: SnapshotEntry) -> bool:
-        """Whether its version did. The backup of an earlier one may have any."""
-        return bool(self._listed[entry.manifest_id].tags.gaps)
-
     def lasting(self) -> dict[str, StoredGap]:
         """By key, the gaps of the series' last backup, and of the other series that have a later one."""
         found: dict[str, StoredGap] = {}
-        for selection, entry in newest_by_selection(self.own).items():
-            found |= {gap.key: gap for gap in self.gaps(entry)}
+        for selection, series in by_selection(self.own).items():
+            found |= {gap.key: gap for gap in (*self.gaps(series[0]), *self.gaps(last_compared(series)))}
             if selection == self.tags.selection:
                 break
         return found

@@ -188,7 +188,7 @@ class Comparison:
 
     def _is_without(self, entry: SnapshotEntry, gap: Gap, key: str) -> bool:
         earlier = self._earlier
-        if not (earlier.records_gaps(entry) or gap.code == INCOMPLETE) or not earlier.covers(entry, gap):
+        if not (entry.records_gaps or gap.code == INCOMPLETE) or not earlier.covers(entry, gap):
             return False
         return not any(
             other.key == key or other.code == MORE or (other.lost and other.subject == gap.subject)

@@ -64,6 +64,7 @@ def test_other_servers_of_the_machine_are_listed(folder: Path, file: str, via: s
         ({"db_type": "postgres"}, ("env", "PGPORT=5433"), [".s.PGSQL.5433"]),
         ({"db_type": "postgres", "db_host": "localhost", "db_port": "5433"}, (), [".s.PGSQL.5433"]),
         ({"db_type": "postgres", "db_host": "{}/", "db_port": "5432"}, (), [".s.PGSQL.5432"]),
+        ({"db_type": "postgres", "db_host": "0.0.0.0"}, (), [".s.PGSQL.5432"]),  # noqa: S104
         ({"db_type": "postgres", "db_host": "rented.example.org"}, (), []),
         ({"db_type": "mysql", "db_host": "{}/mysqld-b.sock"}, (), ["mysqld-b.sock"]),
         ({"db_type": "mariadb"}, ("sudo",), []),

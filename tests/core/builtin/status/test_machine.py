@@ -10,12 +10,14 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from toy_cli import Cli
+from toy_cli import Cli, Entry
 
-from hasteward import InvalidInput, RunFailed
+from hasteward import Gap, InvalidInput, RunFailed
 from hasteward.app.front import RepositoryRequest
 from hasteward.app.world import Secret
+from hasteward.hookspecs import ENGINE_GROUP
 from hasteward.testing import FakeRepository, VirtualClock
+from hasteward.testing.toy.engine import ToyEngine
 
 HOUR, DAY = 3600, 86400
 FILE = """
@@ -91,6 +93,24 @@ def test_the_schedule_of_the_file_counts_and_not_the_recorded_one(server: Server
     server.time.sleep(9 * DAY)
 
     assert server.status() == (0, [])
+
+
+def test_a_run_by_hand_closes_a_gap_that_its_job_now_excludes(server: Server) -> None:
+    toy, file = ToyEngine(), FILE.replace('schedule = "0 3 * * *"', "")
+    server.entries[0] = Entry("toy", ENGINE_GROUP, toy)
+    toy.events = (Gap("toy.live", "logs is in use", "logs"),)
+    server.file.write_text(file)
+    server.time.sleep(DAY)
+    server("run", "--due")
+    assert server.status() == (20, ["toy.live"])
+
+    toy.events = ()
+    server.file.write_text(f'{file}exclude_database = ["logs"]')
+    server.time.sleep(60)
+    server.back_up_after(0)
+
+    assert server.status() == (0, [])
+    assert server("get", "backups", "-o", "json").data["openGaps"] == []
 
 
 def test_a_failed_job_is_one_reason_with_its_cause(server: Server) -> None:

@@ -7,7 +7,7 @@ hand counts as a backup, but promises no next one. When a copy was made is not r
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Mapping, Sequence
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from enum import StrEnum
@@ -15,6 +15,7 @@ from zoneinfo import ZoneInfo
 
 from hasteward.domain import zone
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.history import current_gaps, open_gaps
 from hasteward.domain.identity import IdentityMatch, kinship
 from hasteward.domain.retention_policy import before
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotType
@@ -156,11 +157,12 @@ def judge(
     scheduled = [series for series in every if _scheduled(series)]
     going_on = [old for old in scheduled if not any(_replaces(new, old) for new in scheduled)]
     hint = f"only if its backups have ended on purpose: hasteward retire {naming.flags} --late"
-    judged = []
+    # a job that is run by hand may close a gap without recording a schedule
+    judged, still_open = [], {gap.id for gap in open_gaps(current)}
     for series in going_on or every[:1]:
         last = replace(none, last=series[0].snapshot.time, hint=hint)
         expected = _expected(series, last, now, max_age, copied_every)
-        judged.append(_concluded(expected, soundness(series, naming), now))
+        judged.append(_concluded(expected, soundness(series, naming, still_open), now))
     return sorted(judged, key=lambda series: (list(BackupState).index(series.state), not series.reason))
 
 
@@ -170,11 +172,14 @@ def newest_series(backups: Sequence[SnapshotEntry], selection: str, now: datetim
     return next(iter(_series(entry for entry in own if entry.proven and is_dated(entry, now))), ())
 
 
-def soundness(series: Series, naming: Naming) -> Iterator[Fact]:
-    """A backup that differs counts until a later one is tried: the next one probably differs too."""
+def soundness(series: Series, naming: Naming, only: Container[str] | None = None) -> Iterator[Fact]:
+    """`only` limits the gaps, by their ids. A backup that differs counts until a later one is tried: the next
+    one probably differs too.
+    """
     newest = series[0]
     tried = next((entry for entry in series if entry.verdict), newest)
-    yield Gaps(naming.repository, newest.gaps, naming.flags)
+    gaps = tuple(gap for gap in current_gaps(series) if only is None or gap.id in only)
+    yield Gaps(naming.repository, gaps, naming.flags)
     if newest.damaged:
         why = f"a check has found snapshot {newest.snapshot.short_id} to be damaged"
         yield Damaged(naming.repository, why, naming.repository_flags)

@@ -27,7 +27,7 @@ from enum import Enum, auto
 
 from hasteward.domain import zone
 from hasteward.domain.gaps import accepted_ids, stored_gaps
-from hasteward.domain.history import open_gaps
+from hasteward.domain.history import needed_for_gaps
 from hasteward.domain.identity import IdentityMatch, kinship
 from hasteward.domain.order import SKEW
 from hasteward.domain.records import open_records
@@ -85,7 +85,7 @@ def decide(found: Sequence[SnapshotEntry], policy: Policy, now: datetime) -> lis
         diverged = job.best.tags.type == SnapshotType.DIVERGED
         files = () if diverged else tuple(sorted({entry.snapshot.path for entry in job.entries}))
         series[series_of(job.best), files].append(job)
-    needed = {gap.last_without: f"last without gap {gap.id}" for gap in reversed(open_gaps(found))}
+    needed = needed_for_gaps(found)
     decisions = [_spared(one, needed) for jobs in series.values() for one in _judge_warily(jobs, policy, now)]
     return sorted(decisions, key=lambda one: one.entries[0].snapshot.time, reverse=True)
 

@@ -18,8 +18,6 @@ def ways_out(gap: BackupGap, flags: str) -> Iterator[str]:
         yield f"  the last backup without it is {good} of {moment(gap.last_without_time)}; a prune keeps it"
     if gap.last_without and gap.code == SHRUNK:
         yield f"  next: hasteward restore {flags} --snapshot {gap.last_without[:8]} --dry-run"
-    else:
-        yield from indented_hint(
-            f"when the cause is gone, the next backup closes it: hasteward backup {flags}"
-        )
+    closing = "when the cause is gone, the next backup with the same selection closes it"
+    yield from indented_hint(f"{closing}: hasteward backup {flags}")
     yield from indented_hint(f"if this is meant to be: hasteward accept {flags} --gap {shlex.quote(gap.id)}")

@@ -11,9 +11,13 @@ import pwd
 import re
 import shutil
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import partial
+from ipaddress import ip_address
 from pathlib import Path
+from socket import AF_INET, AF_INET6
+from socket import socket as new_socket
 
 from hasteward import LocalCluster, Value
 from hasteward_standalone.collect.variables import options_in
@@ -54,6 +58,16 @@ def survey(directories: tuple[str, ...]) -> tuple[LocalCluster, ...]:
     return (*servers.values(), *files)
 
 
+def _is_this_machine(host: str) -> bool:
+    """Asks no name server. Only an address of this machine can be bound."""
+    if _LOOPBACK.fullmatch(host) or host.partition(".")[0] == platform.node().partition(".")[0]:
+        return True
+    with suppress(OSError, ValueError), new_socket(AF_INET6 if ":" in host else AF_INET) as probe:
+        probe.bind((str(ip_address(host)), 0))
+        return True
+    return False
+
+
 def _is_reached(
     server: LocalCluster,
     sockets: Sequence[Path],
@@ -76,7 +90,7 @@ def _is_reached(
             return here
     elif {",", "/"} & set(host):
         return True  # a replica set, whose members need not all be named
-    elif not _LOOPBACK.fullmatch(host) and host.partition(".")[0] != platform.node().partition(".")[0]:
+    elif not _is_this_machine(host):
         return False
     usual = str(_USUAL_PORTS[kind])
     if own := server.options.get("db_port"):

@@ -255,7 +255,7 @@ class Jobs:
         """Make the request, for the run of `inputs`."""
         job, run = planned.job, inputs.execution
         # the default schedule says nothing about a run that cron starts at times of its own
-        settings = _with_schedule(planned) if by_schedule or job.scheduled else planned.settings
+        settings = _with_schedule(planned, is_kept=by_schedule or job.scheduled)
         request: Request | HastewardError
         found: tuple[ClusterRef, ...] = ()
         try:
@@ -348,12 +348,15 @@ def _canonical(location: str) -> str:
     return without_passwords(location).rstrip("/") if path is None else os.path.realpath(path)
 
 
-def _with_schedule(planned: PlannedJob) -> Settings:
-    """A backup records its schedule, so that other machines can tell when it is late."""
+def _with_schedule(planned: PlannedJob, *, is_kept: bool) -> Settings:
+    """A backup records its job, and a schedule that `is_kept`, so that others can tell when it is late."""
     job, settings = planned.job, planned.settings
     if job.schedule is None or "schedule_name" not in settings:
         return settings
-    told = {"schedule": job.schedule.text, "schedule_name": f"{job.name}/{planned.cluster}"}
+    told = {
+        "schedule": job.schedule.text if is_kept else "",
+        "schedule_name": f"{job.name}/{planned.cluster}",
+    }
     values = (replace(one, value=told.get(one.setting.name, one.value)) for one in settings.all())
     return Settings(values, settings.file, settings.of_repository)
 
