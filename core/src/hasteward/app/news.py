@@ -98,11 +98,12 @@ class News:
         """What is wrong after a run with these parts, also from earlier runs of the `standing` jobs.
 
         A command without a job may never be repeated, so its alarm counts for a week, and for the same topic.
+        So does that of a job beside such a command, which knows no `standing`.
         """
         keys, topics = {part.key for part in parts}, {part.topic for part in parts}
 
         def holds(part: RunPart) -> bool:
-            if part.job:
+            if part.job and standing:
                 return part.job in standing
             return bool(part.topic) and part.topic in topics and not self._is_old(part, now)
 

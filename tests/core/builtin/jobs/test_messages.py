@@ -86,6 +86,17 @@ def test_a_backup_to_another_repository_heals_nothing(host: Watched) -> None:
     assert host.told("backup", "-c", "box", "--backups-path", "/nowhere/else") == ""
 
 
+def test_a_backup_by_hand_is_not_well_again_beside_the_gap_of_another_job(host: Watched) -> None:
+    host.configured(f'{BOX}[jobs.part]\ncommand = "backup"\nexclude_database = ["logs"]\n')
+    host.emits(live("a"))
+    host.told("run", "backup")
+    host.emits(live("b"))
+    host.told("run", "part")
+    host.emits()
+
+    assert host.told("backup", "-c", "box") == "box: backup has a gap (still)"
+
+
 def test_an_accepted_gap_ends_as_accepted(host: Watched) -> None:
     host.configured(BOX + MONTHLY)
     host.emits(live("a"))
