@@ -80,6 +80,8 @@ def test_a_collapse_in_several_real_repositories(tmp_path: Path) -> None:
     none = (f"--keep-{rule}=0" for rule in ("daily", "weekly", "monthly", "yearly"))
     prune = ("prune", "--backups-path", "far", "--keep-last=1", *none)
     assert office.data(*prune)["kept"][1]["reasons"][0].startswith("last without gap")
+    named = office.data("accept", "-c", "site", "--backups-path", "store", "--dry-run")["repositories"]
+    assert [row["name"] for row in named] == ["store"]
 
     found = office.data("accept", "-c", "site", "--yes")["repositories"]
 

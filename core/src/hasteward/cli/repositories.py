@@ -24,7 +24,8 @@ def with_repository(settings: Settings) -> Settings:
     if not said:
         return settings
     typed = {one.setting.name for one in settings.all() if one.origin is Origin.FLAG} - {"backups_path"}
-    said = {name: one for name, one in said.items() if name not in typed}
+    by_flag = settings.resolved("backups_path").origin is Origin.FLAG
+    said = {name: replace(one, by_flag=by_flag) for name, one in said.items() if name not in typed}
 
     def changed(base: Settings, by: Mapping[str, Resolved]) -> list[Resolved]:
         return [by.get(one.setting.name, one) for one in base.all()]

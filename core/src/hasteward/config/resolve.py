@@ -42,6 +42,8 @@ class Resolved:
     place: str = ""
     #: the name of the table, if it comes from one
     table: str = ""
+    #: whether a flag has named that table
+    by_flag: bool = False
 
     @property
     def secrets(self) -> tuple[str, ...]:

@@ -68,8 +68,8 @@ def repositories_of(inputs: Inputs, found: Iterable[tuple[str, RepositoryRequest
 
 def chosen_repositories(inputs: Inputs) -> dict[str, RepositoryRequest | HastewardError]:
     """By name, the repository that ``--backups-path`` names, else all that are configured."""
-    chosen = inputs.settings
-    return _by_name(inputs, [("", inputs.repository())] if _is_named(chosen) else list(configured(inputs)))
+    is_named = _is_named(inputs.settings) or inputs.settings.resolved("backups_path").by_flag
+    return _by_name(inputs, [("", inputs.repository())] if is_named else list(configured(inputs)))
 
 
 def stall_seconds(inputs: Inputs) -> float:
@@ -90,7 +90,7 @@ def _copy_intervals(inputs: Inputs) -> Iterator[timedelta]:
 
 
 def _is_named(chosen: Settings) -> bool:
-    """Whether ``--backups-path`` was given. If it named a table, its origin is that table by now."""
+    """Whether ``--backups-path`` has named a location, or another table than the default one."""
     place = chosen.resolved("backups_path")
     defaults = {chosen.file.values.get("backups_path"), *map(os.environ.get, place.setting.env)}
     return place.origin is Origin.FLAG or (place.origin is Origin.TABLE and place.table not in defaults)
