@@ -306,6 +306,20 @@ spec:
                         type: string
                       message:
                         type: string
+                unlisted:
+                  description: What the operator cannot list, and why.
+                  type: array
+                  items:
+                    description: An engine whose clusters the operator cannot list.
+                    type: object
+                    required:
+                      - engine
+                      - message
+                    properties:
+                      engine:
+                        type: string
+                      message:
+                        type: string
                 uncoveredTold:
                   description: The operator has told of the clusters without a policy that were created by then.
                   type: string

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import re
+from dataclasses import replace
 from pathlib import Path
 from typing import Any
 
@@ -117,6 +118,20 @@ def test_the_annotation_accepts_the_listed_gap_at_once_and_no_later_one(
     ]
 
 
+def test_the_command_below_a_gap_accepts_no_other_loss() -> None:
+    def offered() -> list[str]:
+        return [reason.hint.rpartition("=")[2] for reason in site.status().reasons]
+
+    site = FastOperator(backupSchedule=OFTEN)
+    others = replace(SHOP, id="cccccccc", subject="wiki"), replace(BLOG, id="dddddddd", subject="news")
+    jobs(site, backup=saved(SHOP, BLOG, *others))
+    site.wait(4)
+    assert offered() == ["aaaaaaaa", "bbbbbbbb,dddddddd", "cccccccc", "bbbbbbbb,dddddddd"]
+
+    site.annotate(accept_gaps="aaaaaaaa")
+    assert offered()[1] == "aaaaaaaa,cccccccc"
+
+
 def test_a_gap_with_a_spoilt_time_does_not_stop_the_operator() -> None:
     site = FastOperator(backupSchedule=OFTEN)
     gap = gap_facts([SHOP])[0] | {"since": "0001-01-01T00:00:00"}
@@ -203,9 +218,10 @@ def test_a_policy_is_not_kept_while_clusters_cannot_be_listed(notify: Path, mail
     site.wait(55)
     assert (site.condition("Kept")["status"], subjects(mailbox)) == ("False", [])
     assert site.metric("needs_attention") == {'about="health",code="status.unlisted"': 1}
+    assert codes(site) == ["status.unlisted"]
     site.errors["list boxes"] = ApiForbidden("still not allowed")
     site.wait(12)
-    assert subjects(mailbox) == ["clusters of toy are not listed"]
+    assert subjects(mailbox) == ["operator cannot list the clusters of toy"]
 
     site.errors.clear()
     site.wait(6)
@@ -292,3 +308,14 @@ def test_a_cluster_without_a_policy_is_told_once_and_left_alone(notify: Path, ma
 
     assert subjects(mailbox) == ["db/old: no backup covers it", "db/new: no backup covers it"]
     assert (site.events(), site.api.get(BOXES, "db", "old")) == ([], before)
+
+
+def test_a_triage_that_was_wiped_off_the_object_is_no_alarm() -> None:
+    site = FastOperator(triages=1, triageSchedule="1 12 * * *")
+    site.wait_for_triage()
+    site.wait(70)
+
+    site.annotate(last_triage=None, last_triage_result=None, managed=None, managed_since=None)
+    site.wait_for_triage()
+
+    assert site.status(published=True).reasons == ()

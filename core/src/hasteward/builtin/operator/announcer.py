@@ -113,6 +113,7 @@ class Announcer:
         self._dropped: dict[ClusterRef, tuple[str, str]] = {}
         self._policies: Mapping[str, tuple[Json, str]] = {}
         self._managed: Mapping[ClusterRef, ManagedCluster] = {}
+        self._unlisted: list[Json] = []
         self._policies_changed = False
         #: the last triage result of each cluster, and its reason; the annotations may be older
         self._results: dict[ClusterRef, tuple[str, str]] = {}
@@ -173,9 +174,11 @@ class Announcer:
         self,
         policies: Mapping[str, tuple[Json, str]],
         managed: Mapping[ClusterRef, ManagedCluster],
+        unlisted: Mapping[str, str],
     ) -> None:
         """Set the BackupPolicies, whose status is updated by the next `flush`."""
         self._policies, self._managed, self._policies_changed = policies, managed, True
+        self._unlisted = [{"engine": engine, "message": why} for engine, why in unlisted.items()]
 
     def update_uncovered(self, uncovered: Iterable[FoundCluster], now: datetime) -> None:
         """Tell once of each cluster that has no policy. Call this after `update_policies`."""
@@ -207,6 +210,8 @@ class Announcer:
                 for reason, _ in self._verdicts[subject].values()
             ]
             status = policy_status(body, clusters[name], problem, now, reasons)
+            if self._unlisted or "unlisted" in (body.get("status") or {}):
+                status["unlisted"] = self._unlisted
             if told := self._uncovered.told:
                 status[TOLD] = stamp(told)
             self._outbox.put(("policy", name), partial(self._write_policy, body, status))

@@ -355,6 +355,9 @@ class Controller:
                 continue
             if before is None or before.policy != one.policy:
                 self._apply_policy(cluster, one, now)
+            elif before.found.annotation("last-triage") and not one.found.annotation("last-triage"):
+                # the object was replaced, and its triage would count as overdue until the next one
+                self._triages.set_policy(cluster, one.policy, now)
             if not self._announcer.is_recorded(one):
                 self._ledger.mark(cluster)
             # the next leader needs the time to determine which tasks were missed
@@ -363,7 +366,7 @@ class Controller:
         self._objects.clusters_changed()
         stale.end()
         self._announcer.update_clusters(managed, self._clusters.problems)
-        self._announcer.update_policies(self._clusters.policies, managed)
+        self._announcer.update_policies(self._clusters.policies, managed, self._clusters.unlisted)
         self._announcer.update_uncovered(self._clusters.uncovered(), now)
         self._ledger.review_engines(self._clusters.unlisted, now)
         for found in self._clusters.released:

@@ -15,10 +15,12 @@ from hasteward.builtin.operator.announcer import Announcer
 from hasteward.builtin.operator.clusters import ManagedCluster
 from hasteward.builtin.operator.outcomes import failure_of
 from hasteward.builtin.operator.policies.facts import (
+    SHOW_RIGHTS,
     cluster_facts,
     not_carried_out,
     policy_facts,
     repository_facts,
+    unlisted,
     unwritten,
 )
 from hasteward.builtin.operator.policies.promised import promises
@@ -31,22 +33,20 @@ from hasteward.builtin.operator.policies.promises import (
 )
 from hasteward.builtin.operator.repositories import Repositories
 from hasteward.builtin.operator.timetable import Timetable
-from hasteward.builtin.status.reasons import UNLISTED
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.gaps import SAVED_WITH_GAP
-from hasteward.scheduling.evidence import Fact, Obstacle
+from hasteward.scheduling.evidence import Fact
 from hasteward.scheduling.promise import UPKEEP, Promise, PromiseRecord
 from hasteward.scheduling.queue import Queue
 from hasteward.scheduling.schedule import Schedule
 from hasteward.scheduling.tasks import Outcome, Series, Subject, Task, TaskKind
 from hasteward.scheduling.timers import Timers
-from hasteward.scheduling.verdict import HEALTH, verdict
+from hasteward.scheduling.verdict import verdict
 
 #: a run is recorded as under way only when it is this late, which saves two writes for each short one
 _LATE = timedelta(minutes=5)
 #: how often a subject is judged while something is late
 _AGAIN = timedelta(minutes=1)
-_SHOW_RIGHTS = "kubectl describe clusterrole hasteward-operator"
 
 _Promised = Mapping[Promise, Collection[Schedule]]
 
@@ -128,12 +128,9 @@ class Ledger:
             self.put(held)
         return True
 
-    def review_engines(self, unlisted: Mapping[str, str], now: datetime) -> None:
+    def review_engines(self, failures: Mapping[str, str], now: datetime) -> None:
         """Publish why the clusters of these engines cannot be listed."""
-        facts = (
-            Obstacle(HEALTH, UNLISTED, f"clusters of {engine} are not listed", why, _SHOW_RIGHTS, unread=True)
-            for engine, why in unlisted.items()
-        )
+        facts = (unlisted(engine, why) for engine, why in failures.items())
         self._announcer.judged("", None, verdict(facts, now), now)
 
     def review(self, now: datetime) -> None:
@@ -148,7 +145,7 @@ class Ledger:
             for known in (self._records, self._held):
                 known.pop(subject, None)
             why = self.unseen.get(subject)
-            unseen = [not_carried_out("cluster.unseen", why, _SHOW_RIGHTS)] if why else []
+            unseen = [not_carried_out("cluster.unseen", why, SHOW_RIGHTS)] if why else []
             self._announcer.judged(subject, None, verdict(unseen, now), now)
 
     def _review(self, subject: Subject, now: datetime) -> None:

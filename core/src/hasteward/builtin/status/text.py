@@ -41,7 +41,9 @@ def status(data: StatusData, paint: Paint, *, wide: bool = False) -> Iterable[st
         yield "The clusters could not be listed."
     else:
         yield "No cluster was found."
-    yield from _reasons([reason for reason in data.reasons if reason.code != UNLISTED], data, paint)
+    below = {(UNLISTED, engine.reason) for engine in data.unlisted}
+    reasons = [reason for reason in data.reasons if (reason.code, reason.message) not in below]
+    yield from _reasons(reasons, data, paint)
     yield from _policies(data, paint)
     for command, group in groupby(data.uncovered, lambda uncovered: uncovered.next):
         yield from (

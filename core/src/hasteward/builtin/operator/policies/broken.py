@@ -15,6 +15,7 @@ from hasteward.builtin.operator.policies.facts import (
     cluster_facts,
     policy_facts,
     repository_facts,
+    unlisted,
     unwritten,
 )
 from hasteward.builtin.operator.policies.kinds import REPOSITORIES
@@ -98,6 +99,8 @@ def _evidence(
         if text := failures.get(str(found.cluster)):
             facts.append(unwritten(text))
         yield Evidence(found.cluster, tuple(facts))
+        if known and (why := known.unlisted.get((policy.policy, found.cluster.engine))):
+            yield Evidence("", (unlisted(found.cluster.engine, why),))
     for name, status in sorted((repositories or {}).items()):
         if name in upkeep:
             outdated = [unwritten(failures[name], name)] if name in failures else []

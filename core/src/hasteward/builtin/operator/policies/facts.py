@@ -10,15 +10,18 @@ from hasteward.builtin.operator.policies.kinds import location_of
 from hasteward.builtin.operator.policies.promised import gaps
 from hasteward.builtin.operator.policies.promises import Records
 from hasteward.builtin.operator.policies.rules import PREFIX, ClusterPolicy
+from hasteward.builtin.status.reasons import UNLISTED
 from hasteward.domain.gaps import BackupGap
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import Json
 from hasteward.scheduling.evidence import Damaged, Fact, Gaps, NearlyFull, Obstacle, Promised
 from hasteward.scheduling.promise import POLICY, STATUS, Promise, PromiseRecord, TaskKind
+from hasteward.scheduling.verdict import HEALTH
 
 #: shows the operator and the pods of its Jobs
 SHOW_PODS = "kubectl get pods -A -l app.kubernetes.io/name=hasteward"
 SHOW_POLICIES = "hasteward get policies"
+SHOW_RIGHTS = "kubectl describe clusterrole hasteward-operator"
 
 
 def policy_facts(
@@ -40,14 +43,20 @@ def cluster_facts(found: FoundCluster, policy: ClusterPolicy, records: Records) 
     if not policy.active or (about := found.declared_by) is None:
         return
     target = shlex.join([about.resource.title, about.name, "-n", about.namespace])
-    # with those that are accepted already, because no backup has taken that to the repository yet
-    ids = ",".join(gap.id for _, record in sorted(records.items()) for gap in record.gaps)
-    accept = f"kubectl annotate --overwrite {target} {PREFIX}accept-gaps={shlex.quote(ids)}"
+    every = [gap for _, record in sorted(records.items()) for gap in record.gaps]
+    accept = f"kubectl annotate --overwrite {target} {PREFIX}accept-gaps="
     for promise, record in records.items():
         flags = f"{found.cluster.flags} {_flags(promise.target or promise.repository)}"
         yield _promised(promise, record, target, flags)
-        if unaccepted := open_gaps(record.gaps, policy):
-            yield Gaps(promise.repository, unaccepted, flags, accept)
+        for gap in open_gaps(record.gaps, policy):
+            # with those that are accepted already, because no backup has taken that to the repository yet
+            ids = (other.id for other in every if _is_alike(gap, other) or not open_gaps([other], policy))
+            yield Gaps(promise.repository, (gap,), flags, accept + shlex.quote(",".join(ids)))
+
+
+def _is_alike(gap: BackupGap, other: BackupGap) -> bool:
+    """Whether one command accepts both. A message may show only one, so no other loss may go with it."""
+    return gap.code == other.code and (gap.subject == other.subject or not (gap.lost or other.lost))
 
 
 def open_gaps(found: Iterable[BackupGap], policy: ClusterPolicy) -> tuple[BackupGap, ...]:
@@ -74,6 +83,12 @@ def unwritten(text: str, repository: str = "", since: datetime | None = None) ->
     # as a rule, the pod behind a webhook is down
     command = "kubectl get deployments -A"
     return Obstacle(STATUS, "status.unwritten", "status is outdated", text, command, repository, since)
+
+
+def unlisted(engine: str, why: str) -> Obstacle:
+    """The operator does not see the objects of an engine."""
+    summary = f"operator cannot list the clusters of {engine}"
+    return Obstacle(HEALTH, UNLISTED, summary, why, SHOW_RIGHTS, unread=True)
 
 
 def _promised(promise: Promise, record: PromiseRecord, target: str, flags: str) -> Promised:

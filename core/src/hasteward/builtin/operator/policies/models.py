@@ -264,6 +264,13 @@ class Unwritten(Part):
     message: str
 
 
+class UnlistedEngine(Part):
+    """An engine whose clusters the operator cannot list."""
+
+    engine: str
+    message: str
+
+
 class PromiseStatus(Part):
     """What is known of the prunes or the checks of a repository."""
 
@@ -289,6 +296,7 @@ class BackupPolicyStatus(Part):
     unwritten: tuple[Unwritten, ...] = Field(
         (), description="The clusters and repositories whose own status the operator cannot write, and why."
     )
+    unlisted: tuple[UnlistedEngine, ...] = Field((), description="What the operator cannot list, and why.")
     uncovered_told: datetime | None = Field(
         None, description="The operator has told of the clusters without a policy that were created by then."
     )

@@ -17,13 +17,15 @@ from hasteward.ports.kubernetes import ApiNotFound, Kubernetes
 @dataclass(frozen=True, slots=True)
 class Policies:
     """The valid BackupPolicies by name, and the errors of the others. `unwritten` says why the operator
-    cannot write to the objects of clusters and repositories, by their names.
+    cannot write to the objects of clusters and repositories, by their names. `unlisted` says why it cannot
+    list clusters, by policy and engine.
     """
 
     specs: Mapping[str, PolicySpec] = field(default_factory=dict)
     broken: tuple[str, ...] = ()
     unwritten: Mapping[str, str] = field(default_factory=dict)
     created: Mapping[str, datetime] = field(default_factory=dict)
+    unlisted: Mapping[tuple[str, str], str] = field(default_factory=dict)
 
     def of(self, found: FoundCluster) -> ClusterPolicy | None:
         """The policy of a cluster, including its annotations; None if it has none."""
@@ -45,4 +47,9 @@ def read_policies(kubernetes: Kubernetes) -> Policies:
     rows = (row for body in bodies for row in (body.get("status") or {}).get("unwritten") or ())
     metas = (body["metadata"] for body in bodies if body["metadata"].get("creationTimestamp"))
     created = {one["name"]: datetime.fromisoformat(one["creationTimestamp"]) for one in metas}
-    return Policies(specs, tuple(broken), {row["name"]: row["message"] for row in rows}, created)
+    unlisted = {
+        (body["metadata"]["name"], row["engine"]): row["message"]
+        for body in bodies
+        for row in (body.get("status") or {}).get("unlisted") or ()
+    }
+    return Policies(specs, tuple(broken), {row["name"]: row["message"] for row in rows}, created, unlisted)
