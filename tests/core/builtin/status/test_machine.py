@@ -112,6 +112,11 @@ def test_a_run_by_hand_closes_a_gap_that_its_job_now_excludes(server: Server) ->
     assert server.status() == (0, [])
     assert server("get", "backups", "-o", "json").data["openGaps"] == []
 
+    toy.events = (Gap("toy.other", "main is in use", "main"),)
+    server.time.sleep(60)
+    server.back_up_after(0)
+    assert "toy.other" in server.status("--fleet")[1]
+
 
 def test_a_failed_job_is_one_reason_with_its_cause(server: Server) -> None:
     def full() -> None:

@@ -7,7 +7,7 @@ hand counts as a backup, but promises no next one. When a copy was made is not r
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from enum import StrEnum
@@ -15,6 +15,7 @@ from zoneinfo import ZoneInfo
 
 from hasteward.domain import zone
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.gaps import BackupGap
 from hasteward.domain.history import current_gaps, open_gaps
 from hasteward.domain.identity import IdentityMatch, kinship
 from hasteward.domain.retention_policy import before
@@ -157,12 +158,15 @@ def judge(
     scheduled = [series for series in every if _scheduled(series)]
     going_on = [old for old in scheduled if not any(_replaces(new, old) for new in scheduled)]
     hint = f"only if its backups have ended on purpose: hasteward retire {naming.flags} --late"
-    # a job that is run by hand may close a gap without recording a schedule
-    judged, still_open = [], {gap.id for gap in open_gaps(current)}
+    judged: list[Judgement] = []
+    still_open = {gap.id for gap in open_gaps(current)}
     for series in going_on or every[:1]:
         last = replace(none, last=series[0].snapshot.time, hint=hint)
         expected = _expected(series, last, now, max_age, copied_every)
-        judged.append(_concluded(expected, soundness(series, naming, still_open), now))
+        # a job that records no schedule has no judgement of its own
+        among = [series] if judged or not still_open else [series, *_of_unscheduled_jobs(every)]
+        own = [gap for part in among for gap in current_gaps(part) if gap.id in still_open]
+        judged.append(_concluded(expected, soundness(series, naming, own), now))
     return sorted(judged, key=lambda series: (list(BackupState).index(series.state), not series.reason))
 
 
@@ -172,14 +176,11 @@ def newest_series(backups: Sequence[SnapshotEntry], selection: str, now: datetim
     return next(iter(_series(entry for entry in own if entry.proven and is_dated(entry, now))), ())
 
 
-def soundness(series: Series, naming: Naming, only: Container[str] | None = None) -> Iterator[Fact]:
-    """`only` limits the gaps, by their ids. A backup that differs counts until a later one is tried: the next
-    one probably differs too.
-    """
+def soundness(series: Series, naming: Naming, gaps: Iterable[BackupGap]) -> Iterator[Fact]:
+    """A backup that differs counts until a later one is tried: the next one probably differs too."""
     newest = series[0]
     tried = next((entry for entry in series if entry.verdict), newest)
-    gaps = tuple(gap for gap in current_gaps(series) if only is None or gap.id in only)
-    yield Gaps(naming.repository, gaps, naming.flags)
+    yield Gaps(naming.repository, tuple(gaps), naming.flags)
     if newest.damaged:
         why = f"a check has found snapshot {newest.snapshot.short_id} to be damaged"
         yield Damaged(naming.repository, why, naming.repository_flags)
@@ -222,6 +223,12 @@ def _scheduled(series: Series) -> list[Snapshot]:
     """Its scheduled backups; copies only if there are no others."""
     scheduled = [entry.snapshot for entry in series if entry.snapshot.tags.schedule]
     return [backup for backup in scheduled if not backup.copied] or scheduled
+
+
+def _of_unscheduled_jobs(every: Sequence[Series]) -> list[Series]:
+    """The newest series of each job, if it has recorded no schedule."""
+    newest = {entry.snapshot.tags.schedule_name: series for series in reversed(every) for entry in series}
+    return [series for job, series in newest.items() if job and not _scheduled(series)]
 
 
 def _replaces(new: Series, old: Series) -> bool:

@@ -18,6 +18,7 @@ from hasteward.cli.repositories import named_repository
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.gaps import SAVED_WITH_GAP
+from hasteward.domain.history import current_gaps
 from hasteward.domain.snapshot import SnapshotType
 from hasteward.domain.tags import selection_of
 from hasteward.ports.request import RepositoryRequest
@@ -171,7 +172,8 @@ class _Survey:
         yield from (
             replace(fact, series="" if is_only else name) for fact in job.scheduled(newest.time, took=took)
         )
-        yield from rules.soundness(series, contents.naming(cluster, job.planned.clusters[0].name))
+        naming = contents.naming(cluster, job.planned.clusters[0].name)
+        yield from rules.soundness(series, naming, current_gaps(series))
 
     def _series(self, cluster: ClusterRef, contents: RepositoryContents) -> list[rules.Series]:
         """Those that the jobs make, or else those that another machine continues."""
