@@ -45,9 +45,11 @@ def test_one_run_is_shown_with_its_log_the_cause_and_the_next_command_but_no_sec
 
     assert (run.state, run.exit_code) == ("failed", 1)
     assert shown[0].split()[1] == "repository:"
-    assert shown[-5:-2] == [
-        "backup: box",
-        "  error: *** is no key",
+    assert shown[-7:-2] == [
+        "box: backup failed",
+        "Cause: *** is no key",
+        "Repository: /nowhere/store",
+        "Last good backup: unknown",
         "    next: hasteward triage -e toy -c box -n db --backups-path /nowhere/store",
     ]
     (file,) = (tmp_path / "home").rglob("*.jsonl")

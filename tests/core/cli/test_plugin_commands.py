@@ -101,7 +101,7 @@ def test_plugins_lists_ours_and_the_others_with_their_hooks(weighing: Any) -> No
 
     assert (listed["notices"]["kind"], listed["notices"]["hooks"]) == (
         "built-in",
-        ["commands", "observers", "options"],
+        ["commands", "observers", "options", "remind"],
     )
     assert (listed["weights"]["kind"], listed["weights"]["commands"]) == ("plugin", ["get weights"])
     assert (listed["toy"]["kind"], "dump" in listed["toy"]["hooks"]) == ("engine", True)
@@ -239,6 +239,6 @@ def test_the_hooks_of_the_built_ins_are_still_there_when_all_their_modules_were_
 
     assert (hooks["policies"], hooks["notices"]) == (
         ("commands", "repository"),
-        ("commands", "observers", "options"),
+        ("commands", "observers", "options", "remind"),
     )
     assert all(hooks.values())

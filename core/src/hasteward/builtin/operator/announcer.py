@@ -382,7 +382,8 @@ class Announcer:
             return  # the backup to each repository finds the same
         self._dropped[cluster] = names, repository
         text = f"dropped since the last backup: {names}; older backups have the data until they are pruned"
-        command = f"hasteward get backups {cluster.flags} --backups-path {location_of(repository)}"
+        flags = f"{cluster.flags} --backups-path {location_of(repository)}"
+        command = f"hasteward get backups {flags}"
         self._publish(managed, EventText("DatabaseDropped", f"{text}   [{command}]"))
         if self._messenger:
             part = notice_part(cluster, "backup.dropped", "a database was dropped", text, command)

@@ -50,5 +50,6 @@ class Recording(ObserverSpec):
             with self._file as file:
                 self._file = None
                 result = {name: one for name, one in json.loads(outcome.report).items() if name != "events"}
-                told = [line for part in outcome.parts if part.error for line in part.text]
+                failed = (part for part in outcome.parts if part.error and part.kind != "explained")
+                told = [line for part in failed for line in part.text]
                 file.write(f"{json.dumps({'type': 'result', **result, 'explanation': told})}\n".encode())
