@@ -47,7 +47,6 @@ from hasteward.builtin.status.request import FleetRequest, StatusRequest
 from hasteward.builtin.triage.request import TriageRequest
 from hasteward.builtin.undo.request import UndoRequest
 from hasteward.builtin.verify.request import VerifyRequest
-from hasteward.builtin.verify.series import VerifySeriesRequest
 from hasteward.domain.kept import Unwanted
 from hasteward.domain.retention_policy import Policy
 from hasteward.domain.snapshot import SnapshotFilter
@@ -112,7 +111,6 @@ __all__ = [
     "UndoRequest",
     "Unwanted",
     "VerifyRequest",
-    "VerifySeriesRequest",
     "World",
     "run",
 ]
