@@ -185,6 +185,9 @@ class Local(Site):
         if "status" not in self._readings:
             judged = {str(request.cluster) for request in self._named.values()}
         reasons = self._reasons + [reason for reason in self._fleet_reasons if reason.cluster not in judged]
+        if judged and judged >= self._stored.keys():
+            # no other machine's backups are watched here, and `get status` knows which of ours are missing
+            reasons = [reason for reason in reasons if reason.code != "repository.empty"]
         self.overview = verdict.overview_of(
             min(time for time, _ in self._readings.values()) if complete else None,
             self._clusters(verdict.by_cluster(reasons)),

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import threading
 from collections import Counter, defaultdict
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import TYPE_CHECKING
@@ -39,8 +39,8 @@ class Gauges:
         self._metrics = Metrics(clock)
         self.registry = self._metrics.registry
         self._subjects: set[Subject] = set()
-        #: what the repositories have shown, and when they are read again; None is at once
-        self._stored: Sequence[Evidence] = ()
+        #: when the repositories were read and what they showed, and when they are read again; None is at once
+        self._stored: tuple[datetime, Sequence[Evidence]] = clock.now(), ()
         self._stale: datetime | None = None
         self._reader = threading.Thread()
 
@@ -48,7 +48,10 @@ class Gauges:
         """Look for gaps, damage and space, after a job and each hour. No job waits for that."""
 
         def read() -> None:
-            self._stored = list(job_evidence(inputs, Listings(inputs.execution, _STALL_SECONDS)))
+            listings = Listings(inputs.execution, _STALL_SECONDS)
+            found = list(job_evidence(inputs, listings))
+            found += (Evidence(contents.name, tuple(contents.facts(now))) for contents in listings)
+            self._stored = now, found
 
         if now >= (self._stale or now) and not self._reader.is_alive():
             self._stale = now + timedelta(hours=1)
@@ -81,10 +84,9 @@ class Gauges:
         keys under way.
         """
         facts: defaultdict[Subject, list[Fact]] = defaultdict(list)
-        for known in self._stored:
-            facts[known.subject] += (
-                fact for fact in known.facts if not isinstance(fact, FailedRun | Scheduled)
-            )
+        read, stored = self._stored
+        #: whose backups the history knows better than that reading
+        changing: set[Subject] = set()
         for one in planned:
             subject: Subject = one.repository
             with suppress(HastewardError):
@@ -94,10 +96,14 @@ class Gauges:
             due = due and (last.failing_since or due)
             record = PromiseRecord(due, queued=due if one.key in busy else None, error=last.error)
             facts[subject].append(Promised(Promise(kind, one.repository), record, "hasteward get jobs"))
+            if kind is TaskKind.BACKUP and due and (due <= now or (last.succeeded or now) >= read):
+                changing.add(subject)
             if isinstance(subject, ClusterRef):
                 names = {"backup": "proven" if one.repository else "native", "verify": "verified"}
                 name = names.get(one.job.command)
                 self._metrics.set_times(subject, **({name: last.succeeded} if name else {}))
+        for known in stored:
+            facts[known.subject] += _beyond_history(known.facts, is_current=known.subject not in changing)
         broken = {subject: verdict(own, now) for subject, own in facts.items()}
         for subject in self._subjects | broken.keys():
             self._metrics.judged(subject, broken.get(subject, ()))
@@ -109,3 +115,11 @@ class Gauges:
                 self._metrics.backup_due(subject, min(late, default=None))
         self._subjects = set(broken)
         self._metrics.stepped()
+
+
+def _beyond_history(facts: Sequence[Fact], *, is_current: bool) -> Iterator[Fact]:
+    """The history tells what has failed or is late, but not that a backup has been removed since."""
+    for fact in facts:
+        is_of_backup = isinstance(fact, Scheduled) and fact.command == TaskKind.BACKUP
+        if (is_of_backup and is_current) or not isinstance(fact, FailedRun | Scheduled):
+            yield fact

@@ -20,6 +20,8 @@ if TYPE_CHECKING:
 
 #: after these the timer is alive: a job has failed, a hook has refused, or somebody has stopped the run
 _ALIVE = frozenset({ExitCode.OK, ExitCode.PARTIAL, ExitCode.REFUSED, ExitCode.INTERRUPTED})
+#: the subjects of the alarm's messages
+_SUMMARIES = {"broken": "no backups are made", "killed": "run was killed"}
 
 
 def timer_evidence(inputs: Inputs) -> Iterator[Evidence]:
@@ -31,7 +33,8 @@ def timer_evidence(inputs: Inputs) -> Iterator[Evidence]:
             is_for_file = call and os.path.realpath(call.config) == os.path.realpath(str(file))
             if is_for_file and (problem := problem_of(scheduler, call, with_jobs=False)):
                 text, command = problem[0], "hasteward timer status"
-                yield Evidence("", (Obstacle("timer", "timer.dead", "timer does not work", text, command),))
+                summary = _SUMMARIES.get(_death(call), "timer does not work")
+                yield Evidence("", (Obstacle("timer", "timer.dead", summary, text, command),))
 
 
 def problem_of(scheduler: SystemScheduler, call: Call | None, *, with_jobs: bool) -> tuple[str, str] | None:
@@ -42,13 +45,17 @@ def problem_of(scheduler: SystemScheduler, call: Call | None, *, with_jobs: bool
         return f"the timer's program {call.argv[0]} is gone", command_for("timer install", call)
     if obstacle := scheduler.obstacle():
         return obstacle
-    if call and call.alarm and (death := Alarm(Path(call.alarm).parent).death()):
+    if call and (death := _death(call)):
         if death == "killed":
             return "a run of the timer was killed", command_for("run --failed", call)
         return "the timer's last run has failed before any job", command_for("run --due --dry-run", call)
     if (failure := scheduler.failure()) and (with_jobs or failure.status not in _ALIVE):
         return failure.text, failure.log
     return None
+
+
+def _death(call: Call | None) -> str:
+    return Alarm(Path(call.alarm).parent).death() if call and call.alarm else ""
 
 
 def command_for(words: str, call: Call) -> str:
