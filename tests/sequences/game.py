@@ -60,12 +60,27 @@ class Game:
             self._environment["PATH"] = f"{target.server.programs}:{os.environ['PATH']}"
         print("export", *(f"{name}={shlex.quote(value)}" for name, value in settings.items()))
         target.wipe()
-        config = '[clusters.app]\nengine = "standalone"\nnamespace = "here"\nvia = ""\n'
-        config += f'[jobs.backup]\nschedule = "0 3 * * *"\n[jobs.prune]\nkeep_last = {KEEP_LAST}'
-        self.world(f"mkdir -pm 1777 {folder}/tmp; echo '{config}' >{folder}/config.toml")
+        self.world(f"mkdir -pm 1777 {folder}/tmp")
+        self.configure()
         for name in ("repository", "offsite"):
             print(f"hasteward init --backups-path {folder / name}")
             write_repository(folder / name, PASSWORD)
+
+    @property
+    def program(self) -> list[str]:
+        return [PROGRAM]
+
+    def configure(self, cluster: str = 'via = ""', backup: str = "", prune: str = "") -> None:
+        """Write the configuration file, with these further lines in its tables."""
+        config = f'[clusters.app]\nengine = "standalone"\nnamespace = "here"\n{cluster}\n'
+        config += f'[jobs.backup]\nschedule = "0 3 * * *"\n{backup}\n'
+        config += f"[jobs.prune]\nkeep_last = {KEEP_LAST}\n{prune}"
+        self.world(f"echo '{config}' >{self.folder}/config.toml")
+
+    def ask(self, *words: str) -> subprocess.CompletedProcess[bytes]:
+        """Run a command that changes nothing."""
+        environment = self._environment | {"HOME": str(self.folder / "home0")}
+        return subprocess.run([*self.program, *words], env=environment, capture_output=True, check=False)
 
     def new_row(self, database: str, table: str) -> Row:
         return Row(database, table, f"row{next(self._numbers):04}")
@@ -109,8 +124,8 @@ class Game:
         return attempt
 
     def _start(self, command: Command, way: int) -> Attempt:
-        words = [*command.text.split(), "-c", "app"]
-        if command.verb not in {"prune", "copy"}:
+        words = command.text.split() + ["-c", "app"] * (command.verb != "run")
+        if command.verb not in {"prune", "copy", "run", "accept"}:
             words += self.target.ways[way]
         if self.paused:  # it may wait for a lock of the run that stands still
             words += ["--stall-timeout", "10"]
@@ -119,7 +134,7 @@ class Game:
         folder = self.folder / f"run{len(self.model.attempts)}"
         folder.mkdir()
         environment = self._environment | {"HOME": str(home), "TMPDIR": str(self.folder / "tmp")}
-        run = Run([*self.target.launcher, PROGRAM, *words], environment, folder, self.clock)
+        run = Run([*self.target.launcher, *self.program, *words], environment, folder, self.clock)
         attempt = Attempt(command, run, self.model.state, self.model.state, self.paused, bool(self.clock))
         self.model.attempts.append(attempt)
         return attempt
@@ -157,9 +172,11 @@ class Game:
         if snapshots - self._listed:
             makers = {past.run.id: past for past in self.model.attempts}
             for entry in self._proven("repository"):
-                if entry["id"] in snapshots:
-                    backup = Backup(makers[entry["run"]], entry["time"], bool(entry.get("incomplete")))
-                    self.model.backups.setdefault(entry["id"], backup)
+                if entry["id"] in snapshots - self.model.backups.keys():
+                    # a job is a run of its own
+                    maker = attempt if attempt.command.verb == "run" else makers[entry["run"]]
+                    backup = Backup(maker, entry["time"], bool(entry.get("incomplete")))
+                    self.model.backups[entry["id"]] = backup
         if self._listed - snapshots:  # their data may have been repacked
             for backup in self.model.backups.values():
                 backup.restored = False
@@ -173,9 +190,8 @@ class Game:
                 require_content(self.model, backup, backup.made_by.command, Directory(Path(into)).read())
 
     def _proven(self, repository: str) -> list[dict[str, Any]]:
-        argv = [PROGRAM, "get", "backups", "--backups-path", f"{self.folder}/{repository}", "--output=json"]
-        environment = self._environment | {"HOME": str(self.folder / "home0")}
-        answer = json.loads(subprocess.run(argv, env=environment, capture_output=True, check=False).stdout)
+        listed = self.ask("get", "backups", "--backups-path", f"{self.folder}/{repository}", "--output=json")
+        answer = json.loads(listed.stdout)
         assert answer["success"], answer["errors"]
         return [entry for entry in answer["data"]["backups"] if entry["proven"]]
 

@@ -146,8 +146,8 @@ class Model:
         return found
 
     def series(self, backup: Backup) -> list[Backup]:
-        command = backup.made_by.command
-        return [other for other in self.backups.values() if other.sound and other.made_by.command == command]
+        sound = (other for other in self.backups.values() if other.sound)
+        return [other for other in sound if other.made_by.command.scope == backup.made_by.command.scope]
 
     def world_moved(self, state: State) -> None:
         self.acknowledged -= values(self.state - state) - values(live(state))

@@ -13,7 +13,7 @@ import sqlite3
 import subprocess
 import tempfile
 from abc import ABC, abstractmethod
-from contextlib import closing, suppress
+from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 from typing import NamedTuple
 
@@ -75,6 +75,10 @@ class Server(ABC):
     def grant(self) -> str: ...
 
     @abstractmethod
+    def hide(self, database: str) -> tuple[str, str]:
+        """The commands that keep hasteward's first way from reading it, and that end this."""
+
+    @abstractmethod
     def restart(self) -> None: ...
 
     @abstractmethod
@@ -105,7 +109,12 @@ class Server(ABC):
         return self.sql(f"{table}; INSERT INTO {row.table} VALUES ('{row.value}'); COMMIT", row.database)
 
     def write(self, row: Row) -> str:
-        return self.sql(f"INSERT INTO {row.table} VALUES ('{row.value}')", row.database)
+        return self.sql(f"INSERT INTO {row.table} (v) VALUES ('{row.value}')", row.database)
+
+    def pad(self, row: Row) -> str:
+        """Make its table far larger than all the others."""
+        column = f"ALTER TABLE {row.table} ADD pad text"
+        return self.sql(f"{column}; UPDATE {row.table} SET pad = repeat('x', 60000)", row.database)
 
     def cancel_waiters(self) -> None:
         with suppress(Failed):  # the session has ended by itself
@@ -165,6 +174,13 @@ class PostgreSQL(Server):
     def grant(self) -> str:
         return self.sql("ALTER USER steward SUPERUSER CREATEDB LOGIN")
 
+    def hide(self, database: str) -> tuple[str, str]:
+        right = f"CONNECT ON DATABASE {database}"
+        return (
+            self.sql(f"ALTER USER steward NOSUPERUSER; REVOKE {right} FROM PUBLIC"),
+            self.sql(f"ALTER USER steward SUPERUSER; GRANT {right} TO PUBLIC"),
+        )
+
     def restart(self) -> None:
         self.server.program("pg_ctl", "-D", self.server.data, "-m", "fast", "-w", "stop")
         self.server.start()
@@ -217,7 +233,7 @@ class MariaDB(Server):
         return super().load(row) + (f"\n{trigger}" if row.table == "notes" else "")
 
     def write_together(self, rows: list[Row]) -> str:
-        inserts = (f"INSERT INTO {row.database}.{row.table} VALUES ('{row.value}');" for row in rows)
+        inserts = (f"INSERT INTO {row.database}.{row.table} (v) VALUES ('{row.value}');" for row in rows)
         return self.sql(f"BEGIN; {' '.join(inserts)} COMMIT")
 
     def revoke(self, right: str) -> str:
@@ -225,6 +241,10 @@ class MariaDB(Server):
 
     def grant(self) -> str:
         return self.sql("GRANT ALL ON *.* TO steward@localhost")
+
+    def hide(self, database: str) -> tuple[str, str]:
+        """All others too: a right on all databases has no exceptions."""
+        return self.revoke("SELECT"), self.grant()
 
     def restart(self) -> None:
         assert self.server.process
@@ -273,7 +293,11 @@ class Directory:
                 with closing(sqlite3.connect(f"{copy}/orders")) as connection:
                     return [value for (value,) in connection.execute("SELECT v FROM orders")]
             return ["unreadable"]
-        return re.findall(r"row\d{4}", path.read_text("latin1"))
+        with ExitStack() as stack:
+            if not os.access(path, os.R_OK):
+                stack.callback(path.chmod, path.stat().st_mode)
+                path.chmod(0o600)
+            return re.findall(r"row\d{4}", path.read_text("latin1"))
 
     def create(self, database: str) -> str:
         return f"mkdir {self.path}/{database}"
@@ -300,6 +324,12 @@ class Directory:
 
     def grant(self) -> str:
         return f"chmod -R u+w {self.path}"
+
+    def hide(self, database: str) -> tuple[str, str]:
+        return f"chmod u-r {self.path}/{database}/notes", f"chmod u+r {self.path}/{database}/notes"
+
+    def pad(self, row: Row) -> str:
+        return f"head -c 3000000 /dev/zero >>{self.path}/{row.database}/{row.table}"
 
     def wipe(self) -> None:
         shutil.rmtree(self.path)

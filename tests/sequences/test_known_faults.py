@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from . import moves
+from . import moves, nights
 from .game import Game, Pause
 from .model import KEEP_LAST, Command
 from .moves import BACKUP, RESTORE, UNDO, restore_of
@@ -28,6 +28,42 @@ def game(target: Target, folder: Path) -> Iterator[Game]:
     with game.troubles:
         moves.opening(game)
         yield game
+
+
+@pytest.fixture
+def scheduled(target: Target, folder: Path) -> Iterator[nights.ScheduledGame]:
+    game = nights.ScheduledGame(target, folder)
+    with game.troubles:
+        nights.opening(game)
+        yield game
+
+
+@on("postgres")
+def test_a_database_does_not_drop_out_of_the_nightly_backup(scheduled: nights.ScheduledGame) -> None:
+    scheduled.hidden = "blog"
+    for move in (nights.night, nights.prune, nights.accept):
+        move(scheduled)
+    assert scheduled.statuses == [0, 20, 20, 0]
+
+
+@on(long=("postgres",))
+def test_a_gap_that_comes_back_is_not_accepted(scheduled: nights.ScheduledGame) -> None:
+    scheduled.hidden = "blog"
+    nights.night(scheduled)
+    nights.accept(scheduled)
+    for scheduled.hidden in ("blog", "", "blog"):
+        nights.night(scheduled)
+    nights.exclude_or_include(scheduled)
+    nights.night(scheduled)
+    assert scheduled.statuses == [0, 20, 0, 0, 0, 20, 20, 0]
+
+
+@on(long=("files", "postgres", "mariadb"))
+def test_wiped_data_does_not_become_usual(scheduled: nights.ScheduledGame) -> None:
+    nights.wipe(scheduled)
+    for move in (*[nights.night] * 5, nights.prune, nights.accept):
+        move(scheduled)
+    assert scheduled.statuses == [0, *[20] * 6, 0]
 
 
 @on("mariadb", long=("postgres",))

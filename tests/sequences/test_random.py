@@ -5,7 +5,8 @@ from __future__ import annotations
 import itertools
 import os
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from pathlib import Path
 
 import hypothesis
@@ -14,7 +15,7 @@ import sweeps
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule, run_state_machine_as_test
 
-from . import moves
+from . import moves, nights
 from .game import Game
 from .targets import Target
 
@@ -23,7 +24,7 @@ pytestmark = [pytest.mark.servers, pytest.mark.wide]
 KINDS = ("postgres", "mariadb", "files")
 #: of the long test, for all kinds together
 MINUTES = float(os.environ.get("SEQUENCE_MINUTES", "9"))
-TURNS = 20
+TURNS, NIGHTS = 20, 14
 #: Hypothesis mixes larger numbers with constants from the source, and a seed would not outlast a commit
 PERCENT = st.sampled_from(range(100))
 
@@ -35,9 +36,9 @@ class Harm(BaseException):
 class Machine(RuleBasedStateMachine):
     """One rule for all moves, because Hypothesis cannot weigh rules. `Game` has each move judged."""
 
-    def __init__(self, game: Game) -> None:
+    def __init__(self, play: Callable[[moves.Pick], None]) -> None:
         super().__init__()
-        self.game = game
+        self.play = play
 
     @initialize(number=PERCENT)
     def skip_the_simplest_example(self, number: int) -> None:
@@ -50,26 +51,41 @@ class Machine(RuleBasedStateMachine):
             return options[data.draw(PERCENT) * len(options) // 100]
 
         try:
-            moves.turn(self.game, pick)
+            self.play(pick)
         except Exception as error:
             raise Harm(error) from error
+
+
+def play_turns(turn: Callable[[moves.Pick], None], seed: str, turns: int) -> None:
+    settings = hypothesis.settings(
+        max_examples=1,
+        stateful_step_count=turns + 1,
+        phases=[hypothesis.Phase.generate],
+        database=None,
+        suppress_health_check=list(hypothesis.HealthCheck),
+    )
+    run_state_machine_as_test(hypothesis.seed(seed)(lambda: Machine(turn)), settings=settings)
 
 
 def walk(target: Target, folder: Path, seed: int) -> None:
     print(f"# {target.kind}, SEED={seed}")
     game = Game(target, folder)
-    settings = hypothesis.settings(
-        max_examples=1,
-        stateful_step_count=TURNS + 1,
-        phases=[hypothesis.Phase.generate],
-        database=None,
-        suppress_health_check=list(hypothesis.HealthCheck),
-    )
     with game.troubles:
         moves.opening(game)
-        machine = hypothesis.seed(f"{target.kind} {seed}")(lambda: Machine(game))
-        run_state_machine_as_test(machine, settings=settings)
+        play_turns(partial(moves.turn, game), f"{target.kind} {seed}", TURNS)
         game.restore_every_backup()
+
+
+def walk_by_night(target: Target, folder: Path, seed: int) -> list[int]:
+    """Returns how ``get status`` has ended during the random turns."""
+    print(f"# {target.kind}, SEED={seed}")
+    game = nights.ScheduledGame(target, folder)
+    with game.troubles:
+        nights.opening(game)
+        play_turns(partial(nights.turn, game), f"{target.kind} {seed}", NIGHTS)
+        statuses = game.statuses[1:]
+        nights.ending(game)
+    return statuses
 
 
 @pytest.mark.timeout(1800)
@@ -80,12 +96,21 @@ def test_a_seeded_sequence_does_no_harm(target: Target, seed: int, folder: Path)
 
 
 @pytest.mark.long
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("kind", KINDS)
+def test_in_seeded_nights_green_means_protected(target: Target, folder: Path) -> None:
+    statuses = walk_by_night(target, folder, 1)
+
+    assert min(statuses.count(0), statuses.count(20)) >= 3, "this seed says little about the rule"
+
+
+@pytest.mark.long
 @pytest.mark.timeout(60 * MINUTES + 1800)
 @pytest.mark.parametrize("kind", KINDS)
 def test_new_sequences_do_no_harm(target: Target, folder: Path, capsys: pytest.CaptureFixture[str]) -> None:
     end = time.monotonic() + 60 * MINUTES / len(KINDS)
     for seed in itertools.count(sweeps.SEED):
-        walk(target, folder / str(seed), seed)
+        (walk if seed % 3 else walk_by_night)(target, folder / str(seed), seed)
         if time.monotonic() > end:
             break
         capsys.readouterr()  # a failure shows only its own moves

@@ -1,0 +1,208 @@
+"""How each obstacle comes about. All was well before, and the jobs have met it afterwards."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import sys
+from datetime import timedelta
+
+import pytest
+from fast_operator import FastOperator, Fate
+
+from hasteward.ports.kubernetes import ApiForbidden
+
+from .host import Host
+
+
+def was_well(host: Host, days_ago: int = 1) -> None:
+    host.clock.behind = timedelta(days=days_ago)
+    host.succeeds("run", "--due")
+    host.succeeds("get", "status")
+    assert host.subjects == []
+    host.clock.behind = timedelta()
+
+
+def overnight(host: Host, script: str, nights: int = 1) -> None:
+    was_well(host, nights)
+    host.shell(script)
+    host.nights(nights)
+
+
+# -- in the data -------------------------------------------------------------------------------------------
+
+
+def unreadable_table(host: Host) -> None:
+    host.rent_server("site")
+    host.server.psql("GRANT SELECT ON secret TO customer", "neighbour")
+    was_well(host)
+    host.server.psql("CREATE TABLE new AS SELECT 1", "neighbour")
+    host.nights()
+
+
+def stale_replica(host: Host) -> None:
+    host.rent_server("site")
+    was_well(host)
+    host.server.program("pg_ctl", "-D", host.server.data, "-m", "fast", "-w", "stop")
+    host.shell(f"install -m 666 /dev/null {host.server.data}/standby.signal")
+    host.server.start()
+    host.nights()
+
+
+def sqlite_copied_live(host: Host) -> None:
+    """SQLite cannot open it."""
+    overnight(host, r"printf 'SQLite format 3\0%0496d' 0 >site/app.db")
+
+
+def files_of_a_server(host: Host) -> None:
+    overnight(host, "mkdir site/mysql; echo 1 >site/mysql/ibdata1; echo 1 >site/mysql/ibtmp1")
+
+
+def moving_folder(host: Host) -> None:
+    host.configure("clusters.site", via="env")
+    host.shell("mkdir -p site/spool/job; touch site/spool/job/letter")
+    was_well(host)
+    move = f"(cd {host.folder}/site/spool; mv * $$)"
+    host.add_program("tar", f'case "$*" in *-cf*) {move} ;; esac; exec {shutil.which("tar")} "$@"')
+    host.nights()
+
+
+def wiped_five_nights_ago(host: Host) -> None:
+    overnight(host, "rm site/photo", nights=5)
+
+
+# -- in the jobs -------------------------------------------------------------------------------------------
+
+
+def three_of_three_failed(host: Host) -> None:
+    host.shell("rm -r site")
+    host.nights(3)
+
+
+def service_does_not_stop(host: Host) -> None:
+    host.configure("clusters.site", before_backup=["test", "!", "-e", f"{host.folder}/stuck"])
+    overnight(host, "touch stuck")
+
+
+def bad_backup_of_a_selection(host: Host) -> None:
+    """The older backup of everything is sound."""
+    host.configure("jobs.verify")
+    was_well(host)
+    host.configure("jobs.backup", exclude_path=["page"])
+    host.shell("head -c 900000 /dev/urandom >site/film")
+    host.succeeds("run", "backup")
+    _spoil_largest_pack(host)
+    host.nights()
+
+
+def copy_30_days_old(host: Host) -> None:
+    """A crontab starts only the backup."""
+    host.configure("jobs.copy", to=["far"])
+    was_well(host, 30)
+    host.succeeds("run", "backup")
+
+
+def timer_switched_off(host: Host) -> None:
+    was_well(host, 2)
+
+
+# -- in the repository -------------------------------------------------------------------------------------
+
+
+def disk_nearly_full(host: Host) -> None:
+    mount = ["mount", "-t", "tmpfs", "-o", "size=8m", "tmpfs", f"{host.folder}/near"]
+    host.shell("mv near moved; mkdir near")
+    if subprocess.run(mount, check=False).returncode:
+        pytest.skip("needs the right to mount")
+    host.cleanup.callback(host.shell, "umount --lazy near")
+    host.shell("mv moved/* near")
+    overnight(host, "head -c 7M /dev/zero >near/other")
+
+
+def rotten_pack(host: Host) -> None:
+    host.configure("jobs.check", read_data=True)
+    was_well(host)
+    _spoil_largest_pack(host)
+    host.nights()
+
+
+def _spoil_largest_pack(host: Host) -> None:
+    pack = max(host.folder.glob("near/data/*/*"), key=lambda file: file.stat().st_size)
+    host.shell(f"chmod u+w {pack}; dd if=/dev/zero of={pack} seek=100 count=1 conv=notrunc status=none")
+
+
+def wrong_password(host: Host) -> None:
+    overnight(host, "echo another >password")
+
+
+def forgotten_by_hand(host: Host) -> None:
+    was_well(host, 0)
+    host.shell("restic -q -r near -p password forget $(ls near/snapshots)")
+    host.nights()
+
+
+# -- in the timer ------------------------------------------------------------------------------------------
+
+
+def _install_timer(host: Host) -> None:
+    """For an ordinary user, whose crontab is a file of the host's folder. The test does the work of cron."""
+    host.launcher = ["unshare", "--map-user=65534", "--map-group=65534"]
+    host.add_program("hasteward", f'exec {" ".join(host.launcher)} {sys.prefix}/bin/hasteward "$@"')
+    host.add_program("crontab", f'cd {host.folder}; if [ "$1" = -l ]; then cat table; else cat >table; fi')
+    host.add_program("cron", "read -r _")
+    host.cleanup.enter_context(subprocess.Popen([host.folder / "bin/cron"], stdin=subprocess.PIPE))
+    host.shell(f"touch table; ln -s {sys.prefix} pipx")
+    host.shell(f"{host.folder}/pipx/bin/python -m hasteward.cli.main timer install --scheduler cron")
+
+
+def _tick(host: Host) -> None:
+    host.shell((host.folder / "table").read_text().split(" ", 5)[5], check=False)
+
+
+def broken_environment(host: Host) -> None:
+    """People ask with another installation."""
+    _install_timer(host)
+    _tick(host)
+    was_well(host, 0)
+    host.shell("rm pipx")
+    _tick(host)
+
+
+def syntax_error(host: Host) -> None:
+    _install_timer(host)
+    _tick(host)
+    was_well(host, 0)
+    host.shell("echo '[jobs' >>config.toml")
+    _tick(host)
+
+
+def killed_twice(host: Host) -> None:
+    _install_timer(host)
+    was_well(host)
+    # the timer's line starts the run through `nice`, so both have one process id
+    host.add_program("nice", f'echo $$ >{host.folder}/pid; exec "$@"')
+    host.configure(
+        "clusters.site", before_backup=["sh", "-c", f"cd {host.folder}; kill -9 $(cat pid); rm pid"]
+    )
+    _tick(host)
+    _tick(host)
+
+
+# -- in Kubernetes -----------------------------------------------------------------------------------------
+
+
+def may_not_list(site: FastOperator) -> None:
+    site.errors["list boxes"] = ApiForbidden("not allowed")
+    site.restart()
+
+
+def torn_member(site: FastOperator) -> None:
+    site.toy.harm("torn", "box-3")
+    soon = site.clock.now() + timedelta(minutes=2)
+    site.policy(backupSchedule="1 * * * *", triageSchedule=f"{soon.minute} {soon.hour} * * *")
+    site.wait(1)
+    site.wait_for_triage()
+
+
+def out_of_memory(site: FastOperator) -> None:
+    site.fate = lambda kind, _job: Fate(1, None) if kind == "backup" else Fate(1)
