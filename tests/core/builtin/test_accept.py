@@ -28,7 +28,7 @@ def toy(cli: Any) -> ToyEngine:
 
 
 def test_lost_data_ends_with_5_until_the_printed_command_accepts_it(
-    cli: Any, there: Sequence[str], toy: ToyEngine
+    cli: Any, there: Sequence[str], toy: ToyEngine, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     toy.events = (LIVE,)
     good = cli("backup", *there, "--output", "json")
@@ -44,7 +44,9 @@ def test_lost_data_ends_with_5_until_the_printed_command_accepts_it(
     assert cli(*words, "--output", "json").envelope["errors"][0]["code"] == "gate.yes"
     assert "is accepted" in cli(*words, "--yes").out
     assert "Nothing of box is left" in cli(*words).out
+    monkeypatch.setenv("HASTEWARD_SUMMARY", f"{tmp_path}/summary")
     assert cli("backup", *there).code == 0
+    assert words[words.index("--gap") + 1] in (tmp_path / "summary").read_text()
     assert cli("get", "backups", *there, "--output", "json").data["openGaps"] == [good.data["gaps"][0]["id"]]
 
 

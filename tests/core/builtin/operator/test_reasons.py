@@ -132,6 +132,15 @@ def test_the_command_below_a_gap_accepts_no_other_loss() -> None:
     assert offered()[1] == "aaaaaaaa,cccccccc"
 
 
+def test_a_gap_that_was_accepted_in_the_repository_is_not_well_again(notify: Path, mailbox: Mailbox) -> None:
+    site = FastOperator(notify=notify, backupSchedule=OFTEN)
+    for fate in (saved(SHOP), saved(accepted=SHOP.id)):
+        jobs(site, backup=fate)
+        site.wait(8)
+
+    assert subjects(mailbox) == ["db/box: backup lacks shop", "db/box: backup gap accepted"]
+
+
 def test_a_gap_with_a_spoilt_time_does_not_stop_the_operator() -> None:
     site = FastOperator(backupSchedule=OFTEN)
     gap = gap_facts([SHOP])[0] | {"since": "0001-01-01T00:00:00"}
@@ -209,6 +218,8 @@ def test_only_a_tenant_is_excused_from_reading_what_is_scheduled(
     site.api.on_call = refuse
 
     assert [reason.code for reason in site.status().reasons] == ["toy.unread", *more]
+    site.annotate(promises=None, managed=None, managed_since=None)
+    assert site.status().status is not ExitCode.OK
 
 
 def test_a_policy_is_not_kept_while_clusters_cannot_be_listed(notify: Path, mailbox: Mailbox) -> None:

@@ -133,6 +133,7 @@ class BackupData(Result):
     def summarize(self) -> dict[str, Any]:
         """The facts for the operator."""
         optional = {"gaps": gap_facts(self.gaps), "baseline": self.baseline, "dropped": some_of(self.dropped)}
+        optional["accepted"] = " ".join(gap.id for gap in self.gaps if gap.accepted)
         return {key: value for key, value in optional.items() if value} | {
             "snapshot": self.snapshot,
             "native": self.native.name if self.native else "",

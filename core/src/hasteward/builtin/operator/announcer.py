@@ -111,6 +111,8 @@ class Announcer:
         self._uncovered = UncoveredClusters()
         #: the databases that each cluster has dropped last, and the repository whose backup has found that
         self._dropped: dict[ClusterRef, tuple[str, str]] = {}
+        #: the gaps of each cluster's last backup that are accepted in its repository, and so are not over
+        self._accepted: dict[Subject, list[str]] = {}
         self._policies: Mapping[str, tuple[Json, str]] = {}
         self._managed: Mapping[ClusterRef, ManagedCluster] = {}
         self._unlisted: list[Json] = []
@@ -156,6 +158,7 @@ class Announcer:
         for cluster in self._known - managed.keys():
             self._metrics.forget(cluster)
             self._dropped.pop(cluster, None)
+            self._accepted.pop(cluster, None)
             self._outbox.drop(("status", cluster))
             for known in (self._changes, self._recorded, self._not_repaired, self._results, self._recent):
                 known.pop(cluster, None)
@@ -331,7 +334,7 @@ class Announcer:
             messenger.update(subject, HEALTH, [reason_part(subject, reason) for reason in health], policies)
         others = (reason for reason in reasons if reason.promise != HEALTH and not _may_pass(reason, now))
         parts = [reason_part(subject, reason) for reason in others]
-        messenger.update(subject, "promises", parts, policies, accepted)
+        messenger.update(subject, "promises", parts, policies, (*accepted, *self._accepted.get(subject, ())))
 
     def policies_of(self, subject: Subject) -> set[str]:
         """The policies in force for a cluster, or for the clusters that use a repository; all for ""."""
@@ -367,6 +370,8 @@ class Announcer:
         self._measure(task, outcome, managed)
         has_gap = managed and open_gaps(gaps_of(outcome.facts), managed.policy)
         self._ping(task, "" if outcome.is_done and not has_gap else "/fail")
+        if managed and task.kind is TaskKind.BACKUP:
+            self._accepted[task.subject] = str(outcome.facts.get("accepted", "")).split()
         if managed and (dropped := outcome.facts.get("dropped")):
             self._tell_dropped(managed, str(dropped), task.repository)
         if task.kind in {TaskKind.RESTORE, TaskKind.PLAN}:

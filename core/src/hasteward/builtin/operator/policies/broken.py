@@ -91,6 +91,9 @@ def _evidence(
             facts += policy_facts(policy, repositories, now)
             if not policy.backup and not policy.gaps:
                 facts.append(Uncovered(str(found.cluster), "its policy schedules no backup", SHOW_POLICIES))
+        elif not records and _is_unattended(found, now):
+            said = "policy.unread", "backups are unknown", "no operator has taken it over"
+            facts.append(Obstacle(POLICY, *said, SHOW_PODS, unread=True))
         for name in (*policy.repositories, *policy.copy_to):
             shared = (Promise(kind, name) for kind in UPKEEP)
             own = {promise: records.pop(promise) for promise in shared if promise in records}
@@ -136,6 +139,11 @@ def _since(found: FoundCluster, policy_created: datetime | None) -> datetime | N
     """The earliest time from which the policy can have applied to a cluster; None if nothing tells."""
     created = found.declared_by.created if found.declared_by else None
     return max(filter(None, (annotated_time(found, "managed-since"), created, policy_created)), default=None)
+
+
+def _is_unattended(found: FoundCluster, now: datetime) -> bool:
+    """Whether no operator has taken it over, though it is not new."""
+    return found.annotation("managed") != "true" and now >= (_since(found, None) or now) + GRACE
 
 
 def _expected(
