@@ -158,6 +158,22 @@ def test_after_a_kill_it_is_well_only_when_the_job_has_ended(timer: Timer, mailb
     assert (subjects(mailbox), timer.alarm.death()) == ([WAS_KILLED, WELL], "")
 
 
+def test_a_job_that_runs_for_a_day_is_told_once_while_it_runs(
+    timer: Timer, mailbox: Mailbox, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    state = timer.alarm.folder.parent
+    age = f"touch -d '25 hours ago' {state}/running/*"
+    wait = f"until ls {state}/alarm/*.told-stuck; do sleep 0.1; done"
+    cron = f"sh {timer.alarm.script} 0"
+    monkeypatch.setattr("hasteward.builtin.hosts.alarm.folder._WATCH_SECONDS", 0.5)
+
+    hook = json.dumps(["sh", "-c", f"{age}; {wait}; {cron}"])
+    timer.tick(mailbox.url, top=f"before_backup = {hook}\nbackup_hook_timeout = 60")
+
+    assert subjects(mailbox) == [f"run has not ended for a day - {HOST}", WELL]
+    assert "(box in /nowhere/store)" in mailbox.received[0][1]
+
+
 def test_addresses_follow_the_file_and_each_is_tried_until_it_accepts(
     timer: Timer, mailbox: Mailbox, inbox: Inbox
 ) -> None:

@@ -1,12 +1,12 @@
 # Runs after each start of hasteward's timer, and tells people if hasteward could not.
 # It needs neither Python nor the configuration file. `timer install` sets $python, $config, $flag and
-# PATH above. Cron passes the exit status as $1, and systemd in variables.
+# PATH above. Cron passes the exit status as $1, and systemd in variables. A long run passes 0 and `running`.
 #
 # Files in its folder:
 #   routes/ID.KIND   curl's options for one address; they are secret
 #   jobs             the history file of each scheduled job, and for a backup its name
 #   observed         hasteward has begun this run, so it has told of an error itself
-#   broken, killed   what is wrong now
+#   broken, killed   what is wrong now; also stuck
 #   ID.KIND.told-*   when that was told
 # Those that this script writes are empty, so that a full disk does not stop it.
 
@@ -14,6 +14,7 @@ status=${1:-$EXIT_STATUS}
 trap 'exit "${1:-0}"' EXIT
 umask 077
 cd "${0%/*}" || exit
+rm -f stuck
 # `systemctl stop` has run out of patience
 [ "$SERVICE_RESULT" = timeout ] && exit
 
@@ -33,6 +34,16 @@ any_killed() {
   return 1
 }
 
+# A job holds the lock of its mark while it runs. It is not stopped: a first backup may take days.
+any_stuck() {
+  while read -r file name; do
+    [ -n "$(find "../running/$file" -size +0 -mtime +0 2>/dev/null)" ] || continue
+    flock -sn -E 9 "../running/$file" true
+    [ $? = 9 ] && return
+  done <jobs
+  return 1
+}
+
 # Sets $title and $body. Fails if a first error is gone already, as one during an upgrade is.
 compose() {
   case $state in
@@ -41,6 +52,10 @@ compose() {
     killed)
       title="run was killed" next="get status"
       body="A run of the timer was killed, perhaps for lack of memory. It is retried, later each time." ;;
+    stuck)
+      title="run has not ended for a day" next="get runs"
+      body="A job${name:+ ($name)} is still running, and no other starts until it ends."
+      body="$body If its log shows that it hangs, stop it, and give it a timeout." ;;
     broken)
       output=$(timeout 60 "$python" -P -m hasteward run --due --dry-run --quiet --config "$config" 2>&1)
       again=$?
@@ -95,12 +110,14 @@ send() {
 
 state=well lasting='' observed='' title=''
 [ -e broken ] && lasting=1
-rm observed 2>/dev/null && observed=1
+if [ "$2" = running ]; then any_stuck || exit; else rm observed 2>/dev/null && observed=1; fi
 case $status in
   # stopped on purpose, or by a shutdown
   '' | 129 | 130 | 143 | HUP | INT | TERM) exit ;;
   # a job that fails, and a hook that refuses, are hasteward's to tell
-  0 | 5 | 21) if [ -e killed ] && any_killed; then state=killed; else rm -f killed; fi ;;
+  0 | 5 | 21)
+    if [ -e killed ] && any_killed; then state=killed; else rm -f killed; fi
+    [ -e jobs ] && any_stuck && state=stuck ;;
   1[3-5]? | [A-Z]*) state=killed ;;
   *) [ -n "$observed" ] && exit; state=broken ;;
 esac
@@ -112,7 +129,7 @@ for route in routes/*; do
   [ -e "$route" ] || continue
   told=${route#routes/}.told
   if [ "$state" = well ]; then
-    [ -e "$told-broken" ] || [ -e "$told-killed" ] || continue
+    [ -e "$told-broken" ] || [ -e "$told-killed" ] || [ -e "$told-stuck" ] || continue
   elif [ -n "$(find "$told-$state" -mtime -7 2>/dev/null)" ]; then
     continue
   fi

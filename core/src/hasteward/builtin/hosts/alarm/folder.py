@@ -7,13 +7,15 @@ import os
 import shlex
 import shutil
 import sys
-from collections.abc import Mapping
-from contextlib import suppress
+import threading
+from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
 
 from hasteward.adapters.files import atomic_file
+from hasteward.adapters.programs import run_program
 from hasteward.app.state import state_folder
 
 if TYPE_CHECKING:
@@ -22,6 +24,9 @@ if TYPE_CHECKING:
 SCRIPT = "alarm.sh"
 #: where sendmail is
 _SBIN = "/usr/sbin"
+_WATCH_SECONDS, _SCRIPT_SECONDS = 3600.0, 600.0
+#: what the script can find, with the subjects of its messages
+DEATHS = {"broken": "no backups are made", "stuck": "run has not ended for a day", "killed": "run was killed"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,9 +96,25 @@ class Alarm:
         with suppress(OSError):
             (self.folder / "observed").touch()
 
+    @contextmanager
+    def watching(self) -> Iterator[None]:
+        """Run the script each hour during the block, because systemd starts nothing until a run has ended."""
+        ended, argv = threading.Event(), ["/bin/sh", str(self.script), "0", "running"]
+
+        def watch() -> None:
+            while not ended.wait(_WATCH_SECONDS):
+                with suppress(OSError):
+                    run_program(argv, os.environ, seconds=_SCRIPT_SECONDS)
+
+        threading.Thread(target=watch, name="alarm", daemon=True).start()
+        try:
+            yield
+        finally:
+            ended.set()
+
     def death(self) -> str:
-        """What the script has found: ``broken``, ``killed``, or ""."""
-        return next((state for state in ("broken", "killed") if os.access(self.folder / state, os.F_OK)), "")
+        """What the script has found: one of `DEATHS`, or ""."""
+        return next((state for state in DEATHS if os.access(self.folder / state, os.F_OK)), "")
 
     def lack(self) -> str:
         """Why it would reach nobody; "" if it would. A monitor also notices a ping that does not come."""

@@ -129,6 +129,8 @@ def work_on(
     entries = [file.entry(one, inputs, by_schedule=by_schedule) for one in planned]
     run.parts_within = partial(job_parts, inputs, file, list(zip(planned, entries, strict=True)))
     run.standing = partial(standing, file)
-    parallel = chosen.integer("parallel") or 1
-    request = JobsRequest([one.job for one in entries], file.path, parallel, chosen.flag("verbose"), shared)
+    parallel, verbose = chosen.integer("parallel") or 1, chosen.flag("verbose")
+    request = JobsRequest(
+        [one.job for one in entries], file.path, parallel, verbose, shared, alarm_of(chosen)
+    )
     return Work(request, jobs(entries, quiet=chosen.flag("quiet")))

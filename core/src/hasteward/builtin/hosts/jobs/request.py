@@ -23,6 +23,7 @@ from hasteward.domain.run import RunInfo, RunOutcome
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
     from hasteward.app.recorder import Recorder
+    from hasteward.builtin.hosts.alarm.folder import Alarm
     from hasteward.builtin.hosts.jobs.scheduler import Scheduler
 
 __all__ = ["Job", "JobData", "JobsData", "JobsRequest", "Shared"]
@@ -54,12 +55,14 @@ class JobsRequest:
     parallel: int = 1
     verbose: bool = False
     shared: Shared | None = None
+    alarm: Alarm | None = None
 
     def perform(self, run: Execution) -> JobsData:
         """Run each job as a run of its own, with its own id. An interruption ends all of them."""
         close_leftovers(run)
         progress = _Progress(self, run)
-        with self._taken(run) as refused, suppress(KeyboardInterrupt):
+        watching = self.alarm.watching() if self.alarm else nullcontext()
+        with self._taken(run) as refused, watching, suppress(KeyboardInterrupt):
             for name, group in groupby(enumerate(self.jobs), lambda one: one[1].name):
                 places = [place for place, job in group if job.plans or not run.dry_run]
                 if name in refused:

@@ -9,7 +9,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from hasteward.builtin.hosts.alarm.folder import Alarm
+from hasteward.builtin.hosts.alarm.folder import DEATHS, Alarm
 from hasteward.builtin.hosts.timer.schedulers import SystemScheduler, schedulers
 from hasteward.builtin.hosts.timer.units import Call, installed_call
 from hasteward.domain.errors import ExitCode, HastewardError
@@ -20,8 +20,12 @@ if TYPE_CHECKING:
 
 #: after these the timer is alive: a job has failed, a hook has refused, or somebody has stopped the run
 _ALIVE = frozenset({ExitCode.OK, ExitCode.PARTIAL, ExitCode.REFUSED, ExitCode.INTERRUPTED})
-#: the subjects of the alarm's messages
-_SUMMARIES = {"broken": "no backups are made", "killed": "run was killed"}
+#: what the alarm has found, and the next command
+_PROBLEMS = {
+    "broken": ("the timer's last run has failed before any job", "run --due --dry-run"),
+    "stuck": ("a job has been running for a day, so no other starts", "get runs"),
+    "killed": ("a run of the timer was killed", "run --failed"),
+}
 
 
 def timer_evidence(inputs: Inputs) -> Iterator[Evidence]:
@@ -33,7 +37,7 @@ def timer_evidence(inputs: Inputs) -> Iterator[Evidence]:
             is_for_file = call and os.path.realpath(call.config) == os.path.realpath(str(file))
             if is_for_file and (problem := problem_of(scheduler, call, with_jobs=False)):
                 text, command = problem[0], "hasteward timer status"
-                summary = _SUMMARIES.get(_death(call), "timer does not work")
+                summary = DEATHS.get(_death(call), "timer does not work")
                 yield Evidence("", (Obstacle("timer", "timer.dead", summary, text, command),))
 
 
@@ -46,9 +50,8 @@ def problem_of(scheduler: SystemScheduler, call: Call | None, *, with_jobs: bool
     if obstacle := scheduler.obstacle():
         return obstacle
     if call and (death := _death(call)):
-        if death == "killed":
-            return "a run of the timer was killed", command_for("run --failed", call)
-        return "the timer's last run has failed before any job", command_for("run --due --dry-run", call)
+        text, words = _PROBLEMS[death]
+        return text, command_for(words, call)
     if (failure := scheduler.failure()) and (with_jobs or failure.status not in _ALIVE):
         return failure.text, failure.log
     return None
