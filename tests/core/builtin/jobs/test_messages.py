@@ -201,6 +201,15 @@ def test_pings_and_webhooks_are_not_green_beside_an_open_gap(host: Watched, inbo
     assert called("backup") == {"/ping", "/backup_ping"}
 
 
+def test_a_failure_that_cannot_be_remembered_is_told_once_a_day(host: Watched) -> None:
+    StateFile("messages", host.mailbox.url).path().mkdir()  # as on a full disk, it cannot be written
+    host.breaks("box")
+
+    told = [host.told("run", days=days) for days in (0, 0, 1)]
+
+    assert told == ["box: backup failed", "", "box: backup failed"]
+
+
 def test_what_an_earlier_release_has_told_is_not_news(host: Watched) -> None:
     key = host("run", "--output", "json").data["jobs"][0]["key"]
     StateFile("messages", host.mailbox.url).write({"told": {key: "toy.key"}, "untold": []})

@@ -2,7 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import zlib
+from collections.abc import Collection, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from datetime import datetime
@@ -16,9 +17,19 @@ from hasteward.domain.run import RunPart
 
 @dataclass(slots=True)
 class NewsMemory:
-    """Its `news` are written back."""
+    """Its `news` are written back. A full disk takes only empty files: then the `receipt` for a message that
+    was sent becomes the name of one, and is among the `receipts` of the next runs.
+    """
 
     news: News
+    receipts: Collection[str] = ()
+    receipt: str = ""
+
+
+def receipt_for(news: News, now: datetime) -> str:
+    """It is the same for the same news on the same day."""
+    untold = sorted((part.key, part.error) for part in news.untold)
+    return f".sent-{zlib.crc32(ascii((now.date(), untold)).encode())}"
 
 
 @contextmanager
@@ -26,15 +37,23 @@ def remembered(url: str, now: datetime) -> Iterator[NewsMemory]:
     """One run at a time is in this block. Without a folder for state, every failure is news."""
     file = StateFile("messages", url)
     with ExitStack() as stack:
+        receipts = {}
         with suppress(DependencyError):
             stack.enter_context(file.locked())
-        memory = NewsMemory(before := _news(file.read(), now))
+            receipts = {path.suffix: path for path in file.path().parent.glob(f"{file.path().name}.sent-*")}
+        memory = NewsMemory(before := _news(file.read(), now), receipts)
         try:
             yield memory
         finally:
-            with suppress(DependencyError):
-                if memory.news != before:
-                    file.write(memory.news)
+            with suppress(DependencyError, OSError):
+                try:
+                    if memory.news != before:
+                        file.write(memory.news)
+                        for path in receipts.values():
+                            path.unlink()
+                except DependencyError:
+                    if memory.receipt:
+                        file.path().with_suffix(memory.receipt).touch()
 
 
 def _news(stored: dict[str, Any], now: datetime) -> News:

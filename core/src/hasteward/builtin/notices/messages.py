@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from hasteward.app.news import send
-from hasteward.builtin.notices.memory import remembered
+from hasteward.builtin.notices.memory import receipt_for, remembered
 from hasteward.domain.errors import ExitCode, RunFailed
 from hasteward.domain.run import RunInfo, RunOutcome, RunPart
 from hasteward.hookspecs import ObserverSpec, hookimpl
@@ -74,8 +74,9 @@ class Messages(ObserverSpec):
                 try:
                     if news.untold or anyway:
                         message = news.message(origin(), [*alarms, *anyway], closing)
-                        send(self.plugins, url, message, self.seconds)
-                        memory.news = news.sent(now)
+                        if (receipt := receipt_for(news, now)) not in memory.receipts or anyway:
+                            send(self.plugins, url, message, self.seconds)
+                        memory.news, memory.receipt = news.sent(now), receipt
                 except RunFailed as error:
                     problems.append(error.message)
         if problems:
