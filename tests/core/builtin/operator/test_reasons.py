@@ -260,6 +260,7 @@ def test_a_repository_that_fills_up_is_a_reason_and_then_not_ready_until_it_is_e
     jobs(site, stats=short, **{kind: saved(nearlyFull=True)})
     site.wait(10)
     assert (codes(site), is_ready(), len(site.events("NearlyFull"))) == (["repository.space"], True, 1)
+    assert "prune --dry-run --by-policy" in site.status().reasons[0].next
 
     jobs(site, stats=short, **{kind: Fate(1, ExitCode.FAILED, "restic.full", "no space left")})
     site.wait(5)

@@ -70,7 +70,7 @@ def repository_facts(name: str, status: Json, records: Records) -> Iterator[Fact
     if damage := status.get("damage"):
         yield Damaged(name, f"it is damaged: {damage}", flags)
     if shortage := status.get("shortage") or (status.get("lastFull") and error):
-        yield NearlyFull(name, shortage, flags)
+        yield NearlyFull(name, shortage, f"--by-policy {flags}")
     elif error:
         said = "repository.unread", "repository cannot be read", error
         yield Obstacle("repository", *said, f"hasteward doctor {flags}", name, unread=True)
