@@ -204,5 +204,8 @@ def test_kubernetes_is_only_needed_where_there_is_nothing_else(server: Server) -
     assert server.status("--published") == (0, [])
     assert server.status("--published", "--kubeconfig", "typo") == (5, ["status.unlisted"])
 
+    server.file.write_text("[jobs.bakcup]")
+    assert server.status() == (20, ["config.unknown_name"])
+
     server.file.write_text("")
     assert server("get", "status").code == 3

@@ -153,16 +153,10 @@ class StatusRequest:
         except HastewardError as error:
             absent = error.code == "kubeconfig.missing" and self.access == Access()
             evidence = machine.evidence(None) if machine and (absent or named) else []
-            if not named and not any(
-                isinstance(fact, Scheduled) for known in evidence for fact in known.facts
-            ):
+            if not named and not any(_is_work(fact) for known in evidence for fact in known.facts):
                 raise
-            unlisted = (
-                ()
-                if absent
-                else (UnlistedData("Kubernetes", asked=True, reason=error.message, next=error.hint),)
-            )
-            data = StatusData((), unlisted, run.clock.now())
+            unlisted = UnlistedData("Kubernetes", asked=True, reason=error.message, next=error.hint)
+            data = StatusData((), () if absent else (unlisted,), run.clock.now())
         rows = self._with_named(run, data.clusters, named)
         return _judged(replace(data, clusters=rows), evidence)
 
@@ -234,6 +228,11 @@ class StatusRequest:
         elsewhere = isinstance(unread, Forbidden) and not self.namespace
         hint = "give --namespace" if elsewhere else ""
         return UnlistedData(engine.info.name, asked=True, reason=unread.reason, next=hint)
+
+
+def _is_work(fact: Fact) -> bool:
+    """Whether it shows that this machine has something to do of its own, so that Kubernetes may be absent."""
+    return isinstance(fact, Scheduled) or (isinstance(fact, Obstacle) and fact.about == "configuration")
 
 
 def _resolved(access: Access) -> tuple[str, str]:
