@@ -59,7 +59,8 @@ def _fingerprint(location: str) -> str:
     if (folder := local_path(location)) is None:
         return ""
     try:
-        files = [folder / "config", *(folder / "keys").iterdir(), *(folder / "snapshots").iterdir()]
+        files: list[Path | os.DirEntry[str]]  # a Path for each snapshot would cost more than its stat
+        files = [folder / "config", *os.scandir(folder / "keys"), *os.scandir(folder / "snapshots")]
         marks = sorted((one.name, (found := one.stat()).st_size, found.st_ctime_ns) for one in files)
     except OSError:
         return ""
