@@ -97,9 +97,9 @@ def test_a_seeded_sequence_does_no_harm(target: Target, seed: int, folder: Path)
 
 @pytest.mark.long
 @pytest.mark.timeout(1800)
-@pytest.mark.parametrize("kind", KINDS)
-def test_in_seeded_nights_green_means_protected(target: Target, folder: Path) -> None:
-    statuses = walk_by_night(target, folder, 1)
+@pytest.mark.parametrize(("kind", "seed"), [("postgres", 1), ("mariadb", 2), ("files", 1)])
+def test_in_seeded_nights_green_means_protected(target: Target, seed: int, folder: Path) -> None:
+    statuses = walk_by_night(target, folder, seed)
 
     assert min(statuses.count(0), statuses.count(20)) >= 3, "this seed says little about the rule"
 
