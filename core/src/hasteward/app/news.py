@@ -14,6 +14,8 @@ from hasteward.domain.run import RunPart
 from hasteward.plugins import Plugins
 from hasteward.scheduling.verdict import GAP, Reason
 
+#: the error of a message that some recipients have got; a retry would reach them again and again
+SENT_IN_PART = "notify.partial"
 _SCHEME = re.compile(r"[A-Za-z][A-Za-z0-9+]*(?=://\S)")
 #: a message is read on a phone, so further parts are only named, and the rest is counted
 _EXPLAINED, _NAMED = 3, 10

@@ -174,6 +174,14 @@ def test_a_job_that_runs_for_a_day_is_told_once_while_it_runs(
     assert "(box in /nowhere/store)" in mailbox.received[0][1]
 
 
+def test_beside_a_recipient_who_is_gone_the_others_are_told_once(timer: Timer, mailbox: Mailbox) -> None:
+    for _ in range(2):
+        timer.tick(f"{mailbox.url},gone@example.org", top='before_backup = "false"')
+    timer.ended(127)
+
+    assert subjects(mailbox) == [f"box: backup failed - {HOST}", DEAD]
+
+
 def test_addresses_follow_the_file_and_each_is_tried_until_it_accepts(
     timer: Timer, mailbox: Mailbox, inbox: Inbox
 ) -> None:

@@ -7,7 +7,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 
-from hasteward.app.news import send
+from hasteward.app.news import SENT_IN_PART, send
 from hasteward.builtin.notices.memory import receipt_for, remembered
 from hasteward.domain.errors import ExitCode, RunFailed
 from hasteward.domain.run import RunInfo, RunOutcome, RunPart
@@ -71,13 +71,16 @@ class Messages(ObserverSpec):
                 news = memory.news.after(parts)
                 alarms = news.alarms(parts, standing, now)
                 memory.news = news = news.reminding(alarms, now)
+                if not (news.untold or anyway):
+                    continue
+                message, receipt = news.message(origin(), [*alarms, *anyway], closing), receipt_for(news, now)
                 try:
-                    if news.untold or anyway:
-                        message = news.message(origin(), [*alarms, *anyway], closing)
-                        if (receipt := receipt_for(news, now)) not in memory.receipts or anyway:
-                            send(self.plugins, url, message, self.seconds)
-                        memory.news, memory.receipt = news.sent(now), receipt
+                    if anyway or receipt not in memory.receipts:
+                        send(self.plugins, url, message, self.seconds)
                 except RunFailed as error:
                     problems.append(error.message)
+                    if error.code != SENT_IN_PART:
+                        continue
+                memory.news, memory.receipt = news.sent(now), receipt
         if problems:
             raise RunFailed("; ".join(problems))

@@ -9,7 +9,7 @@ import logging
 import re
 from urllib.parse import unquote
 
-from hasteward.app.news import Message, scheme
+from hasteward.app.news import SENT_IN_PART, Message, scheme
 from hasteward.domain.errors import RunFailed
 
 #: where a chat would read a name or a server's words as a mention of people, or as a link with another text
@@ -26,6 +26,7 @@ def send(url: str, message: Message, seconds: float) -> None:
     """Send the message as plain text. Raises RunFailed."""
     import apprise  # late, because it loads all its services
 
+    logging.getLogger("apprise").setLevel(logging.INFO)  # only its log tells of single recipients
     services = apprise.Apprise(asset=apprise.AppriseAsset(app_id="hasteward", app_desc="hasteward"))
     if not services.add(url):
         raise RunFailed(f"apprise does not understand the {scheme(url)} URL", code="notify.url")
@@ -44,6 +45,8 @@ def send(url: str, message: Message, seconds: float) -> None:
     reasons = [one.message for one in logs if one.level in {"WARNING", "ERROR"}][:1]
     reasons += [found[found.lastindex or 0] for one in logs if (found := _CAUSE.search(one.message))][:1]
     why = _without_tokens(": ".join(reasons), url) or f"no answer within {seconds:g} s"
+    if any(line.level == "INFO" and line.message.startswith("Sent ") for line in logs):
+        raise RunFailed(f"not all recipients of {scheme(url)} got the message: {why}", code=SENT_IN_PART)
     raise RunFailed(f"no message was sent by {scheme(url)}: {why}", code="notify.failed")
 
 

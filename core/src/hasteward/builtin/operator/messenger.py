@@ -15,7 +15,7 @@ from dataclasses import replace
 from pathlib import Path
 
 from hasteward.adapters.ping import checked_url, ping, ping_url
-from hasteward.app.news import News, checked_urls, require_sender, send
+from hasteward.app.news import SENT_IN_PART, News, checked_urls, require_sender, send
 from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.run import RunPart
 from hasteward.domain.saved import NotText, text_of
@@ -130,12 +130,15 @@ class Messenger:
     def _tell(self, url: str, news: News, parts: Sequence[RunPart]) -> None:
         now, failing = self._clock.now(), [part for part in parts if part.is_alarm]
         news = news.after(parts).reminding(failing, now)
+        sent = news.sent(now).without({part.key for part in news.untold if part.kind == "notice"})
         try:
             if news.untold:
                 send(self._plugins, url, news.message("hasteward operator", failing), _ANSWER_SECONDS)
-                news = news.sent(now).without({part.key for part in news.untold if part.kind == "notice"})
+                news = sent
         except HastewardError as error:
             self._warn(error.message)
+            if error.code == SENT_IN_PART:
+                news = sent
         if news != News():
             self._news[url] = news
 

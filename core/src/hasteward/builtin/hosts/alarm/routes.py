@@ -55,6 +55,8 @@ def _mail(service: Any) -> Iterator[str]:
     yield _option("url", f"{scheme}://{service.smtp_host}:{service.port}")
     yield _option("mail-from", sender)
     yield from (_option("mail-rcpt", address) for address in (*named, *sorted(service.bcc)))
+    if named[1:] or service.bcc:
+        yield "mail-rcpt-allowfails"
     if service.secure_mode == "starttls":
         yield "ssl-reqd"
     yield from _access(service)
