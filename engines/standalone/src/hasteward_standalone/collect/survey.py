@@ -16,8 +16,6 @@ from dataclasses import replace
 from functools import partial
 from ipaddress import ip_address
 from pathlib import Path
-from socket import AF_INET, AF_INET6
-from socket import socket as new_socket
 
 from hasteward import LocalCluster, Value
 from hasteward_standalone.collect.variables import options_in
@@ -30,7 +28,7 @@ _POSTGRESQL = re.compile(r"\.s\.PGSQL\.(\d+)")
 _MYSQL = re.compile(r"(?:mysql(?!x)d?|mariadbd?)(.*)\.sock")
 _MONGO = re.compile(r"mongodb-(\d+)\.sock")
 _FIRST_PERSON = 1000
-_LOOPBACK = re.compile(r"|localhost|127\.[\d.]+|::1")
+_LOOPBACK = re.compile(r"|localhost|0\.0\.0\.0|127\.[\d.]+|::1")
 _USUAL_MYSQL = re.compile(r"((/var)?/run/(mysqld?|mariadb)|/var/lib/mysql|/tmp)/(mysqld?|mariadbd?)\.sock")
 _USUAL_PORTS = {DbType.POSTGRES: 5432, DbType.MYSQL: 3306, DbType.MARIADB: 3306, DbType.MONGO: 27017}
 
@@ -59,12 +57,16 @@ def survey(directories: tuple[str, ...]) -> tuple[LocalCluster, ...]:
 
 
 def _is_this_machine(host: str) -> bool:
-    """Asks no name server. Only an address of this machine can be bound."""
+    """Asks no name server."""
     if _LOOPBACK.fullmatch(host) or host.partition(".")[0] == platform.node().partition(".")[0]:
         return True
-    with suppress(OSError, ValueError), new_socket(AF_INET6 if ":" in host else AF_INET) as probe:
-        probe.bind((str(ip_address(host)), 0))
-        return True
+    with suppress(OSError, ValueError):
+        address = ip_address(host)
+        if ":" in host:
+            return f"{int(address):032x} " in Path("/proc/net/if_inet6").read_text(encoding="utf-8")
+        return f"-- {address} /32 host LOCAL" in " ".join(
+            Path("/proc/net/fib_trie").read_text(encoding="utf-8").split()
+        )
     return False
 
 
