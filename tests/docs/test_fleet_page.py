@@ -101,9 +101,9 @@ def test_the_page_runs_and_no_secret_is_left_or_shown(
     assert sorted(states) == [
         ("", "archive", "ready"),
         ("", "db1", "ready"),
-        # when a copy is due is not recorded
-        ("mail", "archive", "unknown"),
+        ("mail", "archive", "retired"),
         ("mail", "db1", "retired"),
+        # when a copy is due is not recorded
         ("shop", "archive", "unknown"),
         ("shop", "db1", "unknown"),
         ("wiki", "archive", "unknown"),
