@@ -21,6 +21,7 @@ from hasteward.scheduling.evidence import (
     Promised,
     Scheduled,
     Triaged,
+    Uncovered,
 )
 from hasteward.scheduling.promise import GRACE, Breach, TaskKind, judge
 
@@ -125,6 +126,8 @@ def _reasons(fact: Fact, now: datetime) -> Iterator[Reason]:
             yield Reason(
                 about, repository, since or now, code, text, summary, command, item=text, unread=unread
             )
+        case Triaged() | Uncovered():
+            pass
 
 
 def _failed(command: str, code: str) -> str:
