@@ -230,7 +230,8 @@ def test_labelled_containers_are_backed_up_and_restored_by_name(project: Project
     postgres = ("-e", "PG_MAJOR=15", "-e", "POSTGRES_USER=shop", "-e", "POSTGRES_PASSWORD_FILE=/tmp/secret")
     project.up("pg", *postgres, script=POSTGRES, word="canary $x'")
     project.up("maria", "-e", "MARIADB_VERSION=10", "-e", "MARIADB_ROOT_PASSWORD=canary", script=MARIADB)
-    project.up("app", "-v", "pages:/pages", script="sleep 600")
+    (uploads := tmp_path / "uploads").mkdir()
+    project.up("app", "-v", "pages:/pages", "-v", f"{uploads}:/uploads", script="sleep 600")
     psql = 'PGPASSWORD=$(cat /tmp/secret) psql -U shop -qAt -c "{}" {}'.format
     mariadb = 'mariadb -pcanary -N -e "{}"'.format
     project.shell("pg", psql("CREATE DATABASE d", "postgres"))
@@ -244,6 +245,7 @@ def test_labelled_containers_are_backed_up_and_restored_by_name(project: Project
         cheap_repository(tool.repository)
         listed = json.loads(tool.told("get", "containers", "--output", "json")[0])["data"]["containers"]
         said = "".join(tool.told("run", "--verbose"))
+        status = json.loads(tool.told("get", "status", "--output", "json")[0])["data"]
         project.shell("pg", psql("UPDATE t SET n = 2", "d"))
         project.shell("maria", mariadb("UPDATE d.t SET n = 2"))
         project.shell("app", "echo 2 >/pages/n")
@@ -252,6 +254,10 @@ def test_labelled_containers_are_backed_up_and_restored_by_name(project: Project
 
     kinds = {one["name"]: one["what"] for one in listed}
     assert kinds == {"shop-app": "files", "shop-maria": "mariadb", "shop-pg": "postgres"}
+    assert (status["reasons"], [mount["name"] for mount in status["uncovered"]]) == (
+        [],
+        ["shop-app:/uploads"],
+    )
     assert project.shell("pg", psql("SELECT n FROM t", "d")) == "1"
     assert project.shell("maria", mariadb("SELECT n FROM d.t")) == "1"
     assert project.shell("app", "cat /pages/n") == "1"

@@ -73,7 +73,7 @@ def test_the_others_are_done_one_message_and_one_screen_say_it_and_a_kill_loses_
         first.kill()
         first.communicate()  # its children have the pipe too, until they have cleaned up
     office.file.write_text(office.file.read_text().replace("[jobs.backup]", "[jobs.backup]\ntimeout = 90"))
-    left = [one["cluster"] for one in office.data("get", "jobs")["jobs"] if one["last"] is None]
+    left = [job["cluster"] for job in office.data("get", "jobs")["jobs"] if job["exitCode"] != 0]
     second = office("run", "--due", "--quiet")
 
     assert (first.returncode, second.returncode, second.stderr) == (-signal.SIGKILL, 5, "")
@@ -90,7 +90,7 @@ def test_the_others_are_done_one_message_and_one_screen_say_it_and_a_kill_loses_
     assert ": backup failed, and 2 more - " in subject
     assert text.count("Cause: ") == 3
     assert text.count("    next: ") >= 1
-    assert [one["state"] for one in office.data("get", "runs")["runs"]] == ["failed", "killed", "done"]
+    assert [one["state"] for one in office.data("get", "runs")["runs"]] == ["failed", "killed"]
     records = "".join(one.read_text() for one in (tmp_path / "state").rglob("*") if one.is_file())
     for secret in (PASSWORD, "canary-of-another-server", standalone_kit.PASSWORD):
         assert secret not in f"{text}{second.stdout}{records}"
