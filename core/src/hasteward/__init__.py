@@ -263,6 +263,16 @@ if TYPE_CHECKING:
     from hasteward.domain.errors import Held as Held
     from hasteward.domain.errors import Overtaken as Overtaken
 
+    # Point-in-time recovery
+    from hasteward.ports.recovery import RecoveryOptions as RecoveryOptions
+    from hasteward.ports.recovery import RecoveryTarget as RecoveryTarget
+    from hasteward.ports.recovery import PlannedRecovery as PlannedRecovery
+    from hasteward.ports.recovery import RecoveredServer as RecoveredServer
+    from hasteward.ports.recovery import LastCommit as LastCommit
+    from hasteward.ports.recovery import KeptServer as KeptServer
+    from hasteward.ports.recovery import RecoveryWindow as RecoveryWindow
+    from hasteward.ports.recovery import LoggedChange as LoggedChange
+
     # Text and small files
     from hasteward.cli.paint import Paint as Paint
     from hasteward.cli.human import dry_run as dry_run

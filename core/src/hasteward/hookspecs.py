@@ -23,6 +23,7 @@ import pluggy
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Mapping, Sequence
     from contextlib import AbstractContextManager
+    from datetime import datetime
 
     from hasteward import (
         ClusterRequest,
@@ -67,6 +68,7 @@ if TYPE_CHECKING:
     from hasteward.ports.drill import DrillOptions, ScratchServer
     from hasteward.ports.kubernetes import Kubernetes
     from hasteward.ports.protection import StoreProtection
+    from hasteward.ports.recovery import LoggedChange, PlannedRecovery, RecoveryOptions, RecoveryWindow
     from hasteward.ports.request import Access, RepositoryRequest, Worker
 
 PROJECT = "hasteward"
@@ -486,6 +488,42 @@ class EngineSpec(PluginSpec):
         archiving, replication or scheduled jobs), MUST NOT be reachable by the database's clients, and MUST
         be removed in every case. The members of the cluster are not touched. Sections are proven as in
         `dump`.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def recover(
+        self, context: EngineContext, cluster: ClusterRef, options: RecoveryOptions
+    ) -> PlannedRecovery:
+        """Plan how a scratch server gets the data of a past moment, from the logs that the database keeps.
+
+        The hook itself MUST NOT change anything. Its `start` runs without the cluster's Lease, and MUST NOT
+        change the cluster's data. The server MUST NOT touch anything outside itself (archiving, replication,
+        subscriptions, events, jobs, paths). Unless it is kept, it MUST be removed at the end, or after a kill
+        by the next recovery. Both raise Refused if the logs do not lead to exactly that moment, and core then
+        names the nearest backup; Untried if the server's surroundings are at fault. Optional.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def recovery_window(
+        self, context: EngineContext, cluster: ClusterRef, options: RecoveryOptions
+    ) -> RecoveryWindow | None:
+        """Say from when to when `recover` can work, for ``hasteward triage`` and ``doctor``.
+
+        MUST NOT change anything, and MUST be quick: it need not read the logs. Return None if this kind of
+        data has no logs. Raise Refused if there is no window, with what to switch on as the hint. Optional.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def changes(
+        self, context: EngineContext, cluster: ClusterRef, since: datetime, rows: int
+    ) -> tuple[LoggedChange, ...]:
+        """List the transactions `since` then that dropped or truncated something, or updated or deleted at
+        least so many `rows` of a table, oldest first. `recover` MUST take their ids.
+
+        MUST NOT change anything, and MUST NOT give out the content of a row. Optional.
         """
         raise NotImplementedError
 

@@ -57,6 +57,7 @@ OptionalHook = (
         "kept",
         "discard",
     ]
+    | Literal["recovery_window", "changes"]
     | Capability
 )
 

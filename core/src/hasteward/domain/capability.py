@@ -26,12 +26,11 @@ class Capability(StrEnum):
     DISCOVER = "discover"
     CHECKS = "checks"
     DRILL = "drill"
+    RECOVER = "recover"
 
 
 #: capabilities that many engines lack
-OCCASIONAL = frozenset(
-    {Capability.NATIVE, Capability.EXTRACT, Capability.DISCOVER, Capability.CHECKS, Capability.DRILL}
-)
+OCCASIONAL = frozenset(map(Capability, ("native", "extract", "discover", "checks", "drill", "recover")))
 
 
 class Feature(StrEnum):

@@ -25,6 +25,8 @@ class KeptKind(StrEnum):
     LEFTOVER = "leftover"
     #: the same under a user's name. It is the user's, so only its mark can be discarded
     INCOMPLETE = "incomplete"
+    #: a whole server, which ``--keep-server`` has left
+    RECOVERED = "recovered"
 
 
 @dataclass(frozen=True, slots=True)

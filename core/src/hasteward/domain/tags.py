@@ -24,6 +24,8 @@ class SnapshotType(StrEnum):
 
     BACKUP = "backup"
     DIVERGED = "diverged"
+    #: the dump of a point-in-time recovery; never ``latest``, and kept until it `expires`
+    RECOVERED = "recovered"
     MANIFEST = "manifest"
     VERDICT = "verdict"
     #: a check of the repository without findings; belongs to no cluster
@@ -52,6 +54,7 @@ class SnapshotTags:
     `incomplete` names the databases that a restore or a migration was changing, encoded like a selection.
     Only manifests have `follows` (see `domain.order`), `gaps` (see `domain.gaps`) and `databases`: those in
     the backup, encoded like a selection, if the engine has announced them and they are not too many.
+    A recovered snapshot has `expires`, in ISO 8601.
     """
 
     engine: str
@@ -81,6 +84,7 @@ class SnapshotTags:
     follows: str = ""
     gaps: str = ""
     databases: str = ""
+    expires: str = ""
 
     def pairs(self) -> list[str]:
         """``key=value`` strings in a fixed order, without empty values."""

@@ -1,0 +1,105 @@
+"""Point-in-time recovery: what core asks of an engine, and what the engine returns."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from contextlib import AbstractContextManager
+from dataclasses import dataclass, field
+from datetime import datetime
+from typing import Protocol
+
+from hasteward.domain.plan import Plan
+from hasteward.ports.context import DumpOptions, DumpProof, DumpSink, RestoreOptions, RestoreSource
+from hasteward.ports.drill import DrillOptions
+
+
+@dataclass(frozen=True, slots=True)
+class RecoveryTarget:
+    """Where a recovery stops: after the last commit up to `time`, which has a zone, or just `before` the
+    `LoggedChange` with this id. With neither, it goes to the end of the logs.
+    """
+
+    time: datetime | None = None
+    before: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class RecoveryOptions:
+    """What the hook `recover` is asked for.
+
+    `restore` is the restore that will follow, if one does. `keep` means that `RecoveredServer.keep` will be
+    called. `scratch` sets the server up. `backups` gives the cluster's proven backups up to the target,
+    newest first, for logs that are replayed onto a dump; each manifest costs a read of the repository.
+    """
+
+    target: RecoveryTarget = field(default_factory=RecoveryTarget)
+    restore: RestoreOptions | None = None
+    keep: bool = False
+    scratch: DrillOptions = field(default_factory=DrillOptions)
+    backups: Callable[[], Iterable[RestoreSource]] = field(default=tuple, compare=False)
+
+
+@dataclass(frozen=True, slots=True)
+class LastCommit:
+    """The newest transaction in recovered data. `position` names it as the database does. If none followed
+    the base backup, both are those of that backup.
+    """
+
+    time: datetime
+    position: str
+
+
+@dataclass(frozen=True, slots=True)
+class KeptServer:
+    """A recovered server that stays. `name` is that of its `KeptData`, and the command `connect` logs in."""
+
+    name: str
+    connect: str
+
+
+class RecoveredServer(Protocol):
+    """A scratch server that was shown to hold the data of the target."""
+
+    @property
+    def last_commit(self) -> LastCommit:
+        """What the server has reached, as opposed to what it was asked for."""
+
+    def dump(self, sink: DumpSink, options: DumpOptions) -> DumpProof:
+        """Dump the server as the hook `dump` would have dumped its source, but without a plan."""
+
+    def keep(self) -> KeptServer:
+        """Leave it running, and isolated, after the run. The hooks `kept` and `discard` then manage it."""
+
+
+@dataclass(frozen=True, slots=True)
+class PlannedRecovery:
+    """A recovery that has passed its gates. Core has `plan` confirmed, and then calls `start`.
+
+    The plan's steps end with the recovered server. If a restore follows, `gives_up` and `after` are those
+    that the hook `restore` would plan now: the confirmation covers a restore that replaces no more than this.
+    """
+
+    plan: Plan
+    start: Callable[[], AbstractContextManager[RecoveredServer]]
+
+
+@dataclass(frozen=True, slots=True)
+class RecoveryWindow:
+    """The moments that the logs in `source` allow a recovery to."""
+
+    source: str
+    earliest: datetime
+    latest: datetime
+
+
+@dataclass(frozen=True, slots=True)
+class LoggedChange:
+    """A transaction that may have been an accident. `action` is ``DROP TABLE``, ``DELETE`` or the like, and
+    `subject` the table or database. `rows` is None if the log does not tell how many it has changed.
+    """
+
+    id: str
+    time: datetime
+    action: str
+    subject: str
+    rows: int | None = None
