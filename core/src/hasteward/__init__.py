@@ -186,6 +186,10 @@ if TYPE_CHECKING:
     from hasteward.kit.drill import helper_like as helper_like
     from hasteward.kit.scratch import ScratchLocation as ScratchLocation
     from hasteward.kit.scratch import scratch_folder as scratch_folder
+    from hasteward.kit.kept_scratch import keep_scratch as keep_scratch
+    from hasteward.kit.kept_scratch import scratch_command as scratch_command
+    from hasteward.kit.kept_scratch import kept_scratch as kept_scratch
+    from hasteward.kit.kept_scratch import discard_scratch as discard_scratch
 
     # Finding and checking clusters
     from hasteward.kit.clusters import list_clusters as list_clusters

@@ -1,8 +1,9 @@
-"""Short names for the place that a command prefix leads to."""
+"""Command prefixes: the commands behind them, and short names for the place that they lead to."""
 
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Collection, Sequence
 from pathlib import PurePosixPath
 
@@ -19,6 +20,19 @@ _WORDS = 2
 _HERE = re.compile(
     r"((\S*/)?(runuser|sudo|doas)( -\w*u \S+| -\S*)* ?)?((\S*/)?(docker|podman)([ -]compose.*)? exec .*)?"
 )
+
+
+def command_line(prefix: Sequence[str], argv: Sequence[str]) -> list[str]:
+    """The prefix, then `argv`, quoted once for every ssh in the prefix, because each remote shell removes one
+    level of quoting.
+
+    The prefix itself is used as the user wrote it.
+    """
+    words = list(argv)
+    for word in prefix:
+        if PurePosixPath(word).name == "ssh":
+            words = [*map(shlex.quote, words)]
+    return [*prefix, *words]
 
 
 def place_name(prefix: Sequence[str]) -> str:

@@ -10,13 +10,14 @@ import contextlib
 import fcntl
 import os
 import re
-import shutil
-import signal
 from collections.abc import Iterator
 from pathlib import Path
 
+from hasteward.domain.errors import HastewardError
 from hasteward.domain.events import StepDone
+from hasteward.kit.scratch_host import KEPT, RECOVERY, find_folders, remove_folder
 from hasteward.ports.context import EngineContext
+from hasteward.ports.host import HostRef
 
 NOBODY = 65534
 TEMPLATE = "hasteward-scratch.XXXXXXXXXX"
@@ -51,10 +52,22 @@ def remove_dead(context: EngineContext, parent: Path | None = None) -> None:
                 continue
             with in_use(folder):
                 if not _is_shared(folder) and (name["locks"] or _has_no_guard(context, folder)):
-                    _remove(folder)
-                    context.reporter.emit(
-                        StepDone("scratch", f"removed {folder}, which a killed run had left")
-                    )
+                    _remove(context, HostRef(), str(folder), str(folder.lstat().st_uid))
+    # of recoveries on this machine; looking first saves nearly every run a process
+    for entry in Path("/var/tmp").glob(f"{RECOVERY}*"):  # noqa: S108 - only read
+        with contextlib.suppress(OSError, HastewardError):
+            folder = entry.readlink() if entry.is_symlink() else entry
+            with in_use(folder):
+                dead = not (folder / KEPT).exists()
+            if dead:
+                remove_dead_recoveries(context, HostRef())
+
+
+def remove_dead_recoveries(context: EngineContext, host: HostRef) -> None:
+    """Remove the folders on `host` that are neither in use nor kept, with their servers."""
+    for folder in find_folders(context, host):
+        if not folder.mark:
+            _remove(context, host, folder.path, folder.owner)
 
 
 def _tmpdir(variable: str | None) -> Path:
@@ -90,15 +103,7 @@ def _has_no_guard(context: EngineContext, folder: Path) -> bool:
     return True
 
 
-def _remove(folder: Path) -> None:
-    with contextlib.suppress(OSError, ValueError):
-        pid = int((folder / "pid").read_bytes()) if (folder / "pid").is_file() else 0
-        # by now the id may be that of another process
-        if folder.name.encode() in Path(f"/proc/{pid}/cmdline").read_bytes():
-            os.kill(pid, signal.SIGKILL)
-    # a drill of files restores read-only directories too
-    for parent, names, _ in os.walk(folder) if os.getuid() else ():
-        for directory in (Path(parent, name) for name in names):
-            if not directory.is_symlink():
-                directory.chmod(0o700)
-    shutil.rmtree(folder)
+def _remove(context: EngineContext, host: HostRef, folder: str, owner: str) -> None:
+    with contextlib.suppress(HastewardError):  # the next run tries again
+        remove_folder(context, host, folder, owner)
+        context.reporter.emit(StepDone("scratch", f"removed {folder}, which a killed run had left"))

@@ -1,4 +1,4 @@
-"""A temporary folder on this machine for a scratch server.
+"""A temporary folder for a scratch server, on this machine or on the host of the live one.
 
 A small shell process waits beside the server. When we end it or die, it stops the server and deletes the
 folder. If it is killed with us, a later run does that (`dead_scratch`).
@@ -9,13 +9,15 @@ from __future__ import annotations
 import contextlib
 import os
 from collections.abc import Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from pathlib import Path
 
 from hasteward.domain.errors import DependencyError, HastewardError, Untried
 from hasteward.domain.events import Warned
+from hasteward.domain.prefix import command_line, is_this_machine, stays_here
 from hasteward.domain.units import size
-from hasteward.kit.dead_scratch import NOBODY, TEMPLATE, in_use, remove_dead
+from hasteward.kit.dead_scratch import NOBODY, TEMPLATE, in_use, remove_dead, remove_dead_recoveries
+from hasteward.kit.scratch_host import KEPT, RECOVERY, REMOVE, as_user
 from hasteward.kit.streaming import capture
 from hasteward.ports.context import EngineContext
 from hasteward.ports.host import HostRef, Place
@@ -25,66 +27,86 @@ from hasteward.ports.kubernetes import Channel, ExecStream, ExitStatus, Output
 _NOBODY = ("setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups")
 #: $1 is a folder to search for programs first, or ""
 _WITH_PATH = 'cd / && PATH=${1:+$1:}$PATH && export PATH && shift && exec "$@"'
-#: the file `pid` contains the server's process id while it runs
+#: $1 is set for a recovery; see `scratch_host`
 _GUARD = f"""umask 077
 trap '' TERM HUP PIPE
-d=$(mktemp -d "${{TMPDIR:-/tmp}}/{TEMPLATE}") || exit 1
+l=/tmp n={TEMPLATE}
+[ -z "$1" ] || {{ n={RECOVERY}XXXXXXXX; [ ! -w /var/tmp ] || l=/var/tmp; }}
+d=$(cd "${{TMPDIR:-$l}}" && mktemp -d "${{PWD%/}}/$n") || exit 1
+if [ -n "$1" ]; then
+  exec 9<"$d"; flock 9; : >"$d/.guarded"
+  [ -e "$l/${{d##*/}}" ] || ln -s "$d" "$l"
+fi
 printf '%s\\n' "$d"
 cat >/dev/null
-if read -r p <"$d/pid"; then
-  kill -QUIT "$p"
-  i=0
-  # its new parent may not reap it, so a zombie counts as ended
-  while kill -0 "$p" && ! grep -q '^State:.Z' "/proc/$p/status" && [ "$i" -lt 50 ]; do
-    sleep 0.1; i=$((i + 1))
-  done
-  kill -KILL "$p"
-fi 2>/dev/null
-rm -rf "$d" 2>/dev/null || {{ chmod -R u+rwx "$d"; rm -rf "$d"; }}
-"""
+[ -z "$1" ] || [ ! -f "$d/{KEPT}" ] || exit 0{REMOVE}"""
 
 
 @dataclass(frozen=True, slots=True)
 class ScratchLocation:
     """Where a scratch server runs. It uses `folder` alone, and MUST write its process id to the file ``pid``
-    there.
+    there. `host` is the shortest way to its user, for commands that are shown to people.
     """
 
     place: Place
     folder: str
+    host: HostRef = field(default_factory=HostRef)
 
 
 @contextlib.contextmanager
 def scratch_folder(
-    context: EngineContext, programs: str, room: int, *, as_root: bool = False
+    context: EngineContext,
+    programs: str,
+    room: int,
+    *,
+    as_root: bool = False,
+    beside: HostRef | None = None,
+    user: str = "",
 ) -> Iterator[ScratchLocation]:
     """A folder below TMPDIR. Raises Untried unless it has `room` bytes free, because a full disk would
     affect others.
 
     Programs are searched for in `programs` first. They run as the current user; root becomes nobody, unless
     `as_root` is set because the server runs only as root.
+
+    For a recovery, the folder is on the host `beside`, by default in /var/tmp, and `keep_scratch` can keep
+    it. There root becomes `user`, if that is given.
     """
-    drop = _NOBODY if os.getuid() == 0 and not as_root else ()
-    prefix = (*drop, "sh", "-c", _WITH_PATH, "sh", programs)
-    host = HostRef(prefix, "the scratch server")
+    if beside is None:
+        host = HostRef(_NOBODY if os.getuid() == 0 and not as_root else ())
+    else:
+        remove_dead_recoveries(context, beside)
+        host = as_user(context, beside, user or str(NOBODY))
+    local = beside is None or (is_this_machine(beside.prefix) and stays_here(beside.prefix))
+    with_path = ["sh", "-c", _WITH_PATH, "sh", programs]
+    argv = [*with_path, "sh", "-c", _GUARD, "sh", "recovery" if beside else ""]
     with (
-        context.host.run(host, ["sh", "-c", _GUARD], stall_seconds=context.tuning.stall_seconds) as guard,
+        context.host.run(host, argv, stall_seconds=context.tuning.stall_seconds) as guard,
         contextlib.ExitStack() as lock,
     ):
-        folder = _first_line(guard)
+        # sudo, ssh and docker do not pass our variables on
+        how = ": add `env TMPDIR=DIR` to the end of --via" if beside and beside.prefix else ""
+        folder = _first_line(guard, how)
         try:
-            with contextlib.suppress(OSError):  # where there are no locks, no run removes it either
-                lock.enter_context(in_use(Path("/", folder)))
-            remove_dead(context, Path("/", folder).parent)
+            if beside is None:
+                with contextlib.suppress(OSError):  # where there are no locks, no run removes it either
+                    lock.enter_context(in_use(Path(folder)))
+                remove_dead(context, Path(folder).parent)
             # the prefix contains the folder, so that no other run mistakes these streams for its orphans
-            place = HostRef((*prefix, "env", f"TMPDIR={folder}"), host.name, scratch=True)
-            _check_room(context, place, folder, room)
-            yield ScratchLocation(place, folder)
+            prefix = command_line(host.prefix, [*with_path, "env", f"TMPDIR={folder}"])
+            place = HostRef(tuple(prefix), "the scratch server", scratch=local)
+            if (free := _free(context, place, folder)) < room:
+                work = "recovery" if beside else "drill"
+                raise Untried(
+                    f"{folder} has {size(free)} free, but the {work} needs {size(room)}",
+                    hint=f"set TMPDIR to a folder with more space{how}",
+                )
+            yield ScratchLocation(place, folder, host)
         finally:
             _end(context, guard, folder)
 
 
-def _first_line(guard: ExecStream) -> str:
+def _first_line(guard: ExecStream, how: str) -> str:
     said = {Channel.STDOUT: "", Channel.STDERR: ""}
     while "\n" not in said[Channel.STDOUT]:
         match guard.receive():
@@ -93,27 +115,25 @@ def _first_line(guard: ExecStream) -> str:
             case _:
                 raise DependencyError(
                     f"cannot create a folder for the scratch server: {said[Channel.STDERR].strip()}",
-                    hint="set TMPDIR to a writable folder",
+                    hint=f"set TMPDIR to a writable folder{how}",
                     code="scratch.folder",
                 )
     return said[Channel.STDOUT].strip()
 
 
-def _check_room(context: EngineContext, place: HostRef, folder: str, room: int) -> None:
+def _free(context: EngineContext, place: HostRef, folder: str) -> int:
     said = capture(context, place, ["df", "-P", "-k", folder]).stdout.decode("utf-8", "replace")
     # without the mount point, which may contain spaces
-    free = int(said.split("\n")[1].partition(" /")[0].split()[-2]) * 1024
-    if free < room:
-        raise Untried(
-            f"{folder} has {size(free)} free, but the drill needs {size(room)}",
-            hint="set TMPDIR to a folder with more space",
-        )
+    return int(said.split("\n")[1].partition(" /")[0].split()[-2]) * 1024
 
 
 def _end(context: EngineContext, guard: ExecStream, folder: str) -> None:
     try:
         guard.finish_input()
-        while not isinstance(guard.receive(), ExitStatus | None):
+        while not isinstance(status := guard.receive(), ExitStatus | None):
             pass
+        problem = status.message if status else ""
     except HastewardError as error:
-        context.reporter.emit(Warned("scratch.left", f"{folder} may not have been deleted: {error.message}"))
+        problem = error.message
+    if problem:
+        context.reporter.emit(Warned("scratch.left", f"{folder} may not have been deleted: {problem}"))

@@ -3,8 +3,11 @@
 from __future__ import annotations
 
 import os
-import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
+
+from hasteward.domain.prefix import command_line
+
+__all__ = ["child_environment", "command_line"]
 
 #: variables that docker, podman, ssh, sudo and kubectl need; no others are passed on
 _NAMES = frozenset(
@@ -26,8 +29,6 @@ _NAMES = frozenset(
     }
 )
 _PREFIXES = ("LC_", "DOCKER_")
-#: ssh joins its arguments with spaces and passes them to a shell on the remote side
-_SSH = "ssh"
 
 
 def child_environment(given: Mapping[str, str]) -> dict[str, str]:
@@ -36,16 +37,3 @@ def child_environment(given: Mapping[str, str]) -> dict[str, str]:
     """
     kept = {name: value for name, value in given.items() if name in _NAMES or name.startswith(_PREFIXES)}
     return {"PATH": os.defpath} | kept
-
-
-def command_line(prefix: Sequence[str], argv: Sequence[str]) -> list[str]:
-    """The prefix, then `argv`, quoted once for every ssh in the prefix, because each remote shell removes one
-    level of quoting.
-
-    The prefix itself is used as the user wrote it.
-    """
-    words = list(argv)
-    for word in prefix:
-        if os.path.basename(word) == _SSH:  # noqa: PTH119 - an argument, not a file
-            words = [shlex.quote(one) for one in words]
-    return [*prefix, *words]

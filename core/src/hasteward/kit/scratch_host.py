@@ -1,0 +1,111 @@
+"""Find and remove scratch folders on a host, with its shell.
+
+The folder of a recovery is in /var/tmp, which is on disk and outlasts a reboot. If TMPDIR puts it elsewhere,
+a link in /var/tmp leads to it, so that runs with another TMPDIR find it. Its guard holds a lock on it.
+"""
+
+from __future__ import annotations
+
+import os
+import re
+from dataclasses import dataclass
+
+from hasteward.domain.errors import RunFailed, Untried
+from hasteward.domain.prefix import command_line
+from hasteward.kit.streaming import capture
+from hasteward.ports.context import EngineContext
+from hasteward.ports.host import HostRef
+
+#: earlier releases do not take this name for that of a dead folder
+RECOVERY = "hasteward-scratch.at-"
+#: a folder with this file stays
+KEPT = ".kept"
+#: Stops the server of the folder $d and all else that was started there, and deletes it. KILL comes last: a
+#: live server that is process 1 of a container restarts if an orphan dies of a signal.
+REMOVE = f"""
+[ ! -f "$d/{KEPT}" ] || printf ' leftover' >>"$d/{KEPT}"
+started() {{ grep -lsF "TMPDIR=$d" /proc/[0-9]*/environ | cut -d / -f 3; }}
+stop() {{
+  s=$1 i=$2; shift 2
+  kill "-$s" "$@"
+  for p do
+    # its new parent may not reap it, so a zombie counts as ended
+    while grep -q '^State:.[^Z]' "/proc/$p/status" && [ $((i -= 1)) -gt 0 ]; do sleep 0.1; done
+  done
+}}
+{{
+  for f in "$d/pid" "$d"/*/*.pid; do
+    # by now the id may be that of another process
+    [ -f "$f" ] && read -r p <"$f" && grep -qF "${{d##*/}}" "/proc/$p/cmdline" || continue
+    stop QUIT 80 "$p"; stop KILL 50 "$p"
+  done
+  h=$(started); [ -z "$h" ] || {{ stop TERM 20 $h; stop KILL 50 $(started); }}
+}} >/dev/null 2>&1
+# the mark goes last, so that what a kill leaves is still listed
+rm -rf "$d"/* 2>/dev/null || {{ chmod -R u+rwx "$d"; rm -rf "$d"/*; }} || exit
+rm -rf "$d" || exit
+for l in /var/tmp /tmp; do [ ! -h "$l/${{d##*/}}" ] || rm -f "$l/${{d##*/}}"; done
+"""
+#: Prints owner, KiB, mark and path of the folders that are kept, and of those that are dead, which have no
+#: mark. An empty one may be about to be locked, and a lock of another machine cannot be seen.
+_FIND = rf"""trap 'exit 143' TERM
+for d in /var/tmp/{RECOVERY}* /tmp/{RECOVERY}* ${{TMPDIR:+"$TMPDIR"/{RECOVERY}*}}; do
+  l=${{d%/*}} k=0 m=
+  [ ! -h "$d" ] || d=$(exec readlink "$d")
+  [ -d "$d" ] && [ ! -h "$d" ] && [ -w "$d" ] && [ -n "$(exec ls -A "$d")" ] || continue
+  flock -sn 9 9<"$d"; r=$?
+  if [ -f "$d/{KEPT}" ]; then
+    m=$(exec head -c 999 "$d/{KEPT}") k=$(exec du -sk "$d")
+    [ -n "$m" ] || continue
+  else
+    case $r$(exec stat -f -c %T "$l") in [!0]*|0nfs*|0cifs|0smb*|0ceph|0v9fs|0fuse*|0lustre) continue ;; esac
+  fi
+  printf '%s\n%s\n%s\n%s\0' "$(exec stat -c %u "$d")" "${{k%%[!0-9]*}}" "$m" "$d"
+done"""
+_FOUND = re.compile(rf"(\d+)\n(\d*)\n([ -~]*)\n([^\0-\x1f]*/({re.escape(RECOVERY)}\w+))")
+#: Prints the words that make root the user $1. Images of Alpine have no setpriv that can.
+_BECOME = """[ "$(id -u)" = 0 ] || exit 0
+u=$(id -u "$1") g=$(id -g "$1") || u=$1 g=$1
+s="setpriv --reuid=$u --regid=$g"
+for w in "$s --init-groups" "$s --clear-groups" "gosu $u" "su-exec $u"; do $w true && exec echo "$w"; done"""
+
+
+@dataclass(frozen=True, slots=True)
+class FoundFolder:
+    """The folder of a recovery. `mark` is the text of `KEPT`; without one, its run has died."""
+
+    path: str
+    owner: str
+    size: int | None
+    mark: str
+
+
+def as_user(context: EngineContext, host: HostRef, user: str) -> HostRef:
+    """`host` with `user` instead of root. Others stay who they are."""
+    answer = capture(context, host, ["sh", "-c", _BECOME, "sh", user])
+    if answer.exit_status:
+        raise Untried(
+            f"a scratch server must not run as root, and root cannot become user {user} in {host}",
+            hint="name the database's user in --via, or install setpriv there",
+        )
+    return HostRef(tuple(command_line(host.prefix, answer.stdout.decode().split())), str(host))
+
+
+def find_folders(context: EngineContext, host: HostRef) -> list[FoundFolder]:
+    """Those of the user there; root finds all."""
+    entries = os.fsdecode(capture(context, host, ["sh", "-c", _FIND]).stdout).split("\0")
+    folders: dict[str, FoundFolder] = {}
+    for entry in filter(None, map(_FOUND.fullmatch, entries)):
+        owner, kib, mark, path, name = entry.groups()
+        folders.setdefault(
+            f"{owner}/{name}", FoundFolder(path, owner, int(kib) * 1024 if kib else None, mark)
+        )
+    return [*folders.values()]
+
+
+def remove_folder(context: EngineContext, host: HostRef, path: str, owner: str) -> None:
+    """Remove it with the rights of its owner, who decides what is in it. Raises RunFailed."""
+    place = host if owner == "0" else as_user(context, host, owner)
+    answer = capture(context, place, ["sh", "-c", f"trap 'exit 143' TERM; cd /; d=$1{REMOVE}", "sh", path])
+    if answer.exit_status:
+        raise RunFailed(f"cannot remove {path} in {host}: {answer.stderr.strip()}", code="scratch.left")
