@@ -16,6 +16,7 @@ JSON::
                           "not_valid": [[schema, table, foreign key into one of them], ...],
                           "roles": [role that its content and rights name, ...],
                           "incomplete": true, only if it had traces of a load, see `dump.incomplete`,
+                          "unlogged": [SCHEMA.TABLE that has lost its rows, ...], only after a recovery,
                           "one_moment": whether all this was read in the snapshot of its dump,
                           "subscriptions": {NAME: whether it is enabled}, only if there are any,
                           "superuser": [what only a superuser can create, ...],

@@ -74,6 +74,7 @@ from hasteward_sql.postgresql.restore.target import (
     SwapContext,
     Target,
 )
+from hasteward_sql.postgresql.restore.unlogged import check_unlogged, unlogged_notes
 
 
 def restore(
@@ -156,6 +157,10 @@ def prepare(
     new_roles = tuple(name for name in snapshot_roles if name not in found.roles)
     check_commits(destination.texts, found)
     check_live(destination.texts, () if empty else items, found, found.roles | set(snapshot_roles))
+    for item in items:
+        unlogged = item.entry.get("unlogged", ())
+        check_unlogged(context, destination.login, item.live, unlogged, force=options.force)
+        notes += unlogged_notes(item.name, unlogged)
     notes += check_needs(destination, found, items, options)
     notes += check_capacity(items, found.wal_growth)
     grants, of_grants = _grants(manifest, found, new_roles)

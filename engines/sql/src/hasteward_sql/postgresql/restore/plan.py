@@ -68,7 +68,7 @@ def restore_plan(databases: Sequence[Replacement], facts: RestoreFacts) -> Plan:
     return Plan(
         title=restore_title(facts.place, facts.snapshot, facts.member, facts.finished),
         steps=tuple(steps),
-        gives_up=tuple(_gives_up(item, item.live, keep_old=facts.keep_old) for item in replaced if item.live),
+        gives_up=tuple(gives_up(item, item.live, keep_old=facts.keep_old) for item in replaced if item.live),
         notes=(
             *activity_notes((item.name, item.live.activity) for item in replaced if item.live),
             *facts.notes,
@@ -132,7 +132,8 @@ def _swap_step(item: Replacement, *, keep_old: bool) -> Step:
     return Step(f"in one transaction: {ended}; {stays}", reversal)
 
 
-def _gives_up(item: Replacement, live: Live, *, keep_old: bool) -> str:
+def gives_up(item: Replacement, live: Live, *, keep_old: bool) -> str:
+    """A replaced database, as `Plan.gives_up` names it."""
     fate = f"kept as {item.old_name}" if keep_old else "DROPPED, not kept"
     open_now = f", {counted(live.sessions, 'session')}" if live.sessions else ""
     return f"database {item.name} ({human(live.size)}{open_now}) as it is now; {fate}"

@@ -56,6 +56,7 @@ from hasteward_sql.postgresql.restore.target import (
     NotesFor,
     Survey,
 )
+from hasteward_sql.postgresql.restore.unlogged import unlogged_notes
 
 _PUBLISHED_SCHEMAS_FROM = 15
 _LIVE = """
@@ -113,17 +114,14 @@ def restore_table(
         check_restricts(destination)
     left, _ = leftovers(found)
     if database not in found.databases:
-        raise InvalidInput(
-            f"{texts.whole} has no database {database} to put the table into",
-            hint="restore the whole database: leave out --table",
-            code="restore.no_such_database",
-        )
+        raise no_database(texts.whole, database)
     build, links, notes = _prepare(context, destination, source, options)
     table, notes = build.table, [*notes_for(()), *printable(notes)]
     section = manifest.section(f"database:{database}")
     assert section is not None  # noqa: S101  check_source made sure; for the type checker
     rows = Item(database, "", "", replace(section, length=table.size), {}, None)
     notes += check_capacity([rows], found.wal_growth)
+    notes += unlogged_notes(database, manifest.catalog["databases"][database].get("unlogged", ()))
     name = Name(table.schema, build.name)
     loaded = f"load table {table} ({counted(table.rows, 'row')}, {human(table.size)}) and verify its digest"
     steps = (
@@ -150,6 +148,27 @@ def restore_table(
     verified = f"{table}: {counted(table.rows, 'row')} verified by digest in {texts.where}"
     checks = (verified, *filter(None, [standbys_caught_up(context, destination.login)]))
     return RestoreOutcome(restored=(f"{database}.{name}",), checks=checks)
+
+
+def no_database(whole: str, database: str) -> InvalidInput:
+    """The error for a table whose database is gone."""
+    return InvalidInput(
+        f"{whole} has no database {database} to put the table into",
+        hint="restore the whole database: leave out --table",
+        code="restore.no_such_database",
+    )
+
+
+def table_taken(table: str, options: RestoreOptions) -> Refused:
+    """The refusal of a name that the live database has."""
+    database = options.databases[0]
+    if options.rename:
+        return name_taken(printable(f"database {database} has {table} already"))
+    return Refused(
+        f"database {database} has {table} already, and --table replaces nothing",
+        hint="--as NAME restores its rows beside it",
+        code="restore.name_taken",
+    )
 
 
 def read_table(source: RestoreSource, database: str, wanted: str, *, whole: bool) -> DumpedTable:
@@ -227,14 +246,8 @@ def _check_live(
             hint=f"create that first, or {instead}",
             code="restore.table_needs",
         )
-    if live["taken"] and options.rename:
-        raise name_taken(printable(f"database {database} has {table.schema}.{options.rename} already"))
     if live["taken"]:
-        raise Refused(
-            f"database {database} has {table} already, and --table replaces nothing",
-            hint="--as NAME restores its rows beside it",
-            code="restore.name_taken",
-        )
+        raise table_taken(f"{table.schema}.{options.rename}" if options.rename else str(table), options)
     if table.inherits and not options.rename:
         raise InvalidInput(
             f"table {table} inherits from another, so it cannot be restored whole by itself",

@@ -1,0 +1,3 @@
+"""Point-in-time recovery. `pgbackrest` does it on a host; `history`, `live`, `plan` and `recovered` serve any
+kind of archive.
+"""

@@ -1,0 +1,81 @@
+"""What the live server alone tells of the restore that follows a recovery, so that nobody waits an hour for
+a refusal. That restore checks everything again.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from hasteward import EngineContext, Plan, RestoreOptions
+from hasteward_sql.postgresql.collect.client import Login, query
+from hasteward_sql.postgresql.collect.lock import require_free
+from hasteward_sql.postgresql.facts.marks import has_our_name
+from hasteward_sql.postgresql.facts.quoting import literal
+from hasteward_sql.postgresql.names import BUILTIN_DATABASES
+from hasteward_sql.postgresql.recovery.recovered import unlogged_by_database
+from hasteward_sql.postgresql.restore import gates, kept_name
+from hasteward_sql.postgresql.restore.history import restores_of, with_free_job
+from hasteward_sql.postgresql.restore.plan import Live, Replacement, gives_up
+from hasteward_sql.postgresql.restore.survey import survey
+from hasteward_sql.postgresql.restore.table import no_database, table_taken
+from hasteward_sql.postgresql.restore.target import Destination, LiveDatabase, Survey
+from hasteward_sql.postgresql.restore.unlogged import check_unlogged, unlogged_notes
+
+_TAKEN = """
+SELECT to_json(array(SELECT name FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace,
+ concat(nspname, '.', relname) name WHERE name IN ({0}, 'public.' || {0})))
+"""
+
+
+def with_restore(
+    context: EngineContext, destination: Destination, plan: Plan, options: RestoreOptions | None
+) -> Plan:
+    """`plan` with what that restore gives up, and with the unlogged tables. Raises as its gates would."""
+    login, texts = destination.login, destination.texts
+    found = survey(context, login)
+    databases = _selected(found, options or RestoreOptions())
+    unlogged = unlogged_by_database(context, login, [live.name for live in databases if live.connectable])
+    notes = [*plan.notes, *(note for item in unlogged.items() for note in unlogged_notes(*item))]
+    if options is None:
+        return replace(plan, notes=tuple(notes))
+    require_free(context, login, found.holders)
+    gates.check_name(options.rename)
+    gates.check_commits(texts, found)
+    if not options.as_superuser:
+        gates.check_restricts(destination)
+    if options.table:
+        if not databases:
+            raise no_database(texts.whole, options.databases[0])
+        _check_table(context, login, options)
+    elif (taken := found.databases.get(options.rename)) and not taken.incomplete:
+        raise gates.name_taken(f"{texts.whole} has a database {options.rename} already")
+    job, replaced = with_free_job(context, found).run.job, []
+    if options.only_adds:
+        databases = [live for live in found.databases.values() if live.name == options.rename]
+    for number, live in enumerate(() if options.table else databases, 1):
+        resumed = live.subscriptions if options.original_is_gone else ()
+        gates.check_bound(texts, live, copy=options.is_copy, resumed=resumed)
+        check_unlogged(context, login, live, unlogged.get(live.name, ()), force=options.force)
+        now = Live(live.size, live.sessions, live.applications, live.activity)
+        item = Replacement(live.name, kept_name(job, number, live.name), now)
+        replaced.append(gives_up(item, now, keep_old=options.keep_old))
+    if not options.databases:
+        notes.append("a database that did not exist at that moment is left as it is")
+    return replace(plan, gives_up=tuple(replaced), notes=tuple(notes), after=restores_of(found).last)
+
+
+def _selected(found: Survey, options: RestoreOptions) -> list[LiveDatabase]:
+    of_users = [
+        name
+        for name, live in found.databases.items()
+        if name not in {"template0", *BUILTIN_DATABASES} and not has_our_name(name, live.comment)
+    ]
+    names = options.databases or of_users or BUILTIN_DATABASES[:1]
+    return [live for name, live in found.databases.items() if name in names]
+
+
+def _check_table(context: EngineContext, login: Login, options: RestoreOptions) -> None:
+    schema, dot, table = options.table.rpartition(".")
+    sql = _TAKEN.format(literal(schema + dot + (options.rename or table)))
+    if taken := query(context, login, sql, database=options.databases[0]):
+        raise table_taken(taken[0], options)
