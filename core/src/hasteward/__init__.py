@@ -186,6 +186,7 @@ if TYPE_CHECKING:
     from hasteward.kit.drill import helper_like as helper_like
     from hasteward.kit.scratch import ScratchLocation as ScratchLocation
     from hasteward.kit.scratch import scratch_folder as scratch_folder
+    from hasteward.kit.scratch import like_scratch as like_scratch
     from hasteward.kit.kept_scratch import keep_scratch as keep_scratch
     from hasteward.kit.kept_scratch import scratch_command as scratch_command
     from hasteward.kit.kept_scratch import kept_scratch as kept_scratch

@@ -106,6 +106,12 @@ def scratch_folder(
             _end(context, guard, folder)
 
 
+def like_scratch(context: EngineContext, beside: HostRef, user: str, programs: str) -> HostRef:
+    """The user and the programs that `scratch_folder` would have, for a plan, which creates no folder."""
+    host = as_user(context, beside, user or str(NOBODY))
+    return HostRef(tuple(command_line(host.prefix, ["sh", "-c", _WITH_PATH, "sh", programs])), host.name)
+
+
 def _first_line(guard: ExecStream, how: str) -> str:
     said = {Channel.STDOUT: "", Channel.STDERR: ""}
     while "\n" not in said[Channel.STDOUT]:
