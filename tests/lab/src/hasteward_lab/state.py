@@ -100,6 +100,11 @@ class StateDir:
         return self.root / "w"
 
     @property
+    def object_store(self) -> Path:
+        """The folder that stands in for an object store, with one folder for each bucket."""
+        return self.root / "object-store"
+
+    @property
     def ca(self) -> Path:
         """The certificate of the API's authority."""
         return self.root / "ca.crt"

@@ -126,7 +126,7 @@ class PodWorker:
             (scratch / name).mkdir(parents=True, exist_ok=True)
         (self.folder / "logs").mkdir(exist_ok=True)
         self._message.touch()
-        self._image.prepare(self.name, scratch)
+        self._image.prepare(self._pod, scratch)
         for volume in self._spec.get("volumes", []):
             contents.fill(self._store, self._pod, volume, scratch / volume["name"], self._issue)
         self._first = self._natives(self._spec.get("initContainers") or [])

@@ -7,6 +7,7 @@ import stat
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from pathlib import Path
+from typing import Any
 
 from hasteward_lab.kubelet.network import Network
 from hasteward_lab.programs import find
@@ -33,7 +34,7 @@ class Image:
     uid: int
     path: tuple[str, ...]
     binds: tuple[str, ...] = ()
-    prepare: Callable[[str, Path], None] = field(default=lambda _pod, _scratch: None)
+    prepare: Callable[[dict[str, Any], Path], None] = field(default=lambda _pod, _scratch: None)
     # The operators' containers have a read-only root; those of clients are usually writable.
     writable: bool = False
     # Programs of this machine that are not in the image.
@@ -44,6 +45,8 @@ class Image:
     folders: tuple[str, ...] = ()
     # Files of its own below /etc: name and content.
     etc: tuple[tuple[str, str], ...] = ()
+    # Folders that stand in for a service on the network, and so are in no pod's spec.
+    mounts: tuple[Mount, ...] = ()
 
 
 @dataclass(frozen=True)
@@ -133,7 +136,7 @@ def command(container: Container, status_descriptor: int) -> list[str]:
         "--tmpfs",
         "/sys",
     ]
-    for mount in container.mounts:
+    for mount in (*image.mounts, *container.mounts):
         argv += ["--ro-bind" if mount.read_only else "--bind", str(mount.source), mount.target]
         # A volume at /tmp would hide a checkout there, so bind it again on top.
         for folder in image.binds:

@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import base64
 import secrets
 import tempfile
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import replace
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -20,11 +21,12 @@ from hasteward_lab.api.resources import (
     SECRETS,
 )
 from hasteward_lab.kubelet.network import GATEWAY
-from hasteward_lab.kubelet.sandbox import Image
+from hasteward_lab.kubelet.sandbox import Image, Mount
 from hasteward_lab.kubelet.status import is_ready
 from hasteward_lab.postgres import config, level, objects, package
 from hasteward_lab.postgres.door import Door
-from hasteward_lab.postgres.instance.settings import REPLICATION_USER
+from hasteward_lab.postgres.instance.recovery import application
+from hasteward_lab.postgres.instance.settings import OBJECT_STORE, REPLICATION_USER
 from hasteward_lab.postgres.operator.admission import Admission
 from hasteward_lab.postgres.operator.backups import Backups
 from hasteward_lab.postgres.operator.desk import Desk
@@ -36,10 +38,13 @@ from hasteward_lab.postgres.operator.poll import Poller
 from hasteward_lab.postgres.operator.reconcile import Parts, Pass
 from hasteward_lab.postgres.operator.schedule import Scheduler
 from hasteward_lab.postgres.operator.status import HEALTHY, micro, set_phase
+from hasteward_lab.postgres.operator.stores import install_plugin
+from hasteward_lab.postgres.operator.view import label
+from hasteward_lab.state import StateDir
 
 if TYPE_CHECKING:
     from hasteward_lab.api.resources import Resource
-    from hasteward_lab.api.store import Store
+    from hasteward_lab.api.store import Event, Store
     from hasteward_lab.kubelet.kubelet import Kubelet
     from hasteward_lab.kubelet.volumes import Volumes
     from hasteward_lab.parts import Webhook
@@ -57,7 +62,9 @@ _READY_WITHIN = 30.0
 class PostgresCluster:
     """One Cluster: its objects, its operator and its image."""
 
-    def __init__(self, lab: LabConfig, store: Store, kubelet: Kubelet, volumes: Volumes) -> None:
+    def __init__(
+        self, lab: LabConfig, store: Store, kubelet: Kubelet, volumes: Volumes, image: Image | None = None
+    ) -> None:
         self._lab = lab
         self._patience = _READY_WITHIN * max(1.0, lab.time_scale * 10)
         self._store = store
@@ -74,7 +81,9 @@ class PostgresCluster:
             "version": self._level.version,
         }
         self._door = Door(store, lab.namespace, lab.cluster, self._token, told)
-        self._image = self._build_image()
+        self._image = image or self._build_image()
+        # This Cluster and those that clients recover from an archive, by namespace and name.
+        self._clusters = {(lab.namespace, lab.cluster): self}
         kubelet.add_image(self._image)
         self._desk = Desk(store, lab.namespace, lab.cluster)
         self._instances = Instances(self._desk, self._level, self.maker, self._provision)
@@ -82,7 +91,7 @@ class PostgresCluster:
         self._owned_objects = OwnedObjects(self._desk, self.maker)
         self._admission = Admission()
         self._loop = self._operator()
-        self._backups = Backups(self._desk, self._loop, lab.time_scale)
+        self._backups = Backups(self._desk, self._loop, kubelet, lab.time_scale)
         self._schedules = Scheduler(self._desk, self._loop)
 
     def endpoints(self) -> dict[str, Callable[[Object], Awaitable[Any]]]:
@@ -90,10 +99,11 @@ class PostgresCluster:
 
         async def operator(body: Object) -> Object:
             self._admission.up = bool(body.get("up", True) or body.get("webhooks"))
-            if body.get("up", True):
-                self._loop.up()
-            else:
-                await self._loop.down()
+            for cluster in list(self._clusters.values()):
+                if body.get("up", True):
+                    cluster._loop.up()
+                else:
+                    await cluster._loop.down()
             return {"up": self._loop.is_up}
 
         return {"operator": operator}
@@ -143,7 +153,27 @@ class PostgresCluster:
 
     async def follow(self) -> None:
         """Run the operator until the lab stops."""
-        await asyncio.gather(self._loop.run(), self._backups.run(), self._schedules.run())
+        async with asyncio.TaskGroup() as tasks:
+            self._store.on_change(lambda event: self._notice(event, tasks))
+            await asyncio.gather(self._loop.run(), self._backups.run(), self._schedules.run())
+
+    def _notice(self, event: Event, tasks: asyncio.TaskGroup) -> None:
+        """Give a new Cluster with `bootstrap.recovery` an operator, which idles once the Cluster is gone."""
+        if event.resource != CLUSTERS or event.before or not event.after:
+            return
+        namespace, name = key = event.after["metadata"]["namespace"], event.after["metadata"]["name"]
+        if key in self._clusters or "recovery" not in event.after.get("spec", {}).get("bootstrap", {}):
+            return
+        lab = replace(self._lab, namespace=namespace, cluster=name)
+        cluster = PostgresCluster(lab, self._store, self._kubelet, self._volumes, self._image)
+        self._clusters[key] = cluster
+        if self._loop.is_up:
+            cluster._loop.up()
+        tasks.create_task(cluster._serve())
+
+    async def _serve(self) -> None:
+        await self._door.open()
+        await asyncio.gather(self._loop.run(), self._backups.run())
 
     def maker(self, cluster: Object) -> objects.Maker:
         """The object factory for the current Cluster; also registers its image with the kubelet."""
@@ -160,12 +190,13 @@ class PostgresCluster:
         with tempfile.TemporaryDirectory() as folder:
             manager = package.build(Path(folder), python)
 
-        def prepare(_pod: str, scratch: Path) -> None:
+        def prepare(pod: Object, scratch: Path) -> None:
+            owner = self._clusters.get((pod["metadata"]["namespace"], label(pod, "cnpg.io/cluster")), self)
             target = scratch / "controller/manager"
             target.write_bytes(manager)
             target.chmod(0o755)
-            self._certificates.write(scratch)
-            config.write_handshake(scratch, GATEWAY, self._door.port, self._token)
+            owner._certificates.write(scratch)
+            config.write_handshake(scratch, GATEWAY, owner._door.port, owner._token)
 
         binaries = self._lab.postgres_bin
         major = Path(binaries).parent.name.removeprefix("postgresql-")
@@ -174,7 +205,11 @@ class PostgresCluster:
             folder for folder in (own, prefix) if folder is not None and not folder.startswith("/usr/")
         )
         name = f"ghcr.io/cloudnative-pg/postgresql:{major if major.isdigit() else 'local'}"
-        return Image(name, "postgres", 26, (binaries,), binds, prepare, hidden=_NOT_IN_IMAGE)
+        buckets = Mount(StateDir(self._volumes.root.parents[1]).object_store, str(OBJECT_STORE))
+        buckets.source.mkdir(exist_ok=True)
+        return Image(
+            name, "postgres", 26, (binaries,), binds, prepare, hidden=_NOT_IN_IMAGE, mounts=(buckets,)
+        )
 
     def _operator(self) -> Loop:
         desk, scale = self._desk, self._lab.time_scale
@@ -186,6 +221,7 @@ class PostgresCluster:
             Failover(desk, self._level, scale),
             self._instances,
             self._owned_objects,
+            self._make_secrets,
         )
         return Loop(self._store, self._lab.namespace, Pass(parts), scale)
 
@@ -217,20 +253,29 @@ class PostgresCluster:
             conditions = [{"type": "Ready", "status": "True", "reason": "KubeletReady"}]
             node = {"metadata": {"name": f"node-{serial}"}, "status": {"conditions": conditions}}
             self._desk.create(NODES, node, status=True)
-        maker = self.maker(store.create(CLUSTERS, objects.cluster(lab.cluster, lab.namespace, spec)))
-        passwords = {"app": secrets.token_urlsafe(24), "superuser": secrets.token_urlsafe(24)}
-        for kind, user in (("app", "app"), ("superuser", "postgres")):
-            store.create(SECRETS, objects.user_secret(maker, kind, user, passwords[kind]))
-        held = self._certificates
-        for name, pair in (("server", held.server), ("replication", held.replication)):
-            fields = {"tls.crt": pair.certificate.decode(), "tls.key": pair.key.decode()}
-            store.create(SECRETS, objects.tls_secret(maker, f"{lab.cluster}-{name}", fields))
-        fields = {"ca.crt": held.authority.certificate.decode(), "ca.key": held.authority.key.decode()}
-        store.create(SECRETS, objects.tls_secret(maker, f"{lab.cluster}-ca", fields))
+        cluster = store.create(CLUSTERS, objects.cluster(lab.cluster, lab.namespace, spec))
+        install_plugin(store, cluster)
+        self._make_secrets(cluster)
         view = self._desk.look()
         assert view is not None
         self._owned_objects.keep(view)
-        self._door.initial_sql = initial_sql(passwords)
+
+    def _make_secrets(self, cluster: Object) -> None:
+        """Create the Secrets, and hand the first instance the SQL that sets their passwords."""
+        lab, desk, maker = self._lab, self._desk, self.maker(cluster)
+        if "recovery" in cluster["spec"].get("bootstrap", {}):
+            self._door.initial_sql = list(_passwords_after_recovery(desk, maker))
+        else:
+            passwords = {"app": secrets.token_urlsafe(24), "superuser": secrets.token_urlsafe(24)}
+            for kind, user in (("app", "app"), ("superuser", "postgres")):
+                desk.create(SECRETS, objects.user_secret(maker, kind, user, passwords[kind]))
+            self._door.initial_sql = initial_sql(passwords)
+        held = self._certificates
+        for name, pair in (("server", held.server), ("replication", held.replication)):
+            fields = {"tls.crt": pair.certificate.decode(), "tls.key": pair.key.decode()}
+            desk.create(SECRETS, objects.tls_secret(maker, f"{lab.cluster}-{name}", fields))
+        fields = {"ca.crt": held.authority.certificate.decode(), "ca.key": held.authority.key.decode()}
+        desk.create(SECRETS, objects.tls_secret(maker, f"{lab.cluster}-ca", fields))
 
     async def _make(self, member: str, role: str) -> None:
         """Initialize an instance's volumes and start its pod, skipping the Job during lab startup."""
@@ -280,6 +325,24 @@ class PostgresCluster:
             path = self._kubelet.log_file(namespace, member, previous=False)
             said = path.read_text(encoding="utf-8", errors="replace")[-2000:] if path else "nothing"
             raise RuntimeError(f"{member} did not become ready; its log: {said}") from None
+
+
+def _passwords_after_recovery(desk: Desk, maker: objects.Maker) -> Iterator[str]:
+    """SQL that sets the new Cluster's passwords. A Secret that is named but missing changes none."""
+    spec = maker.cluster["spec"]
+    recovery = spec["bootstrap"]["recovery"]
+    users = [("app", application(recovery)[1], recovery.get("secret"))]
+    if spec.get("enableSuperuserAccess"):
+        users.insert(0, ("superuser", "postgres", spec.get("superuserSecret")))
+    else:
+        yield "ALTER ROLE postgres PASSWORD NULL"
+    for kind, user, named in users:
+        if not named:
+            desk.create(SECRETS, objects.user_secret(maker, kind, user, secrets.token_urlsafe(24)))
+        if found := desk.store.find(
+            SECRETS, desk.namespace, named["name"] if named else f"{desk.name}-{kind}"
+        ):
+            yield f'ALTER ROLE "{user}" PASSWORD $p${base64.b64decode(found["data"]["password"]).decode()}$p$'
 
 
 def initial_sql(passwords: dict[str, str]) -> list[str]:

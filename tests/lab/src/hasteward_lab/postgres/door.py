@@ -15,8 +15,10 @@ from aiohttp import web
 
 from hasteward_lab.api.errors import ApiError, conflict
 from hasteward_lab.api.resources import CLUSTERS, LEASES, QUORUMS
+from hasteward_lab.controllers.base import reference
 from hasteward_lab.kubelet.network import GATEWAY
 from hasteward_lab.postgres.operator.status import set_condition, set_phase
+from hasteward_lab.postgres.operator.stores import locations
 
 if TYPE_CHECKING:
     from hasteward_lab.api.store import Event, Store
@@ -86,7 +88,7 @@ class Door:
         cluster = self._store.get(CLUSTERS, *self._key)
         if since and cluster["metadata"]["resourceVersion"] == since:
             return None
-        return {**self._told, "cluster": cluster}
+        return {**self._told, **locations(self._store, cluster), "cluster": cluster}
 
     async def _status(self, request: web.Request) -> Object:
         body = await request.json()
@@ -118,6 +120,7 @@ class Door:
         body["metadata"].update({"namespace": self._key[0], "name": self._key[1]})
         if "resourceVersion" in body["metadata"]:
             return self._store.update(LEASES, body)
+        body["metadata"]["ownerReferences"] = reference(self._store.get(CLUSTERS, *self._key))
         return self._store.create(LEASES, body)
 
     async def _quorum(self, request: web.Request) -> None:

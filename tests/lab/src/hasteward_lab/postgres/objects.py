@@ -53,6 +53,7 @@ class Maker:
     def labels(self, instance: str) -> dict[str, str]:
         """The labels a pod, a claim and a job share."""
         return {
+            **self.cluster["spec"].get("inheritedMetadata", {}).get("labels", {}),
             "cnpg.io/cluster": self.name,
             "cnpg.io/instanceName": instance,
             "app.kubernetes.io/name": "postgresql",
@@ -149,6 +150,8 @@ def claims(maker: Maker, instance: str) -> list[Object]:
 
 def _claim(maker: Maker, instance: str, name: str, role: str, storage: Object) -> Object:
     status = "initializing" if role == "PG_DATA" else "ready"
+    template = storage.get("pvcTemplate", {})
+    size = storage.get("size") or template["resources"]["requests"]["storage"]
     return {
         "metadata": {
             "name": name,
@@ -160,8 +163,8 @@ def _claim(maker: Maker, instance: str, name: str, role: str, storage: Object) -
         },
         "spec": {
             "accessModes": ["ReadWriteOnce"],
-            "resources": {"requests": {"storage": storage["size"]}},
-            "storageClassName": storage.get("storageClass", "lab"),
+            "resources": {"requests": {"storage": size}},
+            "storageClassName": storage.get("storageClass", template.get("storageClassName", "lab")),
             "volumeMode": "Filesystem",
         },
     }
@@ -210,7 +213,7 @@ def _probe(spec: Object, kind: str) -> Object:
 
 def job(maker: Maker, instance: str, role: str) -> Object:
     """The job that fills an instance's volumes; its pods share labels with the instance's own."""
-    command = [MANAGER, "instance", "init" if role == "initdb" else "join"]
+    command = [MANAGER, "instance", {"initdb": "init", "full-recovery": "restore"}.get(role, role)]
     if role == "join":
         command += ["--parent-node", f"{maker.name}-rw"]
     labels = {**maker.labels(instance), "cnpg.io/jobRole": role}

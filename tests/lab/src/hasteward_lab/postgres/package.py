@@ -9,11 +9,13 @@ import sys
 import zipfile
 from pathlib import Path
 
+from hasteward_lab.postgres.instance.settings import ARCHIVE_LINK
+
 _MAIN = "import sys\nfrom instance.main import main\nsys.exit(main())\n"
-# PostgreSQL calls wal-restore for every missing segment, so the shell fails it without starting Python. `-IS`
+# PostgreSQL calls wal-restore for every segment, so the shell serves it without starting Python. `-IS`
 # isolates the interpreter from the host's packages and halves its startup time.
 _STUB = """#!/bin/sh
-[ "${{1:-}}" != wal-restore ] || exit 1
+[ "${{1:-}}" != wal-restore ] || exec cp "{archive}/wals/$4" "$5" 2>/dev/null
 exec {python} -IS "$0" "$@"
 """
 _DEBIAN = "/usr/bin/python3"
@@ -46,7 +48,7 @@ def build(scratch: Path, python: str) -> bytes:
                 )
                 archive.write(target, f"instance/{path.stem}.pyc")
                 target.unlink()
-    return _STUB.format(python=python).encode() + packed.getvalue()
+    return _STUB.format(python=python, archive=ARCHIVE_LINK).encode() + packed.getvalue()
 
 
 def _same_version(python: str) -> bool:

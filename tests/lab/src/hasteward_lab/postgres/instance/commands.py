@@ -11,7 +11,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from . import conf, logs
+from . import archive, conf, logs
 from .door import Door, DoorError, request
 from .settings import LOCAL_PORT, WAL_VOLUME, Settings, conninfo, read
 
@@ -31,7 +31,7 @@ def init() -> int:
     door = Door(settings)
     told = door.cluster() or {}
     argv = ["initdb", "-D", str(settings.pgdata), "-U", "postgres", "-E", "UTF8", "--locale=C.UTF-8", "-k"]
-    argv += ["--waldir", str(_wal_folder())] if WAL_VOLUME.exists() else []
+    argv += ["--waldir", str(wal_folder())] if WAL_VOLUME.exists() else []
     code = subprocess.run([*argv, "--no-sync"], check=False).returncode
     if code:
         return code
@@ -41,7 +41,7 @@ def init() -> int:
     quiet = ["-c", "archive_mode=off", "-c", "log_min_messages=warning", "postgres"]
     # In single-user mode with -j a statement ends at a semicolon and an empty line.
     done = subprocess.run([*single, *quiet], input=script.replace(";\n", ";\n\n").encode(), check=False)
-    _mark_initialized(settings)
+    mark_initialized(settings)
     return done.returncode
 
 
@@ -49,10 +49,10 @@ def join() -> int:
     """Clone the primary into this instance's volumes, as a replica."""
     settings = read()
     told = Door(settings).cluster() or {}
-    _make_room(settings)
+    make_room(settings)
     argv = ["pg_basebackup", "-D", str(settings.pgdata), "-d"]
     argv += [conninfo(settings.service, f"{settings.pod}-join"), "-X", "stream", "-c", "fast", "--no-sync"]
-    argv += ["--waldir", str(_wal_folder())] if WAL_VOLUME.exists() else []
+    argv += ["--waldir", str(wal_folder())] if WAL_VOLUME.exists() else []
     rate = told["cluster"]["metadata"].get("annotations", {}).get(CLONE_RATE)
     argv += ["--max-rate", rate] if rate else []
     code = subprocess.run(argv, check=False).returncode
@@ -62,23 +62,25 @@ def join() -> int:
         time.sleep(_SYNCS * float(told["scale"]))
     conf.write(settings, told)
     settings.standby_signal.touch(mode=0o600)
-    _mark_initialized(settings)
+    mark_initialized(settings)
     return 0
 
 
-def _wal_folder() -> Path:
+def wal_folder() -> Path:
+    """The place for WAL on its own volume, cleared."""
     folder = WAL_VOLUME / "pg_wal"
     shutil.rmtree(folder, ignore_errors=True)
     return folder
 
 
-def _mark_initialized(settings: Settings) -> None:
+def mark_initialized(settings: Settings) -> None:
+    """Mark the data directory as this instance's."""
     for path in settings.pgdata.glob("cnpg_initialized-*"):
         path.unlink()
     (settings.pgdata / f"cnpg_initialized-{settings.pod}").touch(mode=0o600)
 
 
-def _make_room(settings: Settings) -> None:
+def make_room(settings: Settings) -> None:
     """Rename a valid data directory out of the way; remove an invalid one."""
     if not settings.pgdata.exists():
         return
@@ -101,19 +103,26 @@ def wal_archive(argv: list[str]) -> int:
             "wal-archive", "switchover in progress, refusing archiving", "error", currentPrimary=current
         )
         return 1
-    archivers = [
-        row["name"]
-        for row in cluster.get("spec", {}).get("plugins", [])
-        if row.get("enabled", True) and row.get("isWALArchiver")
-    ]
-    if archivers or cluster.get("metadata", {}).get("annotations", {}).get(ARCHIVE) == "failing":
-        message = "unexpected failure invoking barman-cloud-wal-archive: exit status 4"
-        message = f"requested plugin {archivers[0]} is not available" if archivers else message
-        logs.emit("wal-archive", message, "error")
-        _condition(holds=False, message=message)
+    try:
+        _archive(cluster, argv[-1])
+    except (OSError, DoorError) as error:
+        logs.emit("wal-archive", str(error), "error")
+        _condition(holds=False, message=str(error))
         return 1
     _condition(holds=True, message="Continuous archiving is working")
     return 0
+
+
+def _archive(cluster: dict[str, Any], path: str) -> None:
+    spec = cluster.get("spec", {})
+    plugins = {row["name"]: row for row in spec.get("plugins", []) if row.get("enabled", True)}
+    for name, row in plugins.items():
+        if row.get("isWALArchiver") and name != archive.PLUGIN:
+            raise OSError(f"requested plugin {name} is not available")
+    if cluster.get("metadata", {}).get("annotations", {}).get(ARCHIVE) == "failing":
+        raise OSError("unexpected failure invoking barman-cloud-wal-archive: exit status 4")
+    if archive.PLUGIN in plugins or spec.get("backup", {}).get("barmanObjectStore"):
+        archive.put_wal(path)
 
 
 def _condition(*, holds: bool, message: str) -> None:

@@ -7,7 +7,7 @@ import subprocess
 from pathlib import Path
 from typing import Any
 
-from . import synchronous
+from . import archive, synchronous
 from .settings import CERTIFICATES, REPLICATION_USER, Settings, conninfo, slot_name
 
 _DEFAULTS = {
@@ -51,6 +51,7 @@ _FIXED = {
     "ssl_key_file": f"{CERTIFICATES}/server.key",
     "unix_socket_directories": "/controller/run",
 }
+RESTORE_COMMAND = "/controller/manager wal-restore --log-destination /controller/log/postgres.json %f %p"
 _HBA = f"""# Grant local access
 local all all peer map=local
 # Require client certificate authentication for the streaming_replica user
@@ -82,6 +83,8 @@ def _custom(cluster: dict[str, Any], version: int, extra: dict[str, str]) -> str
         parameters["archive_mode"] = "off"
     if version >= _ALTER_SYSTEM_PARAMETER_SINCE:
         parameters["allow_alter_system"] = "on" if spec.get("enableAlterSystem") else "off"
+    if libraries := spec.get("shared_preload_libraries"):
+        parameters["shared_preload_libraries"] = ",".join(libraries)
     parameters["synchronous_standby_names"] = synchronous.setting(cluster)
     quoted = {key: value.replace("'", "''") for key, value in parameters.items()}
     text = "".join(f"{key} = '{value}'\n" for key, value in sorted(quoted.items()))
@@ -91,9 +94,7 @@ def _custom(cluster: dict[str, Any], version: int, extra: dict[str, str]) -> str
 
 def _override(settings: Settings, cluster: dict[str, Any]) -> str:
     parameters = {
-        "restore_command": (
-            "/controller/manager wal-restore --log-destination /controller/log/postgres.json %f %p"
-        ),
+        "restore_command": RESTORE_COMMAND,
         "recovery_target_timeline": "latest",
         "primary_conninfo": conninfo(settings.service, settings.pod),
     }
@@ -138,6 +139,7 @@ def write(settings: Settings, told: dict[str, Any]) -> bool:
         with main.open("a", encoding="utf-8") as stream:
             stream.write(_INCLUDES)
     _guard_alter_system(pgdata, version, allowed=bool(spec.get("enableAlterSystem")))
+    archive.restore_from(told["archive"])
     return any(changed)
 
 

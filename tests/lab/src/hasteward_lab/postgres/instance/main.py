@@ -9,13 +9,17 @@ from pathlib import Path
 def main() -> int:
     """Run one command."""
     argv = sys.argv[1:]
-    from . import commands
+    from . import archive, commands
 
     if argv[:1] == ["wal-archive"]:
         return commands.wal_archive(argv[1:])
-    jobs = {"init": commands.init, "join": commands.join}
+    jobs = {"init": commands.init, "join": commands.join, "backup": archive.base_backup}
     if argv[:1] == ["instance"] and argv[1] in jobs:
         return jobs[argv[1]]()
+    if argv[:2] == ["instance", "restore"]:
+        from .recovery import restore
+
+        return restore()
     if argv[:2] == ["instance", "run"]:
         from .manager import Manager
         from .settings import read

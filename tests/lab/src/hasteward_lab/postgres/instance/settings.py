@@ -13,6 +13,9 @@ CERTIFICATES = CONTROLLER / "certificates"
 SOCKETS = CONTROLLER / "run"
 LOGS = CONTROLLER / "log"
 HANDSHAKE = CONTROLLER / "tmp/lab.json"
+OBJECT_STORE = Path("/srv/object-store")
+#: leads to the server's folder in the object store from which WAL is restored
+ARCHIVE_LINK = CONTROLLER / "tmp/archive"
 DATA = Path("/var/lib/postgresql/data")
 WAL_VOLUME = Path("/var/lib/postgresql/wal")
 TABLESPACES = Path("/var/lib/postgresql/tablespaces")

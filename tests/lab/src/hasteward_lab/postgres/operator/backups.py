@@ -3,17 +3,23 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import secrets
 from typing import TYPE_CHECKING, Any
 
 from hasteward_lab.api.errors import ApiError
 from hasteward_lab.api.resources import BACKUPS, CLUSTERS
+from hasteward_lab.api.runtime import ContainerNotRunningError
 from hasteward_lab.api.store import now
+from hasteward_lab.postgres.instance.archive import PLUGIN
+from hasteward_lab.postgres.objects import MANAGER
+from hasteward_lab.postgres.operator import stores
 from hasteward_lab.postgres.operator.status import HEALTHY, set_condition
 from hasteward_lab.postgres.operator.view import Object, View, name_of, ready
 
 if TYPE_CHECKING:
     from hasteward_lab.api.store import Event
+    from hasteward_lab.kubelet.kubelet import Kubelet
     from hasteward_lab.postgres.operator.desk import Desk
     from hasteward_lab.postgres.operator.loop import Loop
 
@@ -26,9 +32,10 @@ _FINAL = {"completed", "failed"}
 
 
 class Backups:
-    """Takes the Backup objects of one cluster through their phases; nothing is really stored anywhere."""
+    """Takes the Backup objects of one cluster through their phases; only those of Barman store anything."""
 
-    def __init__(self, desk: Desk, loop: Loop, scale: float) -> None:
+    def __init__(self, desk: Desk, loop: Loop, kubelet: Kubelet, scale: float) -> None:
+        self._kubelet = kubelet
         self._desk = desk
         self._loop = loop
         self._scale = scale
@@ -79,9 +86,9 @@ class Backups:
             self._write(backup, {"phase": "pending", "method": method})
             await asyncio.sleep(_RETRY * self._scale)
             return
-        await self._execute(backup, method, pod)
+        await self._execute(view.cluster, backup, method, pod)
 
-    async def _execute(self, backup: Object, method: str, pod: Object) -> None:
+    async def _execute(self, cluster: Object, backup: Object, method: str, pod: Object) -> None:
         container = pod["status"]["containerStatuses"][0]["containerID"]
         begun: Object = {"phase": "started", "method": method, "startedAt": now()}
         begun["instanceID"] = {"podName": name_of(pod), "ContainerID": container}
@@ -94,18 +101,40 @@ class Backups:
             if not await self._archive_works():
                 self._write(backup, {"phase": _STUCK})
                 return
-        await asyncio.sleep(_TAKES * self._scale)
+        (catalog, text), _ = await asyncio.gather(
+            self._base_backup(backup, method, pod), asyncio.sleep(_TAKES * self._scale)
+        )
         there = (self._desk.look() or View({}, (), (), ())).pod(name_of(pod))
         rows = (there or {}).get("status", {}).get("containerStatuses", [])
         if not there or not ready(there) or rows[0]["containerID"] != container:
             text = "instance manager restarted while the backup was running"
             self._desk.event(backup, "InstanceManagerRestarted", text, "Warning")
+        if text:
             self._write(backup, {"phase": "failed", "error": text})
             self._condition("False", "LastBackupFailed", text)
             return
-        self._write(backup, await self._done(backup, method))
+        status = await self._done(backup, method)
+        if catalog:
+            status |= stores.backup_status(cluster, method, catalog[-1])
+            stores.publish_window(self._desk.store, cluster, method, catalog)
+        self._write(backup, status)
         self._desk.event(backup, "Completed", "Backup completed")
         self._condition("True", "LastBackupSucceeded", "Backup was successful")
+
+    async def _base_backup(self, backup: Object, method: str, pod: Object) -> tuple[list[Object], str]:
+        """The catalog after a base backup in that pod, or the error; neither if Barman is not asked."""
+        plugin = backup["spec"].get("pluginConfiguration", {}).get("name")
+        if method != "barmanObjectStore" and plugin != PLUGIN:
+            return [], ""
+        argv = [MANAGER, "instance", "backup"]
+        try:
+            process = self._kubelet.spawn(self._desk.namespace, name_of(pod), argv, stdin=False, tty=False)
+        except ContainerNotRunningError:
+            return [], "container not found"
+        out, errors = await asyncio.to_thread(process.communicate)
+        if process.returncode:
+            return [], f"exit status {process.returncode}: {errors.decode()[-200:]}"
+        return json.loads(out), ""
 
     async def _archive_works(self) -> bool:
         for _ in range(int(_ARCHIVE_PATIENCE / _ARCHIVE_LOOK)):

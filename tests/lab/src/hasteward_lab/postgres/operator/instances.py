@@ -9,7 +9,7 @@ from hasteward_lab.api import automount
 from hasteward_lab.api.resources import CLAIMS, JOBS, PODS
 from hasteward_lab.kubelet.volumes import parse_size
 from hasteward_lab.postgres import objects
-from hasteward_lab.postgres.operator.status import instance_of, set_phase
+from hasteward_lab.postgres.operator.status import instance_of, micro, set_phase
 from hasteward_lab.postgres.operator.view import Object, View, active, name_of, terminating
 
 if TYPE_CHECKING:
@@ -174,6 +174,23 @@ class Instances:
         maker = self._maker(view.cluster)
         self.make_claims(maker, name)
         self._desk.create(JOBS, objects.job(maker, name, "join"))
+
+    def recover(self, view: View) -> float:
+        """Make the first instance of a Cluster from an archive."""
+        name = f"{view.name}-1"
+
+        def change(status: Object) -> None:
+            set_phase(status, "Setting up primary", f"Creating primary instance {name}")
+            status.update(targetPrimary=name, targetPrimaryTimestamp=micro())
+            if not self._level.serial_reuse:
+                status["latestGeneratedNode"] = 1
+
+        maker = self._maker(view.cluster)
+        self.make_claims(maker, name)
+        self._desk.create(JOBS, objects.job(maker, name, "full-recovery"))
+        self._desk.event(view.cluster, "CreatingInstance", "Primary instance (from backup)")
+        self._desk.write_status(view, change)
+        return _SOON
 
     def make_claims(self, maker: objects.Maker, name: str) -> None:
         """Create an instance's claims and the volumes behind them."""

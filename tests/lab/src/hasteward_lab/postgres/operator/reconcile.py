@@ -37,6 +37,7 @@ class Parts:
     failover: Failover
     instances: Instances
     owned_objects: OwnedObjects
+    make_secrets: Callable[[Object], None]
 
 
 class Pass:
@@ -59,11 +60,19 @@ class Pass:
             return due
         view = self._derive(view)
         status = view.status
+        if "recovery" in view.spec.get("bootstrap", {}) and not status.get("currentPrimary"):
+            return self._recover(view)
         if status.get("currentPrimary") != status.get("targetPrimary"):
             return self._between_primaries(view)
         reports = await self._parts.poller.ask(view.active_pods)
         rows: list[Object] = [{"name": row.name, "said": row.said} for row in reports]
         return self._judge(view, rows, reports)
+
+    def _recover(self, view: View) -> float | None:
+        if view.status.get("targetPrimary"):
+            return self._parts.instances.jobs(view)
+        self._parts.make_secrets(view.cluster)
+        return self._parts.instances.recover(view)
 
     def _judge(self, asked: View, rows: list[Object], reports: list[Report]) -> float | None:
         view = self._parts.desk.write_status(asked, lambda fields: state.report(asked, fields, rows))
