@@ -138,6 +138,7 @@ if TYPE_CHECKING:
     from hasteward.domain.restores import last_restore as last_restore
     from hasteward.kit.lease import restores_on_lease as restores_on_lease
     from hasteward.kit.lease import record_on_lease as record_on_lease
+    from hasteward.kit.lease import temporary_lease as temporary_lease
     from hasteward.domain.kept import KeptData as KeptData
     from hasteward.domain.kept import KeptKind as KeptKind
     from hasteward.domain.kept import require_listed as require_listed

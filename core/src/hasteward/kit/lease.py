@@ -266,3 +266,31 @@ def held(context: EngineContext, cluster: ClusterRef) -> Iterator[Lease]:
         yield lease
     finally:
         lease.release()
+
+
+@contextlib.contextmanager
+def temporary_lease(context: EngineContext, scratch: ClusterRef) -> Iterator[None]:
+    """Hold the Lease of a scratch cluster, and delete it afterwards. Raises Refused (``lease.held``) only if
+    another run is seen to renew it, so it waits for that of a run which was just killed elsewhere.
+    """
+    api, place = context.kubernetes, (LEASES, scratch.namespace, lease_name(scratch))
+    renewals: set[str] = set()
+    while True:
+        try:
+            lease = Lease(context, scratch, _take(context, scratch))
+            break
+        except Refused:
+            if not renewals:
+                text = f"waiting to see whether the run that made {scratch.name} is alive"
+                context.reporter.emit(Warned("lease.watched", text))
+            with contextlib.suppress(ApiNotFound):
+                renewals.add(api.get(*place)["spec"].get("renewTime"))
+            if len(renewals) > 1:
+                raise
+            context.clock.sleep(1)
+    try:
+        yield
+    finally:
+        lease.release()
+        with contextlib.suppress(HastewardError):
+            api.delete(*place)
