@@ -36,8 +36,11 @@ if TYPE_CHECKING:
         KeptData,
         Manifest,
         NativeOutcome,
+        PlannedRecovery,
         PutBack,
         Reading,
+        RecoveryOptions,
+        RecoveryWindow,
         RepairPlan,
         RestoreOptions,
         RestoreOutcome,
@@ -81,6 +84,19 @@ _EXTRACT = (
     Right("get", "", "pods", "exec"),
     Right("create", "", "pods", "exec"),
 )
+#: the scratch Cluster and its Lease; the hook names the role that has them
+_RECOVER = (
+    *(
+        Right(verb, "postgresql.cnpg.io", "clusters", always=False)
+        for verb in ("list", "create", "patch", "delete")
+    ),
+    *(
+        Right(verb, "coordination.k8s.io", "leases", always=False)
+        for verb in ("get", "create", "update", "delete")
+    ),
+    Right("list", "postgresql.cnpg.io", "backups", always=False),
+    Right("get", "barmancloud.cnpg.io", "objectstores", always=False),
+)
 #: a repair changes annotations of the Cluster, the member's pod, and runs a helper pod on its volumes
 _REPAIR = (
     Right("patch", "postgresql.cnpg.io", "clusters"),
@@ -115,6 +131,7 @@ class CnpgEngine(EngineSpec):
                 Capability.RESTORE: (*_RIGHTS, *_RELATED_OBJECTS),
                 Capability.NATIVE: _NATIVE,
                 Capability.EXTRACT: _EXTRACT,
+                Capability.RECOVER: (*_RIGHTS, *_RECOVER),
                 Capability.PLAN: _RIGHTS,
                 Capability.HEAL: (*_RIGHTS, *_REPAIR),
                 Capability.DISCOVER: (Right("list", "postgresql.cnpg.io", "clusters"),),
@@ -275,6 +292,27 @@ class CnpgEngine(EngineSpec):
         return native(context, cluster)
 
     @hookimpl
+    def recover(
+        self, context: EngineContext, cluster: ClusterRef, options: RecoveryOptions
+    ) -> PlannedRecovery:
+        """Let the operator replay the archive in a scratch Cluster."""
+        from hasteward_cnpg.recover import recover
+
+        return recover(context, cluster, options)
+
+    @hookimpl
+    def recovery_window(
+        self,
+        context: EngineContext,
+        cluster: ClusterRef,
+        options: RecoveryOptions,  # noqa: ARG002  the hook's signature
+    ) -> RecoveryWindow | None:
+        """From the end of the oldest base backup."""
+        from hasteward_cnpg.recover.window import window
+
+        return window(context, cluster)
+
+    @hookimpl
     def drill(
         self, context: EngineContext, cluster: ClusterRef, manifest: Manifest, options: DrillOptions
     ) -> AbstractContextManager[ScratchServer | None]:
@@ -292,15 +330,15 @@ class CnpgEngine(EngineSpec):
 
     @hookimpl
     def kept(self, context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
-        """The databases and tables that restores and undos have left."""
-        from hasteward_cnpg.restore import list_kept
+        """The databases, tables and scratch Clusters that restores and undos have left."""
+        from hasteward_cnpg.recover.servers import list_kept
 
         return list_kept(context, cluster)
 
     @hookimpl
     def discard(self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
-        """Drop them on the primary."""
-        from hasteward_cnpg.restore import discard
+        """Drop them on the primary, or delete the scratch Cluster."""
+        from hasteward_cnpg.recover.servers import discard
 
         discard(context, cluster, chosen)
 

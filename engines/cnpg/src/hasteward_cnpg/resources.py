@@ -13,6 +13,7 @@ POOLERS: Final = Resource("postgresql.cnpg.io", "v1", "poolers")
 DATABASES: Final = Resource("postgresql.cnpg.io", "v1", "databases")
 PUBLICATIONS: Final = Resource("postgresql.cnpg.io", "v1", "publications")
 SUBSCRIPTIONS: Final = Resource("postgresql.cnpg.io", "v1", "subscriptions")
+OBJECT_STORES: Final = Resource("barmancloud.cnpg.io", "v1", "objectstores")
 STORAGE_CLASSES: Final = Resource("storage.k8s.io", "v1", "storageclasses")
 
 #: selected by name, because sidecars may come first
@@ -33,6 +34,7 @@ REPLICATION_MOUNT: Final = "/etc/hasteward/replication"
 SPARE_MOUNT: Final = "/var/lib/postgresql/hasteward"
 REPLICATION_USER: Final = "streaming_replica"
 PORT: Final = 5432
+BARMAN_PLUGIN: Final = "barman-cloud.cloudnative-pg.io"
 #: the default of spec.replicationSlots.highAvailability.slotPrefix
 SLOT_PREFIX: Final = "_cnpg_"
 
@@ -46,6 +48,7 @@ VOLUME_DATA: Final = "PG_DATA"
 
 FENCED_INSTANCES: Final = "cnpg.io/fencedInstances"
 HIBERNATION: Final = "cnpg.io/hibernation"
+SKIP_ARCHIVING: Final = "cnpg.io/skipWalArchiving"
 RECONCILIATION: Final = "cnpg.io/reconciliationLoop"
 #: the run whose rollback has kept reconciliation paused; the next repair takes that pause over
 HELD_BY: Final = "hasteward.prplanit.com/held-by"
@@ -59,6 +62,9 @@ UNRECOVERABLE: Final = "alpha.cnpg.io/unrecoverable"
 #: on the pods of scratch servers, in addition to our common label
 LABEL_SCRATCH: Final = "hasteward.prplanit.com/scratch"
 OURS: Final = "app.kubernetes.io/managed-by=hasteward"
+#: on a scratch Cluster: the name of its source, and that --keep-server has left it
+LABEL_RECOVERY_OF: Final = "hasteward.prplanit.com/recovery-of"
+LABEL_KEPT: Final = "hasteward.prplanit.com/kept"
 
 #: the captured files of a stopped member
 CAPTURE_FILE: Final = "pgdata.tar"

@@ -1,4 +1,4 @@
-"""Discovers clusters: every Cluster object is one. Lists the pods and claims of their members."""
+"""Discovers clusters: every Cluster object but our scratch ones. Lists their members' pods and claims."""
 
 from __future__ import annotations
 
@@ -15,6 +15,7 @@ from hasteward import (
     list_clusters,
 )
 from hasteward_cnpg.facts.objects import name_of
+from hasteward_cnpg.facts.scratch_cluster import as_kept
 from hasteward_cnpg.resources import CLUSTERS, HIBERNATION, instance_selector, volume_selector
 
 
@@ -23,7 +24,9 @@ def discover(context: EngineContext, namespace: str) -> Reading[tuple[FoundClust
     return list_clusters(context, CLUSTERS, namespace, _found)
 
 
-def _found(body: Json) -> FoundCluster:
+def _found(body: Json) -> FoundCluster | None:
+    if as_kept(body):
+        return None
     hibernation = (body["metadata"].get("annotations") or {}).get(HIBERNATION, "")
     return replace(FoundCluster.of("cnpg", CLUSTERS, body), paused=str(hibernation).lower() == "on")
 

@@ -37,7 +37,7 @@ def restore(
     context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: RestoreOptions
 ) -> RestoreOutcome:
     """Check, show the plan, load, compare and swap."""
-    destination, evidence, notes = _primary(context, cluster, force=options.force)
+    destination, evidence, notes = verified_primary(context, cluster, force=options.force)
     return restore_into(
         context,
         destination,
@@ -50,7 +50,7 @@ def restore(
 
 def undo_restore(context: EngineContext, cluster: ClusterRef, run: str) -> PutBack:
     """Run the same checks, then swap back."""
-    destination, _, notes = _primary(context, cluster, force=False)
+    destination, _, notes = verified_primary(context, cluster, force=False)
 
     def notes_for(names: Sequence[str]) -> list[str]:
         return [*notes, *check_related_objects(context, cluster, names)]
@@ -60,15 +60,15 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, run: str) -> PutBa
 
 def list_kept(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
     """What restores have left on the primary."""
-    return kept.list_kept(context, _primary(context, cluster, force=True)[0])
+    return kept.list_kept(context, verified_primary(context, cluster, force=True)[0])
 
 
 def discard(context: EngineContext, cluster: ClusterRef, chosen: Sequence[KeptData]) -> None:
     """Remove it, also while a replica is down: kept data may be what has filled its volume."""
-    kept.discard(context, _primary(context, cluster, force=True)[0], chosen)
+    kept.discard(context, verified_primary(context, cluster, force=True)[0], chosen)
 
 
-def _primary(
+def verified_primary(
     context: EngineContext, cluster: ClusterRef, *, force: bool
 ) -> tuple[Destination, Evidence, list[str]]:
     """The verified primary, on which databases can be swapped; and notes for the plan."""

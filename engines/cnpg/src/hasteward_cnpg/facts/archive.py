@@ -1,0 +1,79 @@
+"""Where a Cluster archives its WAL, and which base backups are there. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from datetime import datetime
+
+from hasteward import Json
+from hasteward_cnpg.facts.objects import mapping, name_of, uid_of
+from hasteward_cnpg.resources import BARMAN_PLUGIN, SKIP_ARCHIVING
+from hasteward_sql.postgresql.recovery.history import BaseBackup, parse_lsn
+
+
+@dataclass(frozen=True, slots=True)
+class Archive:
+    """`method` is that of its Backups, and the key of `access` in an entry of ``externalClusters``. `server`
+    is the folder in the bucket, and `store` the plugin's ObjectStore.
+    """
+
+    method: str
+    access: Json
+    server: str
+    store: str = ""
+
+    def __str__(self) -> str:
+        return f"the archive in ObjectStore {self.store}" if self.store else f"the archive in {self.method}"
+
+
+def archive_of(cluster: Json) -> Archive | None:
+    """The server's name is spelled out, because its default depends on the Cluster that reads."""
+    spec = cluster["spec"]
+    if mapping(cluster["metadata"].get("annotations")).get(SKIP_ARCHIVING) == "enabled":
+        return None
+    for plugin in spec.get("plugins") or ():
+        given = mapping(plugin.get("parameters"))
+        if plugin["name"] == BARMAN_PLUGIN and plugin.get("enabled", True) and given.get("barmanObjectName"):
+            server = given.get("serverName") or name_of(cluster)
+            access = {"name": BARMAN_PLUGIN, "parameters": {**given, "serverName": server}}
+            return Archive("plugin", access, server, given["barmanObjectName"])
+    if store := mapping(spec.get("backup")).get("barmanObjectStore"):
+        server = store.get("serverName") or name_of(cluster)
+        return Archive("barmanObjectStore", store | {"serverName": server}, server)
+    return None
+
+
+def base_backups(cluster: Json, archive: Archive, objects: Iterable[Json]) -> Iterator[BaseBackup]:
+    """The completed Backups, but not those of an earlier archive, major version or Cluster of that name."""
+    expected = {
+        "serverName": archive.server,
+        "destinationPath": archive.access.get("destinationPath"),
+        "majorVersion": mapping(mapping(cluster.get("status")).get("pgDataImageInfo")).get("majorVersion"),
+        "clusterUID": uid_of(cluster),
+    }
+    for body in objects:
+        status = mapping(body.get("status"))
+        stated = {**mapping(status.get("pluginMetadata")), **status}
+        if (
+            mapping(body["spec"].get("cluster")).get("name") == name_of(cluster)
+            and body["spec"].get("method", "barmanObjectStore") == archive.method
+            and status.get("phase") == "completed"
+            and all(status.get(key) for key in ("backupId", "stoppedAt", "endWal", "beginLSN", "endLSN"))
+            and all(stated.get(key, value) == value for key, value in expected.items() if value)
+        ):
+            ended, timeline = datetime.fromisoformat(status["stoppedAt"]), int(status["endWal"][:8], 16)
+            start, stop = parse_lsn(status["beginLSN"]), parse_lsn(status["endLSN"])
+            yield BaseBackup(status["backupId"], ended, timeline, start, stop)
+
+
+def since_first(backups: Iterable[BaseBackup], first: str | None) -> list[BaseBackup]:
+    """Oldest first, from the archive's ``firstRecoverabilityPoint``. Objects may outlive their backups, and
+    the reverse: a backup without a name stands for those that only the archive knows.
+    """
+    known = sorted(backups, key=lambda backup: backup.ended)
+    if not first:
+        return known
+    oldest = BaseBackup("", datetime.fromisoformat(first), 0, 0, 0)
+    known = [backup for backup in known if backup.ended >= oldest.ended]
+    return known if known and known[0].ended == oldest.ended else [oldest, *known]

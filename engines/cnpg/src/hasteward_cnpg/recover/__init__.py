@@ -1,0 +1,208 @@
+"""Point-in-time recovery: the operator replays a Cluster's archive in a scratch Cluster beside it."""
+
+from __future__ import annotations
+
+import contextlib
+from collections.abc import Iterator
+from dataclasses import dataclass
+from datetime import datetime
+from functools import partial
+
+from hasteward import (
+    ApiConflict,
+    ApiForbidden,
+    ClusterRef,
+    EngineContext,
+    InvalidInput,
+    Json,
+    PermissionDenied,
+    Plan,
+    PlannedRecovery,
+    RecoveryOptions,
+    Refused,
+    Reversal,
+    Step,
+    Untried,
+    Warned,
+)
+from hasteward_cnpg.collect import cluster_body
+from hasteward_cnpg.collect.clusters import member_pods
+from hasteward_cnpg.collect.login import login_of
+from hasteward_cnpg.facts.objects import mapping
+from hasteward_cnpg.facts.scratch_cluster import PRELOAD, scratch_body, scratch_name, scratch_spec
+from hasteward_cnpg.recover.proof import last_commit, require_isolation
+from hasteward_cnpg.recover.servers import await_recovery, keep, scratch_cluster
+from hasteward_cnpg.recover.window import require_archive, usable_backups
+from hasteward_cnpg.resources import CLUSTERS, pod_of
+from hasteward_cnpg.restore import verified_primary
+from hasteward_cnpg.restore.related_objects import check_related_objects
+from hasteward_sql.postgresql.collect.client import Login, query
+from hasteward_sql.postgresql.collect.server import connect
+from hasteward_sql.postgresql.recovery.history import BaseBackup, choose_backup, parse_lsn
+from hasteward_sql.postgresql.recovery.live import WalState, archive_now, read_wal_state
+from hasteward_sql.postgresql.recovery.plan import with_restore
+from hasteward_sql.postgresql.recovery.recovered import (
+    RecoveredPostgres,
+    require_on_history,
+    roll_back_prepared,
+)
+from hasteward_sql.postgresql.restore.target import Destination
+
+_SYSTEM = "SELECT to_json(system_identifier::text) FROM pg_control_system()"
+_INVALID = "SELECT to_json(array(SELECT datname FROM pg_database WHERE datconnlimit = -2))"
+
+
+def recover(context: EngineContext, cluster: ClusterRef, options: RecoveryOptions) -> PlannedRecovery:
+    """Pass the gates, and ask the API server whether it would admit the scratch Cluster."""
+    if options.target.before:
+        raise InvalidInput("PostgreSQL has no ids for --before", hint="--at TIME", code="engine.unsupported")
+    source = cluster_body(context, cluster)
+    archive = require_archive(cluster, source)
+    _require_role(context, cluster.namespace, keeps=options.keep)
+    primary, live = _primary(context, cluster, options), None
+    if primary:
+        live = read_wal_state(context, primary.login)
+        live.require_past(options.target.time)
+        require_isolation(context, primary.login)
+    backup = choose_backup(usable_backups(context, cluster, source, live), options.target.time)
+    spec = scratch_spec(source, member_pods(context, cluster).values(), archive, options.scratch)
+    recovery = _Recovery(
+        context, cluster, options, source, spec, backup, primary.login if primary else None, live
+    )
+    recovery.require_admitted()
+    base = f"base backup {backup.name}" if backup.name else "the nearest base backup"
+    steps = (
+        *([Step("commit two empty transactions, and wait until their WAL is archived")] if primary else []),
+        Step("create a scratch Cluster of one instance, with a member's volumes", Reversal.REVERSIBLE),
+        Step(f"let the operator recover it from {base} and the WAL of {archive}"),
+    )
+    notes = (
+        [] if primary else ["no primary is proven: only archived WAL counts; unlogged tables will be empty"]
+    )
+    libraries = mapping(source["spec"].get("postgresql")).get(PRELOAD) or ()
+    if omitted := [name for name in libraries if name not in spec["postgresql"][PRELOAD]]:
+        notes.append(f"the scratch Cluster does not preload {', '.join(omitted)}, so that no job runs")
+    plan = Plan(f"recover {cluster.namespace}/{cluster.name}", steps, notes=tuple(notes))
+    return PlannedRecovery(with_restore(context, primary, plan, options) if primary else plan, recovery.start)
+
+
+def _require_role(context: EngineContext, namespace: str, *, keeps: bool) -> None:
+    verbs = ("list", "create", "delete", *(["patch"] if keeps else []))
+    if missing := [verb for verb in verbs if not context.kubernetes.may(verb, CLUSTERS, namespace)]:
+        raise PermissionDenied(
+            f"a recovery needs the role hasteward-recover in {namespace}, to {', '.join(missing)} Clusters",
+            hint=f"kubectl create rolebinding hasteward-recover -n {namespace}"
+            " --clusterrole=hasteward-recover --serviceaccount=NAMESPACE:NAME",
+            code="recovery.forbidden",
+        )
+
+
+def _primary(context: EngineContext, cluster: ClusterRef, options: RecoveryOptions) -> Destination | None:
+    """A server that is only kept needs none."""
+    if restore := options.restore:
+        check_related_objects(context, cluster, () if restore.only_adds else restore.databases)
+        return verified_primary(context, cluster, force=restore.force)[0]
+    try:
+        return verified_primary(context, cluster, force=True)[0]
+    except Refused as error:
+        if options.target.time:
+            return None
+        raise Untried(
+            f"only a primary can show that the archive reaches the present: {error.message}",
+            hint=error.hint,
+            code="recovery.no_primary",
+        ) from error
+
+
+@dataclass(frozen=True, slots=True)
+class _Recovery:
+    context: EngineContext
+    cluster: ClusterRef
+    options: RecoveryOptions
+    source: Json
+    spec: Json
+    backup: BaseBackup
+    primary: Login | None
+    live: WalState | None
+
+    def require_admitted(self) -> None:
+        body = self._body(_until(self.options.target.time or self.context.clock.now()))
+        try:
+            with contextlib.suppress(ApiConflict):  # left by a killed pod of the same Job
+                self.context.kubernetes.try_create(CLUSTERS, self.cluster.namespace, body)
+        except (ApiForbidden, InvalidInput) as error:
+            raise Untried(
+                f"the scratch Cluster is not admitted: {error.message}",
+                hint="correct the setting, quota or policy that this names",
+                code="recovery.not_admitted",
+            ) from error
+
+    @contextlib.contextmanager
+    def start(self) -> Iterator[RecoveredPostgres]:
+        with self._recovered(self._body(_until(self._archived_moment()))) as server:
+            if not (self.options.target.time and self._invalid(server)):
+                yield server
+                return
+        # Replay went on up to the next commit, and DROP DATABASE destroys before it commits.
+        text = "a DROP DATABASE follows that moment; recovering again, to the commit before it"
+        self.context.reporter.emit(Warned("recovery.again", text))
+        position = server.last_commit.position
+        target: Json = (
+            {"targetLSN": position} if parse_lsn(position) > self.backup.stop else {"targetImmediate": True}
+        )
+        with self._recovered(self._body(target, "b")) as server:
+            for name in self._invalid(server):
+                text = f"at that moment database {name} was being dropped"
+                self.context.reporter.emit(Warned("recovery.incomplete", text))
+            yield server
+
+    def _archived_moment(self) -> datetime:
+        """The target, with a later commit in the archive. An archiver that failed only later is no matter."""
+        time, live = self.options.target.time, self.live
+        if self.primary and live and not (time and live.failing and time < (live.archived or live.now)):
+            marked = archive_now(self.context, self.primary, f"hasteward triage {self.cluster.flags}")
+            return time or marked
+        assert time  # noqa: S101  seen by _primary
+        return time
+
+    def _body(self, target: Json, suffix: str = "") -> Json:
+        # given a timeline alone, the operator would only look at the backups that were made on it
+        if self.backup.name:
+            timeline = self.live.history.timeline if self.live else self.source["status"].get("timelineID")
+            target = target | {"backupID": self.backup.name, "targetTLI": str(timeline or "latest")}
+        run = self.context.run
+        name = scratch_name(self.cluster.name, run.id) + suffix
+        return scratch_body(self.source, self.spec, target, name=name, run=run.id, job=run.job)
+
+    @contextlib.contextmanager
+    def _recovered(self, body: Json) -> Iterator[RecoveredPostgres]:
+        context = self.context
+        system = (
+            query(context, self.primary, _SYSTEM) if self.primary else self.source["status"].get("systemID")
+        )
+        with scratch_cluster(context, self.cluster, body) as scratch:
+            member, logged = await_recovery(context, scratch)
+            login = login_of(pod_of(scratch, member))
+            require_isolation(context, login)
+            if system and system != query(context, login, _SYSTEM):
+                raise Refused(
+                    f"the base backup is of another cluster: its system identifier is not {system}",
+                    hint="give each Cluster a serverName of its own",
+                    code="recovery.other_server",
+                )
+            if self.live:
+                reached = require_on_history(context, login, self.live.history)
+            else:
+                reached = read_wal_state(context, login).history
+            commit = last_commit(context, login, reached.forks[-1][1], self.backup, logged)
+            roll_back_prepared(context, login)
+            kept, restores = partial(keep, context, scratch, member), self.options.restore is not None
+            yield RecoveredPostgres(context, connect(context, login), commit, kept, for_restore=restores)
+
+    def _invalid(self, recovered: RecoveredPostgres) -> list[str]:
+        names = query(self.context, recovered.server.login, _INVALID)
+        return [name for name in names if self.options.keep or self.options.selection.holds(name)]
+
+
+def _until(time: datetime) -> Json:
+    return {"targetTime": time.isoformat(" ", "microseconds")}

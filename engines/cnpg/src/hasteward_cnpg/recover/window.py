@@ -1,0 +1,87 @@
+"""The archive of a Cluster, and the moments that it can be recovered to."""
+
+from __future__ import annotations
+
+import contextlib
+
+from hasteward import (
+    ApiForbidden,
+    ApiNotFound,
+    ClusterRef,
+    EngineContext,
+    Json,
+    Known,
+    RecoveryWindow,
+    Refused,
+    attempt,
+    short,
+)
+from hasteward_cnpg.collect import cluster_body
+from hasteward_cnpg.collect.login import login_of
+from hasteward_cnpg.facts.archive import Archive, archive_of, base_backups, since_first
+from hasteward_cnpg.facts.objects import mapping, parse_cluster
+from hasteward_cnpg.resources import BACKUPS, OBJECT_STORES, pod_of
+from hasteward_sql.postgresql.recovery.history import BaseBackup, in_utc
+from hasteward_sql.postgresql.recovery.live import WalState, read_wal_state
+
+
+def require_archive(cluster: ClusterRef, body: Json) -> Archive:
+    """Raises Refused if there is none."""
+    if archive := archive_of(body):
+        return archive
+    raise Refused(
+        f"cluster {cluster.namespace}/{cluster.name} archives no WAL with Barman Cloud",
+        hint="add the Barman Cloud plugin to spec.plugins of the Cluster, or spec.backup.barmanObjectStore",
+        code="recovery.off",
+    )
+
+
+def usable_backups(
+    context: EngineContext, cluster: ClusterRef, body: Json, live: WalState | None
+) -> list[BaseBackup]:
+    """Oldest first, and at least one."""
+    api, archive = context.kubernetes, require_archive(cluster, body)
+    status = mapping(body.get("status"))
+    first = mapping(status.get("firstRecoverabilityPointByMethod")).get(archive.method)
+    if archive.store:
+        with contextlib.suppress(ApiForbidden, ApiNotFound):
+            status = mapping(api.get(OBJECT_STORES, cluster.namespace, archive.store).get("status"))
+            windows = mapping(status.get("serverRecoveryWindow"))
+            first = mapping(windows.get(archive.server)).get("firstRecoverabilityPoint")
+    try:
+        backups = list(base_backups(body, archive, api.list(BACKUPS, cluster.namespace)))
+    except ApiForbidden:
+        if not first:
+            raise
+        backups = []
+    if usable := since_first(live.history.usable(backups) if live else backups, first):
+        return usable
+    raise Refused(
+        f"{archive} has no completed base backup that leads to the present data",
+        hint=f"hasteward backup {cluster.flags} --method native",
+        code="recovery.no_base_backup",
+    )
+
+
+def window(context: EngineContext, cluster: ClusterRef) -> RecoveryWindow | None:
+    """Up to now, because a recovery has the newest WAL archived. None for a role that may not know."""
+    body = cluster_body(context, cluster)
+    archive, login = (
+        require_archive(cluster, body),
+        login_of(pod_of(cluster, parse_cluster(body).current_primary)),
+    )
+    state = attempt("the primary", lambda: read_wal_state(short(context), login))
+    live = state.value if isinstance(state, Known) else None
+    try:
+        earliest = usable_backups(context, cluster, body, live)[0].earliest
+    except ApiForbidden:
+        return None
+    if live and not live.failing:
+        return RecoveryWindow(str(archive), earliest, max(earliest, live.now))
+    end = in_utc(live.archived) if live and live.archived else "an unknown time"
+    raise Refused(
+        f"{archive} reaches from {in_utc(earliest)} to {end}:"
+        f" {'archiving fails' if live else 'no primary could be asked'}",
+        hint=f"kubectl describe clusters.postgresql.cnpg.io {cluster.name} -n {cluster.namespace}",
+        code="recovery.archiver",
+    )
