@@ -12,6 +12,10 @@ imagePullSecrets: []
 # side, because the names of their cluster-scoped objects end in -in-NAMESPACE.
 scope: cluster
 
+# The namespaces in which the Jobs may create and delete Clusters of CloudNativePG, by the role hasteward-recover.
+# A DatabaseRestore with `at` needs that, and so does a policy's nativeVerifySchedule.
+recoverNamespaces: []
+
 # For engines that you have added to the image. The rights hold wherever `scope` says.
 engineRights:
   # The resources that declare their clusters: [{apiGroups: [example.org], resources: [stores]}].

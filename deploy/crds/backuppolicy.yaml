@@ -211,6 +211,16 @@ spec:
                     pattern: ^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$
                   maxItems: 20
                   x-kubernetes-list-type: set
+                nativeVerifySchedule:
+                  description: When the backups and logs that the database's own operator keeps are recovered in
+                    a scratch server; never if empty. It needs the role hasteward-recover in the cluster's namespace.
+                  type: string
+                  maxLength: 100
+                  x-kubernetes-validations:
+                    - message: a schedule has five fields (minute, hour, day of month, month, day of week), as in
+                        '0 2 * * *', or is one of @hourly, @daily, @weekly, @monthly, @yearly, never
+                      rule: self.matches('^ *([^ @]+( +[^ ]+){4}|@(hourly|daily|midnight|weekly|monthly|yearly|annually)|never)?
+                        *$')
                 checkSchedule:
                   description: When the repositories are checked for damage; never if empty.
                   type: string

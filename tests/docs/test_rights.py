@@ -80,7 +80,7 @@ def test_the_role_of_the_page_is_what_is_needed(role: dict[str, Any]) -> None:
 
 def test_the_role_for_repairs_is_what_a_repair_and_all_else_needs() -> None:
     shipped = yaml.safe_load((ROOT / "deploy" / "rbac" / "repair.yaml").read_text(encoding="utf-8"))
-    needed = rights(plugin.info(), *Capability)
+    needed = rights(plugin.info(), *set(Capability) - {Capability.RECOVER})
     listed = [
         right for one in (galera, standalone, vault) for right in rights(one.info(), Capability.DISCOVER)
     ]
@@ -92,6 +92,16 @@ def test_the_role_for_repairs_is_what_a_repair_and_all_else_needs() -> None:
     }
 
     assert granted(shipped) == {*needed, *listed, *policies, *once}
+
+
+def test_the_role_for_recoveries_is_what_they_need_beyond_a_repair() -> None:
+    recover, repair = (
+        granted(yaml.safe_load((ROOT / "deploy" / "rbac" / name).read_text(encoding="utf-8")))
+        for name in ("recover.yaml", "repair.yaml")
+    )
+
+    assert recover == set(rights(plugin.info(), Capability.RECOVER)) - repair
+    assert {Right(verb, CLUSTERS.group, CLUSTERS.plural) for verb in ("create", "delete")} <= recover
 
 
 def test_the_role_for_drills_is_what_a_scratch_server_takes() -> None:

@@ -95,6 +95,34 @@ def test_two_releases_for_one_namespace_each_share_no_object_and_refer_to_their_
     assert policy["repositories"] == ["local-backups-in-shop"]
 
 
+def test_the_role_for_recoveries_is_bound_only_in_the_namespaces_that_are_named() -> None:
+    def bound(values: str) -> list[tuple[str, str, str, Any]]:
+        return [
+            (kind, namespace, body["roleRef"]["name"], body["subjects"])
+            for (kind, namespace, _), body in chart("--set", values, namespace="db").items()
+            if "recover" in body.get("roleRef", {}).get("name", "")
+        ]
+
+    jobs = [{"kind": "ServiceAccount", "name": "hasteward-run", "namespace": "db"}]
+    assert bound("scope=cluster") == bound("recoverNamespaces=null") == []
+    assert bound("recoverNamespaces={a,b}") == [
+        ("RoleBinding", namespace, "hasteward-recover", jobs) for namespace in "ab"
+    ]
+    assert bound("scope=namespace,recoverNamespaces={db}") == [
+        ("RoleBinding", "db", "hasteward-recover-in-db", jobs)
+    ]
+    with pytest.raises(AssertionError, match="the operator does not work in shop"):
+        bound("scope=namespace,recoverNamespaces={shop}")
+
+
+def test_a_policy_without_dumps_needs_no_repository() -> None:
+    values = "repository.enabled=false,policy.spec.method=native,policy.spec.nativeVerifySchedule=@weekly"
+
+    spec = objects.policy(chart("--set", values)["BackupPolicy", "", "default"])
+
+    assert (spec.repositories, spec.native_verify_schedule) == ((), "@weekly")
+
+
 def test_the_values_reach_the_objects(tmp_path: Path) -> None:
     shared = {
         "imagePullSecrets": [{"name": "registry"}],

@@ -55,7 +55,8 @@ spec:
             - spec
           properties:
             spec:
-              description: Restore a backup into the cluster, or undo a restore. What is replaced is kept.
+              description: Restore a backup or a past moment into the cluster, or undo a restore. What is replaced
+                is kept.
               type: object
               required:
                 - cluster
@@ -86,6 +87,16 @@ spec:
                   default: latest
                   maxLength: 600
                   pattern: ^([0-9a-f]{4,64}|latest|latest-verified)?$
+                at:
+                  description: Recover the data of this moment from the cluster's own logs, instead of a backup.
+                    A time with its zone, such as 2026-12-29T14:31:00+01:00.
+                  type: string
+                  pattern: ^[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}(:[0-9]{2}(\.[0-9]{1,6})?)?(Z|[+-][0-9]{2}:[0-9]{2})$
+                before:
+                  description: The same for the moment before the transaction with this id of hasteward get changes.
+                  type: string
+                  maxLength: 255
+                  pattern: ^[^\x00-\x1f\x7f]+$
                 fromCluster:
                   description: Restore a backup of this other cluster, given as [ENGINE/]NAMESPACE/CLUSTER. One
                     of another namespace must name this one in its annotation restore-to.
@@ -221,7 +232,7 @@ spec:
                       description: The full id of its manifest.
                       type: string
                 token:
-                  description: A digest of this object's UID, the target, the snapshot and what is replaced.
+                  description: A digest of this object's UID, the target, the snapshot or moment and what is replaced.
                   type: string
                 run:
                   description: The id of the run, written before it changes any live data.
@@ -236,5 +247,16 @@ spec:
                   type: array
                   items:
                     type: string
+                lastCommit:
+                  description: The newest transaction in the recovered data.
+                  type: string
+                  format: date-time
+                lastCommitPosition:
+                  description: Its position in the database's logs.
+                  type: string
+                expires:
+                  description: From when a prune removes the recovered snapshot.
+                  type: string
+                  format: date-time
       subresources:
         status: {}

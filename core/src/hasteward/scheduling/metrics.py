@@ -54,7 +54,8 @@ FAMILIES = (
     Family(
         "promise_broken_seconds",
         "How long a promise of a policy has been due or broken; absent while it is kept. `promise` is backup,"
-        " native, copy, verify, prune, check, gap, policy or status, and `obstacle` the code of the cause.",
+        " native, copy, verify, native-verify, prune, check, gap, policy or status, and `obstacle` the code"
+        " of the cause.",
         (*_CLUSTER, "promise", "repository", "obstacle"),
         _AGE,
     ),
@@ -74,6 +75,8 @@ FAMILIES = (
         "backup_overdue_seconds", "How long a backup has been overdue; absent if none is.", _CLUSTER, _AGE
     ),
     Family("verify_total", "Test restores that have ended.", (*_CLUSTER, "status"), _COUNTER),
+    Family("native_verify_total", "Native verifies that have ended.", (*_CLUSTER, "status"), _COUNTER),
+    Family("native_verified_age_seconds", "Time since the last successful native verify.", _CLUSTER, _AGE),
     Family("triage_last_run_timestamp", "When triage last ran.", _CLUSTER),
     Family("triage_healthy_instances", "The number of healthy members.", _CLUSTER),
     Family("triage_total_instances", "The number of members.", _CLUSTER),
@@ -190,6 +193,12 @@ class Metrics:
             if succeeded:
                 self._newer(_subject(cluster), "backup_verified_age_seconds", at)
 
+    def native_verify_ended(self, cluster: ClusterRef, *, succeeded: bool, at: datetime) -> None:
+        """A test recovery from the database's own logs has ended."""
+        with self._lock:
+            self._count(_subject(cluster), "native_verify_total", _status(succeeded=succeeded))
+        self.set_times(cluster, native_verified=at if succeeded else None)
+
     def repair_ended(self, cluster: ClusterRef, *, succeeded: bool, at: datetime) -> None:
         """A repair has ended."""
         with self._lock:
@@ -217,6 +226,7 @@ class Metrics:
         proven: datetime | None = None,
         verified: datetime | None = None,
         native: datetime | None = None,
+        native_verified: datetime | None = None,
         repaired: datetime | None = None,
     ) -> None:
         """Set the times of the last successes without counting them, for example from annotations after a
@@ -227,6 +237,7 @@ class Metrics:
                 ("backup_proven_age_seconds", proven),
                 ("backup_verified_age_seconds", verified),
                 ("backup_native_age_seconds", native),
+                ("native_verified_age_seconds", native_verified),
                 ("repair_last_timestamp", repaired),
             ):
                 if at is not None:

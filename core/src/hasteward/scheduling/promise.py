@@ -37,6 +37,8 @@ class TaskKind(StrEnum):
     NATIVE = "native"
     COPY = "copy"
     VERIFY = "verify"
+    #: a recovery from the logs that the database keeps; it says nothing about the dumps
+    NATIVE_VERIFY = "native-verify"
     PRUNE = "prune"
     CHECK = "check"
     #: count the backups of a repository, and check that it can be opened

@@ -1,8 +1,8 @@
 """Decide which of the due tasks may start.
 
 - The most urgent kind starts first, and within a kind the task that has been due for longest.
-- Each cluster has one task at a time, except that a copy or verify, which can take hours, only uses the
-  repository. A prune or check uses its repository exclusively.
+- Each cluster has one task at a time, except that a copy or verify, which can take hours, runs beside
+  it. A prune or check uses its repository exclusively.
 - If a task must wait for a cluster or repository, no task behind it may use that either. A task that has
   waited for an hour starts before all others, except restores, their plans and repairs. So every task
   starts at some time.
@@ -33,8 +33,8 @@ from hasteward.scheduling.timers import Timers
 MAX_WAIT = timedelta(hours=1)
 _URGENT = (TaskKind.RESTORE, TaskKind.REPAIR, TaskKind.PLAN)
 _EXCLUSIVE = frozenset({TaskKind.PRUNE, TaskKind.CHECK})
-#: these do not use the cluster itself
-_BESIDE = frozenset({TaskKind.COPY, TaskKind.VERIFY})
+#: these do not take the cluster's Lease
+_BESIDE = frozenset({TaskKind.COPY, TaskKind.VERIFY, TaskKind.NATIVE_VERIFY})
 #: retried after every error
 _BACKUPS = frozenset({TaskKind.BACKUP, TaskKind.NATIVE, TaskKind.COPY})
 #: the exit codes of errors that may be temporary; None if the task was killed or its node was lost

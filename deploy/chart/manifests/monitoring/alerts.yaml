@@ -7,7 +7,7 @@ groups:
       - alert: HastewardTaskOverdue
         expr: >-
           max by (engine, namespace, cluster, promise, repository, obstacle)
-          (hasteward_promise_broken_seconds{promise=~"backup|native|copy|verify"})
+          (hasteward_promise_broken_seconds{promise=~"backup|native|copy|verify|native-verify"})
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.namespace }}/{{ $labels.cluster }}: no {{ $labels.promise }} has succeeded in time ({{ $labels.obstacle }})"
@@ -145,7 +145,7 @@ groups:
       - alert: HastewardNeedsAttention
         expr: >-
           max by (engine, namespace, cluster, repository, about, code) (
-          hasteward_needs_attention{about!~"health|policy|status|repository|backup|native|copy|verify|prune|check",
+          hasteward_needs_attention{about!~"health|policy|status|repository|backup|native|copy|verify|native-verify|prune|check",
           code!~"backup.shrunk|backup.incomplete"}
           or hasteward_needs_attention{code="status.unlisted"})
         for: 5m

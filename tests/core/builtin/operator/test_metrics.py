@@ -34,6 +34,8 @@ def everything() -> tuple[Metrics, VirtualClock]:
     metrics.backup_ended(PG, "s3", succeeded=True, at=now, seconds=12.5, size=1000)
     metrics.backup_ended(PG, "s3", succeeded=False, at=now)
     metrics.verify_ended(PG, succeeded=True, at=now)
+    metrics.native_verify_ended(PG, succeeded=True, at=now - timedelta(minutes=1))
+    metrics.native_verify_ended(PG, succeeded=False, at=now)
     metrics.repair_ended(PG, succeeded=False, at=now)
     metrics.triaged(PG, "unhealthy", healthy=2, total=3, at=now)
     metrics.set_times(PG, native=now - timedelta(hours=1), proven=now - timedelta(days=1))
@@ -69,6 +71,9 @@ def test_every_metric_can_be_set() -> None:
         f"backup_overdue_seconds{{{WHERE}}}": 310,
         f'verify_total{{{WHERE},status="success"}}': 1,
         f'verify_total{{{WHERE},status="failure"}}': 0,
+        f"native_verified_age_seconds{{{WHERE}}}": 70,
+        f'native_verify_total{{{WHERE},status="success"}}': 1,
+        f'native_verify_total{{{WHERE},status="failure"}}': 1,
         f'repair_total{{{WHERE},status="success"}}': 0,
         f'repair_total{{{WHERE},status="failure"}}': 1,
         f"repair_last_timestamp{{{WHERE}}}": then,

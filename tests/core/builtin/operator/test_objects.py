@@ -10,11 +10,12 @@ import json
 import shlex
 from collections.abc import Callable
 from contextlib import suppress
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
 import pytest
-from fast_operator import NAMESPACE, FastOperator, Fate
+from fast_operator import NAMESPACE, START, FastOperator, Fate
 
 from hasteward.app.document import stamp
 from hasteward.app.summary import parse
@@ -33,7 +34,9 @@ from hasteward.testing.faults import Killed
 from hasteward.testing.toy.engine import BOXES
 from hasteward.testing.toy.servers import END
 
-GOOD, BAD, THEIRS = (b"orders %d\n" % number + END for number in range(3))
+GOOD, BAD, THEIRS, LOGGED = (b"orders %d\n" % number + END for number in range(4))
+#: after the commit of `LOGGED`, and before that of `BAD`
+MOMENT = "2026-03-01T13:05:30+01:00"
 OTHER = ClusterRef("toy", "prod", "shop")
 
 
@@ -51,6 +54,7 @@ class Site(FastOperator):
         super().__init__(**spec)
         self.servers, self.fate = self.toy.servers, self._run
         self.toy.toy.gives_up = ("database box (1 MiB)",)
+        self.toy.toy.log = {START + timedelta(minutes=5): LOGGED, START + timedelta(minutes=6): BAD}
         self.api.on_call = lambda _: self._meet()
         self.servers.on_run = self._program
         secret = {"metadata": {"name": "restic", "namespace": NAMESPACE}}
@@ -374,6 +378,124 @@ def test_deleting_the_object_stops_a_restore_that_is_still_loading(site: Site) -
     assert (len(site.started(TaskKind.RESTORE)), site.servers.live) == (1, BAD)
 
 
+# -- points in time --------------------------------------------------------------------------------------
+
+
+@pytest.mark.parametrize("spec", [{"at": MOMENT}, {"at": "2026-03-01 12:05Z"}, {"before": "2"}])
+def test_a_moment_is_planned_confirmed_named_and_undone(site: Site, spec: Json) -> None:
+    planned = site.done(RESTORES, "back", snapshot="latest", **spec)  # the default of the API server
+    assert (planned["phase"], "snapshot" in planned, site.servers.live) == (
+        "AwaitingConfirmation",
+        False,
+        BAD,
+    )
+
+    done = site.confirm("back")
+
+    (stored,) = (found for found in site.toy.repository.snapshots() if found.tags.type == "recovered")
+    assert (done["phase"], done["snapshot"], site.servers.live) == ("Succeeded", stored.id[:16], LOGGED)
+    assert (done["lastCommit"], done["lastCommitPosition"]) == ("2026-03-01T12:05:00Z", "commit 1")
+    assert done["expires"] == done["startTime"].replace("03-01", "03-08")
+    assert done["message"].endswith("was restored: box; its last commit is of 2026-03-01T12:05:00Z")
+    site.done(RESTORES, "undo", undo=done["run"])
+    assert (site.confirm("undo")["phase"], site.servers.live) == ("Succeeded", BAD)
+
+
+def test_a_recovered_snapshot_is_no_backup_and_not_for_another_tenant(site: Site) -> None:
+    def counted() -> list[object]:
+        objects = site.api.get(BOXES, "db", "box"), site.api.get(REPOSITORIES, "", "near")
+        return [*objects, site.metric("backup_total"), site.metric("backup_last_success_timestamp")]
+
+    site.neighbour()
+    before = counted()
+    recovered = site.done(RESTORES, "copy", at=MOMENT, databases=["box"], **{"as": "copy"})["snapshot"]
+
+    assert (site.toy.read("copy", ""), counted()) == (LOGGED, before)
+    assert site.done(RESTORES, "latest")["snapshot"] == site.snapshot
+    assert site.done(RESTORES, "again", snapshot=recovered)["phase"] == "AwaitingConfirmation"
+    theirs = site.done(RESTORES, "theirs", "prod", cluster="shop", snapshot=recovered)
+    assert theirs["message"] == "the repository holds no such backup of the source"
+
+
+@pytest.mark.parametrize(("first", "second"), [(MOMENT, "2026-03-01T12:06Z"), (MOMENT, None), (None, MOMENT)])
+def test_a_token_confirms_no_other_moment(site: Site, first: str | None, second: str | None) -> None:
+    site.edit("back", confirm=site.done(RESTORES, "back", at=first)["token"], at=second)
+
+    assert (reason(site.state("back")), site.swaps) == (("Failed", "PlanChanged"), 0)
+
+
+def test_a_moment_outside_the_logs_names_the_own_nearest_backup_as_a_field(site: Site) -> None:
+    site.neighbour()
+    site.toy.toy.log = {}
+
+    failed = site.done(RESTORES, "back", at=stamp(site.clock.now()))
+
+    assert reason(failed) == ("Failed", "PlanFailed")
+    assert failed["message"].split("; hint: ")[1:] == [
+        "choose a later one",
+        f"to restore that backup: a DatabaseRestore with `snapshot: {site.snapshot[:8]}`",
+    ]
+    site.edit("back", at=None, snapshot=site.snapshot[:8])
+    assert site.state("back")["phase"] == "AwaitingConfirmation"
+
+
+def test_a_flag_in_the_hint_of_a_recovery_is_not_offered_as_a_field(site: Site) -> None:
+    site.fate = lambda *_: Fate(1, ExitCode.REFUSED, "recovery.unlogged", "rows are lost", hint="add --force")
+
+    message = site.done(RESTORES, "back", at=MOMENT)["message"]
+
+    assert message == "rows are lost; hint: on the command line: add --force"
+
+
+def test_an_object_that_is_deleted_while_it_recovers_replaces_nothing(site: Site) -> None:
+    def delete(call: str) -> None:
+        if call == "save":
+            with suppress(KeyError):
+                site.api.remove(RESTORES, "db", "back")
+
+    site.done(RESTORES, "back", at=MOMENT)
+    site.toy.repository.on_call = delete
+
+    with pytest.raises(ApiNotFound):
+        site.confirm("back")
+
+    assert (json.loads(site.summary.read_text())["error"], site.servers.live) == ("object.ended", BAD)
+
+
+@pytest.mark.parametrize(
+    "spec",
+    [
+        *({"at": text} for text in ("", "14:31", "2026-03-01T12:05:00", "10 minutes ago")),
+        {"before": ""},
+        {"at": MOMENT, "before": "2"},
+        {"at": MOMENT, "snapshot": "latest-verified"},
+        {"at": MOMENT, "fromCluster": "prod/shop"},
+        {"before": "2", "undo": "latest"},
+    ],
+    ids=str,
+)
+def test_an_ambiguous_moment_or_a_second_source_is_invalid(site: Site, spec: Json) -> None:
+    assert reason(site.done(RESTORES, "back", **spec)) == ("Failed", "Invalid")
+
+
+@pytest.mark.parametrize(
+    "at", ["2026-02-30T12:00Z", "2026-03-01T12:00+99:00", "0001-01-01T00:00+01:00", "2999-01-01T00:00Z"]
+)
+def test_a_moment_that_never_was_fails_its_plan(site: Site, at: str) -> None:
+    assert reason(site.done(RESTORES, "back", at=at)) == ("Failed", "PlanFailed")
+    assert json.loads(site.summary.read_text())["exitCode"] in {ExitCode.INVALID, ExitCode.REFUSED}
+
+
+def test_the_job_of_a_native_verify_recovers_without_a_repository(site: Site) -> None:
+    site.policy(nativeVerifySchedule="*/5 * * * *", repositories=[])
+    site.wait(5)
+    site.toy.toy.log = {}
+    site.wait(5)
+
+    assert "its last commit is of 2026-03-01T12:06:00Z" in site.events("NativeVerifySucceeded")[0]
+    assert [(row.about, row.code) for row in site.status().reasons] == [("native-verify", "recovery.window")]
+
+
 # -- exactly once ----------------------------------------------------------------------------------------
 
 
@@ -401,11 +523,14 @@ def again(site: Site) -> None:
     site.servers.live, site.swaps = BAD, 0
 
 
-def test_a_pod_that_is_killed_anywhere_swaps_at_most_once_and_the_status_is_true(site: Site) -> None:
-    ends = []
+@pytest.mark.parametrize("spec", [{}, pytest.param({"at": MOMENT}, marks=pytest.mark.wide)])
+def test_a_pod_that_is_killed_anywhere_swaps_at_most_once_and_the_status_is_true(
+    site: Site, spec: Json
+) -> None:
+    site.toy.toy.log, ends = {START: GOOD}, []
     for nth in itertools.count(1):
         again(site)
-        site.done(RESTORES, "back")
+        site.done(RESTORES, "back", **spec)
         site.in_pod = kill = At(nth, die, stays=True)
         status = site.confirm("back")
         if kill.left > 0:
@@ -449,8 +574,9 @@ def test_whatever_happens_to_the_operator_at_any_request_it_runs_exactly_once(
     assert nth > 20
 
 
-def test_a_second_pod_of_the_same_job_does_nothing(site: Site) -> None:
-    site.done(RESTORES, "back")
+@pytest.mark.parametrize("spec", [{}, {"at": MOMENT}])
+def test_a_second_pod_of_the_same_job_does_nothing(site: Site, spec: Json) -> None:
+    site.done(RESTORES, "back", **spec)
     site.confirm("back")
 
     assert (site.pod(site.jobs[-1]), site.swaps) == (21, 1)

@@ -5,13 +5,16 @@ from __future__ import annotations
 import json
 import subprocess
 from collections.abc import Callable, Iterator
+from datetime import datetime
 from pathlib import Path
 from typing import Any
 
 import pytest
 
 from hasteward.builtin.operator.policies.kinds import GROUP, VERSION
+from hasteward_lab import rights
 from hasteward_lab.lab import Lab
+from hasteward_lab.postgres.archived import archive_folder, archived_lab
 from hasteward_lab.state import LabError
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(900)]
@@ -61,24 +64,28 @@ class Tenant:
         return int(self.sql("SELECT count(*) FROM pg_database WHERE datname LIKE 'hasteward_old_%'"))
 
 
+def installed(lab: Lab) -> Tenant:
+    """The operator, a policy, and the table `orders` with three rows."""
+    tenant, here = Tenant(lab), ("-n", lab.namespace)
+    policy = {"apiVersion": f"{GROUP}/{VERSION}", "kind": "BackupPolicy", "metadata": {"name": "default"}}
+    tenant.admin("apply", "--server-side", "-k", str(DEPLOY / "operator"))
+    tenant.admin("create", "secret", "generic", "restic-password", *OWN, "--from-literal=password=x")
+    tenant.admin("apply", "--server-side", "-k", str(DEPLOY / "repository"))
+    spec = {"repositories": ["local-backups"], "pruneSchedule": ""}
+    tenant.admin("create", "-f", "-", stdin=json.dumps(policy | {"spec": spec}))
+    tenant.admin("annotate", "clusters.postgresql.cnpg.io", lab.cluster, *here, f"{GROUP}/policy=default")
+    for role in ("hasteward-tenant-backup", "hasteward-tenant-restore"):
+        account = f"--serviceaccount={lab.namespace}:hasteward-view"
+        tenant.admin("create", "rolebinding", role, *here, f"--clusterrole={role}", account)
+    tenant.sql("CREATE TABLE orders AS SELECT generate_series(1, 3) AS id; ALTER TABLE orders OWNER TO app")
+    return tenant
+
+
 @pytest.fixture(scope="module")
 def tenant() -> Iterator[Tenant]:
     """The database has a backup, in which `orders` has three rows."""
     with Lab.up(members=1) as lab:
-        tenant, here = Tenant(lab), ("-n", lab.namespace)
-        policy = {"apiVersion": f"{GROUP}/{VERSION}", "kind": "BackupPolicy", "metadata": {"name": "default"}}
-        tenant.admin("apply", "--server-side", "-k", str(DEPLOY / "operator"))
-        tenant.admin("create", "secret", "generic", "restic-password", *OWN, "--from-literal=password=x")
-        tenant.admin("apply", "--server-side", "-k", str(DEPLOY / "repository"))
-        spec = {"repositories": ["local-backups"], "pruneSchedule": ""}
-        tenant.admin("create", "-f", "-", stdin=json.dumps(policy | {"spec": spec}))
-        tenant.admin("annotate", "clusters.postgresql.cnpg.io", lab.cluster, *here, f"{GROUP}/policy=default")
-        for role in ("hasteward-tenant-backup", "hasteward-tenant-restore"):
-            account = f"--serviceaccount={lab.namespace}:hasteward-view"
-            tenant.admin("create", "rolebinding", role, *here, f"--clusterrole={role}", account)
-        tenant.sql(
-            "CREATE TABLE orders AS SELECT generate_series(1, 3) AS id; ALTER TABLE orders OWNER TO app"
-        )
+        tenant = installed(lab)
         tenant.create("DatabaseBackup", "first")
         tenant.until("first", "Succeeded", plural="databasebackups")
         yield tenant
@@ -165,3 +172,63 @@ def test_killed_at_a_step_it_swaps_once_or_says_that_it_may_have(
     else:
         assert (victim, "may be live" in status["message"]) == ("job", True), status
         assert end in {(0, "0"), (1, "3")}
+
+
+@pytest.fixture
+def archived() -> Iterator[Tenant]:
+    with archived_lab(plugin=True) as lab:
+        tenant = installed(lab)
+        tenant.admin("wait", *OWN, "jobs", "--all", "--for=condition=Complete", "--timeout=300s")
+        yield tenant
+
+
+def allow_recoveries(tenant: Tenant) -> None:
+    """By the command in the role's own file."""
+    command = (DEPLOY / "rbac/recover.yaml").read_text().partition("kubectl ")[2].splitlines()[0]
+    tenant.admin(*command.split())
+
+
+def clusters(tenant: Tenant) -> list[str]:
+    names = "-o=jsonpath={.items[*].metadata.name}"
+    return tenant.admin("get", "clusters.postgresql.cnpg.io", "-A", names).split()
+
+
+@pytest.mark.long
+def test_a_tenant_restores_a_moment_with_the_role_for_that_and_uses_all_of_it(archived: Tenant) -> None:
+    tenant, lab = archived, archived.lab
+    moment = datetime.fromisoformat(tenant.sql("SELECT clock_timestamp()"))
+    tenant.sql("DROP TABLE orders")
+    tenant.create("DatabaseRestore", "early", databases=["app"], at=moment.isoformat())
+    assert "needs the role hasteward-recover in db" in tenant.until("early", "Failed")["message"]
+    allow_recoveries(tenant)
+
+    tenant.create("DatabaseRestore", "back", databases=["app"], at=moment.isoformat())
+    tenant.confirm("back")
+    done = tenant.until("back", "Succeeded")
+
+    assert (tenant.sql("SELECT count(*) FROM orders"), tenant.swaps(), clusters(tenant)) == ("3", 1, ["pg"])
+    assert datetime.fromisoformat(done["lastCommit"]) <= moment < datetime.fromisoformat(done["expires"])
+    assert done.keys() >= {"snapshot", "lastCommitPosition"}
+    there = [row for row in lab.audit() if row["namespace"] == lab.namespace]
+    repair, recover = (rights.granted(DEPLOY / "rbac", role) for role in ("repair", "recover"))
+    assert rights.used(there, "run") - repair == recover
+
+
+@pytest.mark.long
+def test_a_native_verify_outlives_its_pod_and_no_policy_takes_its_scratch_cluster(archived: Tenant) -> None:
+    tenant, lab = archived, archived.lab
+    allow_recoveries(tenant)
+    (hold := archive_folder(lab) / "hold").touch()
+    change = {"spec": {"repositories": None, "nativeVerifySchedule": "* * * * *"}}
+    tenant.admin("patch", "backuppolicy", "default", "--type=merge", "-p", json.dumps(change))
+    lab.wait(lambda: len(clusters(tenant)) == 2, 300)
+    (first,) = set(clusters(tenant)) - {"pg"}
+
+    tenant.admin("delete", "pod", *OWN, *running(tenant, "native-verify-"))
+    lab.wait(lambda: first not in clusters(tenant), 120)
+    hold.unlink()
+
+    lab.wait(lambda: f"{GROUP}/last-native-verify" in lab.cluster_object()["metadata"]["annotations"], 400)
+    assert f"{GROUP}/last-verify" not in lab.cluster_object()["metadata"]["annotations"]
+    touched = {row["name"] for row in lab.audit() if row["user"].endswith(":hasteward-operator")}
+    assert ("pg" in touched, first in touched) == (True, False)

@@ -32,6 +32,7 @@ POLICY: dict[TaskKind, dict[str, Any]] = {
     TaskKind.NATIVE: {"backupSchedule": OFTEN, "method": "native"},
     TaskKind.COPY: {"backupSchedule": OFTEN, "copyTo": ["far"]},
     TaskKind.VERIFY: {"verifySchedule": OFTEN},
+    TaskKind.NATIVE_VERIFY: {"nativeVerifySchedule": OFTEN, "repositories": []},
     TaskKind.PRUNE: {"pruneSchedule": OFTEN},
     TaskKind.CHECK: {"checkSchedule": OFTEN},
 }
@@ -134,6 +135,7 @@ OBSTACLES = {
 #: a native backup uses no repository; a restarted operator knows a cluster only by the cluster's own Jobs
 NOT_APPLICABLE = {
     ("repository-deleted", TaskKind.NATIVE),
+    ("repository-deleted", TaskKind.NATIVE_VERIFY),
     *itertools.product(
         ("annotations-gone-while-down", "operator-blind-to-clusters"), (TaskKind.PRUNE, TaskKind.CHECK)
     ),
@@ -153,7 +155,7 @@ def cell(name: str, kind: TaskKind) -> dict[str, Any]:
     assert status.status is ExitCode.UNHEALTHY, kind
     assert [one for one in status.broken if obstacle.named in one.message], (kind, status.broken)
     if obstacle.named != UNRECORDED:
-        reasons = ("ProtectionLost", "StatusNotWritten", f"{kind.capitalize()}Overdue")
+        reasons = ("ProtectionLost", "StatusNotWritten", f"{kind.title().replace('-', '')}Overdue")
         assert [text for one in reasons for text in site.events(one) if obstacle.named in text], kind
     if name != "operator-dead":
         site.restart()

@@ -24,6 +24,7 @@ from hasteward.builtin.operator.outcomes import (
     EventText,
     annotations_of,
     backup_days,
+    camel_case,
     event_of,
     recent_backups,
     triage_report,
@@ -62,7 +63,7 @@ _EVENTS = {POLICY: "ProtectionLost", STATUS: "StatusNotWritten", GAP: "BackupGap
 
 
 def _event(reason: Reason) -> EventText:
-    name = _EVENTS.get(reason.promise, f"{reason.promise.capitalize()}Overdue")
+    name = _EVENTS.get(reason.promise, f"{camel_case(reason.promise)}Overdue")
     command = f"   [{reason.next}]" if reason.promise == SPACE else ""
     return EventText(name, with_hint(reason.text, reason.hint) + command, warning=True)
 
@@ -146,6 +147,7 @@ class Announcer:
             proven=annotated_time(found, LAST[TaskKind.BACKUP]),
             native=annotated_time(found, LAST[TaskKind.NATIVE]),
             verified=annotated_time(found, LAST[TaskKind.VERIFY]),
+            native_verified=annotated_time(found, LAST[TaskKind.NATIVE_VERIFY]),
             repaired=annotated_time(found, LAST[TaskKind.REPAIR]),
         )
         if not managed.policy.active:
@@ -426,6 +428,8 @@ class Announcer:
             self._metrics.set_times(cluster, native=ended)
         elif task.kind is TaskKind.VERIFY:
             self._metrics.verify_ended(cluster, succeeded=succeeded, at=ended)
+        elif task.kind is TaskKind.NATIVE_VERIFY:
+            self._metrics.native_verify_ended(cluster, succeeded=succeeded, at=ended)
         elif task.kind is TaskKind.REPAIR:
             self._metrics.repair_ended(cluster, succeeded=succeeded, at=ended)
 

@@ -72,7 +72,7 @@ class Ledger:
         #: the outcomes of clusters that could not be listed yet
         self._unapplied: dict[Subject, list[tuple[Task, Outcome]]] = {}
         #: verifies that wait for the first backup
-        self._held: dict[Subject, Task] = {}
+        self._held: dict[Subject, dict[Promise, Task]] = {}
 
     def mark(self, *subjects: Subject) -> None:
         """Judge these in the next review, because something about them has changed."""
@@ -81,7 +81,7 @@ class Ledger:
     def put(self, task: Task) -> None:
         """Queue a task that is due."""
         if self._awaits_backup(task.subject, task.promise):
-            self._held[task.subject] = task
+            self._held.setdefault(task.subject, {})[task.promise] = task
         else:
             self._queue.put(task)
             self.mark(task.subject)
@@ -124,7 +124,7 @@ class Ledger:
             record = replace(record, gaps=gaps_of(facts), baseline=str(facts.get("baseline", "")))
         seconds = (outcome.ended - min(begun, outcome.begun)).total_seconds()
         records[task.promise] = record.after_success(ended, seconds, due)
-        if (held := self._held.pop(task.subject, None)) and self._timetable.contains(held):
+        for held in filter(self._timetable.contains, self._held.pop(task.subject, {}).values()):
             self.put(held)
         return True
 

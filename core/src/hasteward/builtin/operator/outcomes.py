@@ -102,11 +102,16 @@ def triage_report(data: TriageData | None) -> str | None:
 
 def event_of(task: Task, outcome: Outcome, command: Sequence[str]) -> EventText:
     """The Event for an outcome. It ends with the command that does the same as the task."""
-    kind, shown = task.kind.capitalize(), shlex.join(command)
+    kind, shown = camel_case(task.kind), shlex.join(command)
     if outcome.succeeded:
         return EventText(f"{kind}Succeeded", f"{result_of(task, outcome)}   [{shown}]")
     text = with_hint(failure_of(task, outcome)[1], outcome.hint)
     return EventText(f"{kind}Failed", f"{text}   [{shown}]", warning=True)
+
+
+def camel_case(kind: str) -> str:
+    """A kind of task, as the reason of an Event has it."""
+    return kind.title().replace("-", "")
 
 
 def with_hint(text: str, hint: str) -> str:
@@ -142,7 +147,7 @@ def _listed(texts: object) -> str:
     return "; ".join(map(str, texts)) if isinstance(texts, list | tuple) else ""
 
 
-def result_of(task: Task, outcome: Outcome) -> str:
+def result_of(task: Task, outcome: Outcome) -> str:  # noqa: C901  a case for each kind
     """What a task has done that has succeeded."""
     facts: Mapping[str, object] = outcome.facts
     count = partial(number_in, facts)
@@ -165,13 +170,15 @@ def result_of(task: Task, outcome: Outcome) -> str:
             text = f"{counted(count('copied'), 'backup')} copied from {task.repository} to {task.target}"
         case TaskKind.VERIFY:
             text = f"{snapshot} was restored and compared: {facts.get('verdict')}"
+        case TaskKind.NATIVE_VERIFY:
+            text = "the data was recovered from the database's own logs, and read"
         case TaskKind.PRUNE:
             text = f"{counted(count('removed'), 'backup')} removed, {count('kept')} kept"
         case TaskKind.CHECK:
             text = "no damage found"
         case TaskKind.STATS:
             text = f"{counted(count('backups'), 'backup')}, {size(count('stored'))}"
-    return text
+    return f"{text}; its last commit is of {facts['lastCommit']}" if facts.get("lastCommit") else text
 
 
 def number_in(facts: Mapping[str, object], name: str) -> int:

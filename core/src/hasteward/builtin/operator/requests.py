@@ -14,6 +14,9 @@ from hasteward.plugins import Plugins
 from hasteward.ports.discovery import FoundCluster
 from hasteward.scheduling.tasks import Task, TaskKind
 
+#: the command of each native task, and the name of its setting --method
+_NATIVE = {TaskKind.NATIVE: ("backup", "method"), TaskKind.NATIVE_VERIFY: ("verify", "verify_method")}
+
 
 @dataclass(frozen=True, slots=True)
 class Requests:
@@ -74,8 +77,9 @@ class Requests:
             case TaskKind.RESTORE | TaskKind.PLAN:
                 command = "undo" if "undo" in task.values else "restore"
                 values |= task.values
-            case TaskKind.NATIVE:
-                command, values = "backup", {"method": "native"}
+            case TaskKind.NATIVE | TaskKind.NATIVE_VERIFY:
+                command, setting = _NATIVE[task.kind]
+                values = {setting: "native"}
             case TaskKind.REPAIR:
                 values["no_escrow"] = not task.repository
             case TaskKind.VERIFY:

@@ -37,7 +37,7 @@ class ClusterPolicyData(Result):
 
     `last_backup`, `last_native_backup` (made by the database's operator) and `last_verified` are annotations
     that hasteward's operator has written. `next_run` is when `next_command` is due, null if nothing is due or
-    it is not known. `problems` are invalid values.
+    it is not known. `problems` are invalid values. `last_native_verified` is of ``verify --method native``.
     """
 
     name: str = ""
@@ -51,15 +51,16 @@ class ClusterPolicyData(Result):
     next_command: str = ""
     problems: tuple[str, ...] = ()
     tasks: tuple[PolicyTaskData, ...] = ()
+    last_native_verified: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)
 class BrokenData(Result):
     """A broken promise of a policy. `cluster` is null if it is about `repository` alone.
 
-    `promise` is backup, native, copy, verify, prune or check; policy if the policy does not apply any more,
-    or only in part; status if the operator cannot write to the object; gap if the last backup has one.
-    `obstacle` is the code of the cause.
+    `promise` is backup, native, copy, verify, native-verify, prune or check; policy if the policy does not
+    apply any more, or only in part; status if the operator cannot write to the object; gap if the last backup
+    has one. `obstacle` is the code of the cause.
     """
 
     cluster: ClusterData | None
@@ -127,5 +128,7 @@ def _timetable(facts: Sequence[Scheduled]) -> ClusterPolicyData:
         return max((fact.last for fact in facts if fact.last and fact.command == command), default=None)
 
     due, command = min(((fact.due, fact.command) for fact in facts if fact.due), default=(None, ""))
-    times = ClusterPolicyData(last_backup=last("backup"), last_verified=last("verify"))
+    times = ClusterPolicyData(
+        last_backup=last("backup"), last_verified=last("verify"), last_native_verified=last("native-verify")
+    )
     return replace(times, managed=True, next_run=due, next_command=command)

@@ -166,13 +166,16 @@ def _planned(one: ClusterStatusData, now: datetime, *, wide: bool) -> tuple[str,
     policy = one.policy
     if policy is None:
         return ("-",) * (len(_PLANNED) + (2 if wide else 0))
-    past = [
-        "-" if time is None else moment(time) if wide else age((now - time).total_seconds())
-        for time in (policy.last_backup, policy.last_native_backup, policy.last_verified)
-    ]
-    if (native := past.pop(1)) != "-":
-        # a cluster with both dumps and native backups shows both times
-        past[0] = f"{native} (native)" if past[0] == "-" else f"{past[0]}, {native} (native)"
+
+    def last(of_dumps: datetime | None, native: datetime | None) -> str:
+        times = ((time, mark) for time, mark in ((of_dumps, ""), (native, " (native)")) if time)
+        texts = ((moment(time) if wide else age((now - time).total_seconds())) + mark for time, mark in times)
+        return ", ".join(texts) or "-"
+
+    past = (
+        last(policy.last_backup, policy.last_native_backup),
+        last(policy.last_verified, policy.last_native_verified),
+    )
     if policy.suspended:
         coming = "suspended"
     elif policy.next_run is None:

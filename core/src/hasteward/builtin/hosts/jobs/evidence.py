@@ -51,7 +51,7 @@ class JobRecord:
             again = shlex.join(["hasteward", "run", job.name, "--failed"])
             since = last.failing_since or last.begun
             yield FailedRun(
-                job.command, self.repository, last.error, cause, again, since, last.succeeded, last.hint
+                job.promise, self.repository, last.error, cause, again, since, last.succeeded, last.hint
             )
 
     def scheduled(self, *times: datetime | None, took: timedelta = timedelta()) -> Iterator[Scheduled]:
@@ -63,7 +63,7 @@ class JobRecord:
         if last and last.succeeded:
             took = max(took, last.succeeded - last.begun)  # with the jobs before it
         yield Scheduled(
-            job.command,
+            job.promise,
             self.repository,
             done,
             done and job.schedule.next(done),
@@ -132,7 +132,7 @@ class _Survey:
         name = contents.name if contents else planned.repository
         job, command = (
             JobRecord(planned, JobHistory(planned.key).last(), name, self._now),
-            planned.job.command,
+            planned.job.promise,
         )
         subject = scope.clusters[0] if planned.job.verb.about_cluster else name
         facts: list[Fact] = [*job.failure()]

@@ -51,6 +51,7 @@ class Job:
     hooks: HookPrograms | None = None
     explain: Callable[[Envelope], Iterable[str]] | None = None
     about: tuple[str, str, str] = ("", "", "")
+    verifies_natively: bool = False
 
     def __str__(self) -> str:
         return _title(self.name, self.command, self.cluster_name, self.repository_name)

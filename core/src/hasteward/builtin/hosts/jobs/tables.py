@@ -70,6 +70,12 @@ class _JobTable:
     limits: Limits
     programs: Mapping[Moment, tuple[str, ...]]
     hook_seconds: float
+    verifies_natively: bool = False
+
+    @property
+    def promise(self) -> str:
+        """What its runs count as."""
+        return "native-verify" if self.verifies_natively else self.command
 
 
 @dataclass(frozen=True, slots=True)
@@ -158,6 +164,9 @@ class Jobs:
         clusters = self._clusters_of(table) if NAME in verb.settings else []
         groups = [[one] for one in clusters] if verb.about_cluster else [clusters]
         repositories = self._repositories_of(table, chosen) if verb.opens_repository(chosen) else [None]
+        if job.verifies_natively and (self._repositories or "repositories" in table.values):
+            # logs may be replayed onto a dump, but one recovery tests them
+            repositories = self._repositories_of(table, chosen)[:1]
         for group in groups:
             for repository in repositories:
                 yield self._planned(job, group, repository)
@@ -179,7 +188,9 @@ class Jobs:
         # a plugin's command keeps an option that has the name of one of the job's own keys
         known = OWN | self._options(command, verb) | {"schedule": OWN["schedule"]}
         job = self._job(table, command, verb, table.resolved(known, referring))
-        return job, resolve_job(self._catalog.settings_of(command), job.options, os.environ, self._file)
+        chosen = resolve_job(self._catalog.settings_of(command), job.options, os.environ, self._file)
+        native = command == "verify" and chosen.text("verify_method") == "native"
+        return replace(job, verifies_natively=native), chosen
 
     def _options(self, command: str, verb: Command) -> dict[str, Setting]:
         """The settings of the command and of its engines that a job's table may have."""
@@ -250,6 +261,7 @@ class Jobs:
         names = [one.name or settings.text("cluster") for one in clusters]
         cluster = f"{len(names)} clusters" if len(names) > 1 else "".join(names)
         key = json.dumps([self.path, job.name, cluster if job.verb.about_cluster else "", place or ""])
+        key += job.promise if job.verifies_natively else ""  # its history is not that of the dumps' drills
         digest = hashlib.sha256(key.encode()).hexdigest()[:32]
         return PlannedJob(job, clusters, settings, cluster, place or "", digest)
 
@@ -294,6 +306,7 @@ class Jobs:
             hooks=hooks,
             explain=partial(explanation, text, complete, keys, again),
             about=(found[0].engine, found[0].namespace, found[0].name) if len(found) == 1 else ("", "", ""),
+            verifies_natively=job.verifies_natively,
         )
         return JobView(made, text, complete, keys)
 

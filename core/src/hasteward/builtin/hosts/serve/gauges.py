@@ -66,6 +66,7 @@ class Gauges:
     def ended(self, job: Job, answer: Envelope) -> None:
         """Count a job that has ended for a cluster."""
         kind, seconds, succeeded = kind_of(job.command), answer.duration_ms / 1000, answer.success
+        kind = TaskKind.NATIVE_VERIFY if job.verifies_natively else kind
         at = answer.timestamp + timedelta(seconds=seconds)
         self._metrics.task_ended(kind, succeeded=succeeded)
         self._stale = None
@@ -76,6 +77,8 @@ class Gauges:
             self._metrics.backup_ended(
                 cluster, job.repository_name, succeeded=succeeded, at=at, seconds=seconds, size=size
             )
+        elif job.verifies_natively:
+            self._metrics.native_verify_ended(cluster, succeeded=succeeded, at=at)
         elif job.command == TaskKind.VERIFY:
             self._metrics.verify_ended(cluster, succeeded=succeeded, at=at)
 
@@ -91,7 +94,7 @@ class Gauges:
             subject: Subject = one.repository
             with suppress(HastewardError):
                 subject = (one.job.verb.about_cluster and file.ref(one.clusters[0])) or subject
-            kind, last = kind_of(one.job.command), JobHistory(one.key).last() or JobAttempt(now, ExitCode.OK)
+            kind, last = kind_of(one.job.promise), JobHistory(one.key).last() or JobAttempt(now, ExitCode.OK)
             due = next_time(one.job.schedule, last, now)
             due = due and (last.failing_since or due)
             record = PromiseRecord(due, queued=due if one.key in busy else None, error=last.error)
@@ -100,7 +103,7 @@ class Gauges:
                 changing.add(subject)
             if isinstance(subject, ClusterRef):
                 names = {"backup": "proven" if one.repository else "native", "verify": "verified"}
-                name = names.get(one.job.command)
+                name = "native_verified" if one.job.verifies_natively else names.get(one.job.command)
                 self._metrics.set_times(subject, **({name: last.succeeded} if name else {}))
         for known in stored:
             facts[known.subject] += _beyond_history(known.facts, is_current=known.subject not in changing)

@@ -14,7 +14,7 @@ from pydantic import ConfigDict, Field, model_validator
 from pydantic.alias_generators import to_camel
 
 from hasteward.builtin.operator.policies.models import Conditions, Name, Part
-from hasteward.builtin.restore.command import AS, FROM_CLUSTER
+from hasteward.builtin.restore.command import AS, AT, BEFORE, FROM_CLUSTER
 from hasteward.cli.shared import SNAPSHOT, TABLE
 from hasteward.config.setting import Setting
 from hasteward.domain.option import Value
@@ -23,6 +23,8 @@ _LABEL = "[a-z0-9]([a-z0-9.-]*[a-z0-9])?"
 #: the name of a database or a table: no control characters
 _TEXT = r"[^\x00-\x1f\x7f]"
 _MAX_TEXT = 255
+#: with a date and a zone, so that the plan and the run read it as the same moment
+_TIME = r"[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}(:[0-9]{2}(\.[0-9]{1,6})?)?(Z|[+-][0-9]{2}:[0-9]{2})"
 
 
 def _setting(setting: Setting, form: str, more: str = "") -> Any:
@@ -63,7 +65,7 @@ class DatabaseBackupSpec(Spec):
 
 
 class DatabaseRestoreSpec(Spec):
-    """Restore a backup into the cluster, or undo a restore. What is replaced is kept."""
+    """Restore a backup or a past moment into the cluster, or undo a restore. What is replaced is kept."""
 
     repository: Name | None = Field(
         None,
@@ -71,6 +73,19 @@ class DatabaseRestoreSpec(Spec):
         " the first.",
     )
     snapshot: str = _setting(SNAPSHOT, "[0-9a-f]{4,64}|latest|latest-verified")
+    # never empty: a template with an unset variable would restore the latest backup
+    at: str | None = Field(
+        None,
+        pattern=f"^{_TIME}$",
+        description="Recover the data of this moment from the cluster's own logs, instead of a backup. A time"
+        " with its zone, such as 2026-12-29T14:31:00+01:00.",
+    )
+    before: str | None = Field(
+        None,
+        pattern=f"^{_TEXT}+$",
+        max_length=_MAX_TEXT,
+        description="The same for the moment before the transaction with this id of hasteward get changes.",
+    )
     from_cluster: str = _setting(
         FROM_CLUSTER,
         f"({_LABEL}/){{1,2}}{_LABEL}",
@@ -100,12 +115,25 @@ class DatabaseRestoreSpec(Spec):
             raise ValueError("undo excludes repository, snapshot, fromCluster, databases, table and as")
         return self
 
+    @model_validator(mode="after")
+    def _moment_is_the_only_source(self) -> Self:
+        snapshot = self.snapshot not in {"", SNAPSHOT.default}
+        if self.recovers and ((self.at and self.before) or snapshot or self.from_cluster or self.undo):
+            raise ValueError("at and before exclude each other, snapshot, fromCluster and undo")
+        return self
+
+    @property
+    def recovers(self) -> bool:
+        """Whether the data comes from the cluster's logs. Then only the run makes a snapshot."""
+        return bool(self.at or self.before)
+
     def values(self) -> dict[str, Value]:
         """The values for the settings of the command, by their names."""
         if self.undo:
             return {"undo": self.undo}
         texts = {SNAPSHOT: self.snapshot, FROM_CLUSTER: self.from_cluster, TABLE: self.table, AS: self.rename}
-        return {"database": self.databases} | {one.name: text for one, text in texts.items() if text}
+        given = {setting.name: text for setting, text in texts.items() if text}
+        return {"database": self.databases, AT.name: self.at, BEFORE.name: self.before, **given}
 
 
 class Status(Part):
@@ -154,8 +182,12 @@ class DatabaseRestoreStatus(Status):
 
     plan: PlanStatus | None = None
     token: str | None = Field(
-        None, description="A digest of this object's UID, the target, the snapshot and what is replaced."
+        None,
+        description="A digest of this object's UID, the target, the snapshot or moment and what is replaced.",
     )
     run: str | None = Field(None, description="The id of the run, written before it changes any live data.")
     restored: tuple[str, ...] = Field((), description="What is live now.")
     kept: tuple[str, ...] = Field((), description="Where the replaced data is.")
+    last_commit: datetime | None = Field(None, description="The newest transaction in the recovered data.")
+    last_commit_position: str | None = Field(None, description="Its position in the database's logs.")
+    expires: datetime | None = Field(None, description="From when a prune removes the recovered snapshot.")

@@ -10,7 +10,8 @@ life, and no edit counts once it has started.
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+import re
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 
@@ -34,6 +35,8 @@ Tasks = Mapping[Task, Outcome | None]
 _FINAL = (Phase.SUCCEEDED, Phase.FAILED)
 #: the fields of the status that a plan sets
 _PLANNED = ("plan", "token", "snapshot", "repository", "job")
+#: the facts of a run that are fields of the status
+_REPORTED = ("size", "restored", "kept", "lastCommit", "lastCommitPosition", "expires")
 _MAX_MESSAGE = 2000
 _ID_LENGTH = 64
 _GAP_REASONS = {SHRUNK: "Shrunk", "backup.incomplete": "Incomplete"}
@@ -137,10 +140,10 @@ def _restore(body: Json, spec: DatabaseRestoreSpec, run: Task, tasks: Tasks) -> 
     if spec.confirm != planned["token"] and (replaces or spec.undo or spec.confirm):
         return ObjectState(Phase.AWAITING, "AwaitingConfirmation", _request(body, spec, planned), planned)
     values = {**run.values, "confirm": planned["token"]}
-    if spec.snapshot in {"", "latest", "latest-verified"}:
+    if spec.snapshot in {"", "latest", "latest-verified"} and not spec.recovers:
         values["snapshot"] = planned.get("snapshot")  # a backup that was made since does not change the plan
     ids = _full_ids(planned["plan"])
-    if ids and ids["snapshot"].startswith(str(values["snapshot"])):
+    if ids and ids["snapshot"].startswith(str(values.get("snapshot"))):
         values |= ids
     state = _queued(replace(run, values=values), planned)
     # the status shows the plan before the run starts
@@ -188,7 +191,7 @@ def _started(body: Json, runs: Tasks) -> ObjectState:
     fields |= {name: stamp(time.replace(microsecond=0)) for name, time in times.items()}
     code, text = ("", result_of(task, outcome)) if outcome.succeeded else failure_of(task, outcome)
     if outcome.succeeded or code in SAVED_WITH_GAP:
-        fields |= {name: value for name in ("size", "restored", "kept") if (value := outcome.facts.get(name))}
+        fields |= {name: value for name in _REPORTED if (value := outcome.facts.get(name))}
         if gaps := gaps_of(outcome.facts):
             fields["gaps"] = [{"id": gap.id, "code": gap.code, "message": gap.text} for gap in gaps]
             text += "" if code else f", with a gap: {gaps[0].text}"
@@ -210,9 +213,20 @@ def _started(body: Json, runs: Tasks) -> ObjectState:
 def _failure(task: Task, outcome: Outcome) -> str:
     if outcome.succeeded:
         return f"the result of {task.name} is lost"
-    # the hints of other errors and of our own gates are about flags, which an object does not have
+    return with_hint(failure_of(task, outcome)[1], "\n".join(_hints(outcome))).rstrip(".")
+
+
+def _hints(outcome: Outcome) -> Iterator[str]:
+    """The hints of other errors and of our own gates are about flags, which an object does not have."""
     vetoed = outcome.status is ExitCode.REFUSED and not outcome.error.startswith("gate.")
-    return with_hint(failure_of(task, outcome)[1], outcome.hint if vetoed else "").rstrip(".")
+    of_recovery = outcome.error.startswith("recovery.")
+    for line in outcome.hint.splitlines():
+        if other := re.fullmatch(r"(to .*?): hasteward restore .* --snapshot (\w+)", line):
+            yield f"{other[1]}: a DatabaseRestore with `snapshot: {other[2]}`"
+        elif of_recovery and re.search(r"(^| )--\w", line) and "kubectl" not in line:
+            yield f"on the command line: {line}"
+        elif vetoed or of_recovery:
+            yield line
 
 
 def _named(task: Task, outcome: Outcome | None) -> Json:

@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from hasteward.ports.request import Access
 
 _COMMANDS = {TaskKind.BACKUP: "backup", TaskKind.NATIVE: "backup", TaskKind.VERIFY: "verify"}
+_COMMANDS |= {TaskKind.NATIVE_VERIFY: "native-verify"}
 
 
 def policies_for(run: Execution, access: Access, found: Sequence[FoundCluster]) -> Reading[Policies]:
@@ -67,6 +68,7 @@ def _with_times(data: ClusterPolicyData, found: FoundCluster) -> ClusterPolicyDa
         last_backup=annotated_time(found, "last-backup"),
         last_native_backup=annotated_time(found, "last-native-backup"),
         last_verified=annotated_time(found, "last-verify"),
+        last_native_verified=annotated_time(found, "last-native-verify"),
     )
 
 

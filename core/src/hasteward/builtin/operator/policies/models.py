@@ -155,6 +155,11 @@ class BackupPolicySpec(Part):
     verify_pull_secrets: Names = Field(
         (), description="The Secrets in that namespace with which the images of scratch servers are pulled."
     )
+    native_verify_schedule: Schedule = Field(
+        "",
+        description="When the backups and logs that the database's own operator keeps are recovered in a"
+        " scratch server; never if empty. It needs the role hasteward-recover in the cluster's namespace.",
+    )
     check_schedule: Schedule = Field(
         "", description="When the repositories are checked for damage; never if empty."
     )

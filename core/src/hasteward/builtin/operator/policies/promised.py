@@ -22,6 +22,8 @@ def promises(policy: ClusterPolicy) -> Iterator[tuple[Promise, Schedule | None]]
         yield from ((Promise(TaskKind.COPY, repositories[0], one), None) for one in policy.copy_to)
     if policy.verify and dumps and repositories:
         yield Promise(TaskKind.VERIFY, repositories[0]), policy.verify
+    if policy.native_verify:
+        yield Promise(TaskKind.NATIVE_VERIFY), policy.native_verify
     for one in policy.upkeep:
         if one.check:
             yield Promise(TaskKind.CHECK, one.repository), one.check

@@ -42,8 +42,14 @@ LAST = {
     TaskKind.BACKUP: "last-backup",
     TaskKind.NATIVE: "last-native-backup",
     TaskKind.VERIFY: "last-verify",
+    TaskKind.NATIVE_VERIFY: "last-native-verify",
     TaskKind.REPAIR: "last-repair",
 }
+#: the kind of backup that each kind of verify tests
+_TESTED = {TaskKind.VERIFY: TaskKind.BACKUP, TaskKind.NATIVE_VERIFY: TaskKind.NATIVE}
+#: A native verify is stored as a verify without a repository. An older release that met an unknown kind would
+#: drop all records of the cluster, with its open gaps.
+_NATIVE_VERIFY, _STORED_AS = Promise(TaskKind.NATIVE_VERIFY), Promise(TaskKind.VERIFY)
 _TIMES = ("due", "succeeded", "queued", "begun", "retry")
 #: anybody may edit an annotation; with values beyond these, times could not be computed
 _YEARS, _MAX_SECONDS = range(1970, 9000), 10**8
@@ -68,7 +74,8 @@ def policy_in_effect(
 def _invalid(policy: ClusterPolicy, problem: str) -> ClusterPolicy:
     """The policy of a cluster whose object is invalid. Its backups stay due and fail, so that alerts fire."""
     mode = Mode.TRIAGE if policy.mode is Mode.REPAIR else policy.mode
-    return replace(policy, mode=mode, triage=None, verify=None, problems=(*policy.problems, problem))
+    problems = (*policy.problems, problem)
+    return replace(policy, mode=mode, triage=None, verify=None, native_verify=None, problems=problems)
 
 
 def _supported(policy: ClusterPolicy, engine: Engine, found: FoundCluster) -> ClusterPolicy:
@@ -80,6 +87,8 @@ def _supported(policy: ClusterPolicy, engine: Engine, found: FoundCluster) -> Cl
         policy = replace(policy, triage=None)
     if isinstance(drill, Unsupported):
         policy = replace(policy, verify=None)
+    if isinstance(engine.info.capability(Capability.RECOVER), Unsupported):
+        policy = replace(policy, native_verify=None)
     if isinstance(heal, Unsupported) and policy.mode is Mode.REPAIR:
         problem = f"mode: {engine.info.name} clusters are only triaged: {heal.reason}"
         problems = (*policy.problems, problem) if policy.triage else policy.problems
@@ -89,13 +98,13 @@ def _supported(policy: ClusterPolicy, engine: Engine, found: FoundCluster) -> Cl
 
 def awaits_first_backup(promise: Promise, found: FoundCluster, policy: ClusterPolicy, known: Records) -> bool:
     """Whether it is a verify that has nothing to restore yet. It is not due before the first backup."""
-    backup = Promise(TaskKind.BACKUP, promise.repository)
-    if promise.kind is not TaskKind.VERIFY or backup not in dict(promises(policy)):
+    backup = Promise(_TESTED[promise.kind], promise.repository) if promise.kind in _TESTED else None
+    if backup is None or backup not in dict(promises(policy)):
         return False
     if known:
         return known.get(backup, PromiseRecord()).succeeded is None
     # earlier releases wrote no records
-    return annotated_time(found, LAST[TaskKind.BACKUP]) is None
+    return annotated_time(found, LAST[backup.kind]) is None
 
 
 def paused(records: Records, policy: ClusterPolicy | None) -> dict[Promise, PromiseRecord]:
@@ -132,9 +141,7 @@ def records_of(rows: Any) -> dict[Promise, PromiseRecord]:
     """The opposite of `rows_of`; none if the rows are invalid."""
     try:
         return {
-            Promise(
-                TaskKind(row["kind"]), str(row.get("repository", "")), str(row.get("target", ""))
-            ): PromiseRecord(
+            _promise(row): PromiseRecord(
                 **{name: _time(row[name]) for name in _TIMES if name in row},
                 seconds=min(abs(int(row["seconds"])), _MAX_SECONDS) if "seconds" in row else None,
                 error=str(row.get("error", "")),
@@ -153,7 +160,8 @@ def rows_of(records: Records) -> list[Json]:
     """The records as JSON, without empty values."""
     rows = []
     for promise, record in sorted(records.items()):
-        row: Json = {"kind": promise.kind.value, "repository": promise.repository, "target": promise.target}
+        stored = _STORED_AS if promise == _NATIVE_VERIFY else promise
+        row: Json = {"kind": stored.kind.value, "repository": stored.repository, "target": stored.target}
         row |= {name: stamp(at.replace(microsecond=0)) for name in _TIMES if (at := getattr(record, name))}
         row |= {"seconds": record.seconds, "error": record.error, "obstacle": record.obstacle}
         row |= {"hint": record.hint, "baseline": record.baseline}
@@ -165,6 +173,11 @@ def rows_of(records: Records) -> list[Json]:
 def annotation_of(records: Records) -> str:
     """The value of `ANNOTATION`."""
     return json.dumps(rows_of(records), separators=(",", ":"))
+
+
+def _promise(row: Json) -> Promise:
+    stored = Promise(TaskKind(row["kind"]), str(row.get("repository", "")), str(row.get("target", "")))
+    return _NATIVE_VERIFY if stored == _STORED_AS else stored
 
 
 def _gaps(row: Json) -> tuple[BackupGap, ...]:

@@ -40,6 +40,7 @@ class PolicyData(Result):
     keep_yearly: int
     keep_within: str
     clusters: tuple[ClusterData, ...]
+    native_verify_schedule: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -38,6 +38,7 @@ SETTINGS = (
     "backup-schedule",
     "triage-schedule",
     "verify-schedule",
+    "native-verify-schedule",
     "repositories",
     *_SELECTION,
     *(f"retention-keep-{count}" for count in _COUNTS),
@@ -96,6 +97,7 @@ class PolicySpec:
     heal_timeout: int = 600
     delete_timeout: int = 300
     verify_pull_secrets: tuple[str, ...] = ()
+    native_verify_schedule: str = ""
 
 
 #: used if the BackupPolicy does not exist
@@ -149,6 +151,7 @@ class ClusterPolicy:
     selection: Selection = WHOLE
     verify_pull_secrets: tuple[str, ...] = ()
     accepted: tuple[str, ...] = ()
+    native_verify: Schedule | None = None
 
     @property
     def active(self) -> bool:
@@ -190,6 +193,7 @@ def cluster_policy(
         backup=backup,
         triage=_schedule(given, "triage", spec.triage_schedule, zone, cluster),
         verify=_schedule(given, "verify", spec.verify_schedule, zone, cluster),
+        native_verify=_schedule(given, "native-verify", spec.native_verify_schedule, zone, cluster),
         verify_namespace=spec.verify_namespace,
         verify_pull_secrets=spec.verify_pull_secrets,
         repositories=repositories,
@@ -345,7 +349,7 @@ def _schedule(given: _Annotations, kind: str, default: str, zone: str, cluster: 
     """
     places = {
         f"annotation {PREFIX}{kind}-schedule": given.text(f"{kind}-schedule"),
-        _field(given, f"{kind}Schedule"): default.strip(),
+        _field(given, f"{kind}Schedule".replace("-verify", "Verify")): default.strip(),
     }
     written = {place: text for place, text in places.items() if text}
     for place, text in written.items():

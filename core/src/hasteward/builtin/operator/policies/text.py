@@ -47,8 +47,9 @@ def _more(one: PolicyData) -> tuple[str, ...]:
         "yearly": one.keep_yearly,
     }
     keep = [f"{count} {name}" for name, count in counts.items() if count]
+    native = one.native_verify_schedule and f"{one.native_verify_schedule} (native)"
     return (
-        one.verify_schedule or "-",
+        ", ".join(filter(None, (one.verify_schedule, native))) or "-",
         one.check_schedule or "-",
         one.prune_schedule or "-",
         one.time_zone,
