@@ -12,6 +12,7 @@ from hasteward import (
     Feature,
     RepairPlan,
     Right,
+    Unsupported,
     hookimpl,
 )
 
@@ -84,6 +85,12 @@ class GaleraEngine(EngineSpec):
             dropped_tables=True,
             ignores=frozenset({"as_superuser"}),
             capture=DumpLayout("datadir.tar", "mariadb-datadir-tar-1"),
+            capabilities={
+                Capability.RECOVER: Unsupported(
+                    "Galera has no point-in-time recovery here, because a member's binary log may lack the"
+                    " writes of the others; restore a backup instead"
+                )
+            },
             rights={
                 **dict.fromkeys(
                     (Capability.TRIAGE, Capability.DUMP, Capability.RESTORE, Capability.CHECKS), _RIGHTS

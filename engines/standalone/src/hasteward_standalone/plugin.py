@@ -29,6 +29,7 @@ from hasteward_standalone.resources import (
 if TYPE_CHECKING:
     from collections.abc import Mapping
     from contextlib import AbstractContextManager
+    from datetime import datetime
 
     from hasteward import (
         Check,
@@ -47,10 +48,14 @@ if TYPE_CHECKING:
         Identity,
         KeptData,
         LocalCluster,
+        LoggedChange,
         Manifest,
         OptionSpec,
+        PlannedRecovery,
         PutBack,
         Reading,
+        RecoveryOptions,
+        RecoveryWindow,
         RestoreOptions,
         RestoreOutcome,
         RestoreSource,
@@ -92,6 +97,7 @@ class StandaloneEngine(EngineSpec):
             },
             rights={
                 **dict.fromkeys((Capability.DUMP, Capability.RESTORE, Capability.CHECKS), _RIGHTS),
+                Capability.RECOVER: _RIGHTS,
                 Capability.DISCOVER: (Right("list", GROUP, PLURAL),),
                 Capability.DRILL: (Right("list", "", "pods"),),
             },
@@ -168,6 +174,33 @@ class StandaloneEngine(EngineSpec):
         return restore(context, cluster, source, options)
 
     @hookimpl
+    def recover(
+        self, context: EngineContext, cluster: ClusterRef, options: RecoveryOptions
+    ) -> PlannedRecovery:
+        """A past moment, from pgBackRest's archive or MariaDB's binary logs."""
+        from hasteward_standalone.recover import recover
+
+        return recover(context, cluster, options)
+
+    @hookimpl
+    def recovery_window(
+        self, context: EngineContext, cluster: ClusterRef, options: RecoveryOptions
+    ) -> RecoveryWindow | None:
+        """The moments that these logs cover."""
+        from hasteward_standalone.recover import window
+
+        return window(context, cluster, options)
+
+    @hookimpl
+    def changes(
+        self, context: EngineContext, cluster: ClusterRef, since: datetime, rows: int
+    ) -> tuple[LoggedChange, ...]:
+        """Drops and large changes in MariaDB's binary logs."""
+        from hasteward_standalone.recover import changes
+
+        return changes(context, cluster, since, rows)
+
+    @hookimpl
     def contents(self, source: RestoreSource, place: tuple[str, ...], recursive: bool) -> Contents | None:
         """Databases and their tables, or directories and their files."""
         if LAYOUTS[DbType.POSTGRES].reads(source.manifest.format):
@@ -224,17 +257,17 @@ class StandaloneEngine(EngineSpec):
 
     @hookimpl
     def kept(self, context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
-        """What restores have left in the server or the directories."""
-        from hasteward_standalone.restore.undo import keeper_of
+        """What restores have left in the server or the directories, and recovered servers."""
+        from hasteward_standalone.restore.undo import all_kept
 
-        return keeper_of(context, cluster).list_kept()
+        return all_kept(context, cluster)
 
     @hookimpl
     def discard(self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
         """Remove some of it."""
-        from hasteward_standalone.restore.undo import keeper_of
+        from hasteward_standalone.restore.undo import discard_kept
 
-        keeper_of(context, cluster).discard(chosen)
+        discard_kept(context, cluster, chosen)
 
 
 plugin = StandaloneEngine()

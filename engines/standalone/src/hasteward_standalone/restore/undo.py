@@ -3,13 +3,24 @@
 from __future__ import annotations
 
 from collections.abc import Callable
+from contextlib import suppress
 from functools import partial
 from typing import NamedTuple
 
-from hasteward import ClusterRef, EngineContext, KeptData, PutBack
+from hasteward import (
+    ClusterRef,
+    EngineContext,
+    HastewardError,
+    KeptData,
+    PutBack,
+    Warned,
+    discard_scratch,
+    kept_scratch,
+)
 from hasteward_standalone.collect import place
 from hasteward_standalone.collect.servers import mongo_client, mysql_server, postgresql_server
 from hasteward_standalone.facts import choice
+from hasteward_standalone.recover import WITHOUT_LOGS
 from hasteward_standalone.resources import DbType
 
 
@@ -19,6 +30,35 @@ class Keeper(NamedTuple):
     list_kept: Callable[[], tuple[KeptData, ...]]
     discard: Callable[[tuple[KeptData, ...]], None]
     put_back: Callable[[str], PutBack]
+
+
+def all_kept(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
+    """Recovered servers are listed even if the live one is down: they may have filled its disk."""
+    try:
+        inside = keeper_of(context, cluster).list_kept()
+    except HastewardError as error:
+        with suppress(HastewardError):
+            if servers := _servers(context, cluster):
+                text = f"what is kept inside the live server is left out: {error.message}"
+                context.reporter.emit(Warned("kept.unread", text))
+                return servers
+        raise
+    return (*inside, *_servers(context, cluster))
+
+
+def discard_kept(context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
+    """Recovered servers need no login. They go last, because the rest may be refused."""
+    listed = _servers(context, cluster)
+    if inside := tuple(data for data in chosen if data not in listed):
+        keeper_of(context, cluster).discard(inside)
+    if context.via and (servers := [data for data in chosen if data in listed]):
+        discard_scratch(context, cluster, context.via, servers)
+
+
+def _servers(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
+    if context.via is None or choice(context.options).db_type in WITHOUT_LOGS:
+        return ()
+    return kept_scratch(context, cluster, context.via)
 
 
 def keeper_of(context: EngineContext, cluster: ClusterRef) -> Keeper:
