@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import secrets
 import shutil
 import subprocess
@@ -29,17 +30,22 @@ def tell(stage: Stage, name: str) -> None:
     stage.run("hasteward", "init")
     stage.say("A backup with mariadb-dump, section by section, each proven beside the server.")
     stage.run("hasteward", "backup", *shop)
+    stage.say("Business goes on. These orders are in no backup, only in the server's binary log.")
+    _sql(stage, "INSERT INTO shop.orders (customer, total) VALUES (7, 19.90), (8, 250)")
     before = _sums(stage)
     stage.say("The accident.")
     _sql(stage, "DROP TABLE shop.orders; UPDATE shop.customers SET name = 'oops'")
     if _sums(stage) == before:
         raise LabError("the accident changed nothing")
-    stage.say("The way back: loaded beside, checked, swapped by RENAME TABLE; the old schema stays.")
-    stage.run("hasteward", "restore", *shop, "--dry-run")
-    stage.run("hasteward", "restore", *shop, "--yes")
+    stage.say("What has happened, and when?")
+    changes = stage.run("hasteward", "get", "changes", *shop)
+    if not (drop := re.search(r"^(\S+) .*DROP TABLE", changes, re.MULTILINE)):
+        raise LabError("the accident is not listed")
+    stage.say("Back to the moment before it: replayed in a scratch server, loaded beside, checked, swapped.")
+    stage.run("hasteward", "restore", *shop, "--database", "shop", "--before", drop[1], "--yes")
     if _sums(stage) != before:
-        raise LabError("the restored data is not what was backed up")
-    stage.say("Equal: every checksum is that from before the accident. The stored file is plain SQL:")
+        raise LabError("the restored data is not that from before the accident")
+    stage.say("Every checksum is that from before the accident, with the new orders. A backup is plain SQL:")
     stage.run("hasteward", "export", *shop, "--snapshot", "latest", "-o", "shop.sql.gz")
     _a_directory(stage)
 
@@ -78,7 +84,8 @@ def _server(stage: Stage) -> None:
         "--auth-root-authentication-method=normal",
     )
     options = ("--skip-networking", "--innodb-buffer-pool-size=32M", "--performance-schema=OFF")
-    stage.start(program, "--no-defaults", data, f"--socket={folder}/s", whose, *options)
+    logs = ("--log-bin=binlog", "--binlog-format=ROW")
+    stage.start(program, "--no-defaults", data, f"--socket={folder}/s", whose, *options, *logs)
     _wait_for(folder / "s")
     setup = f"ALTER USER root@localhost IDENTIFIED BY '{password}'"
     _client(folder, setup, "")
