@@ -54,7 +54,7 @@ from hasteward_sql.postgresql.restore.survey import survey
 from hasteward_sql.postgresql.restore.target import Destination, Item, Target, Texts
 
 #: it connects to nothing, accepts no remote connection and runs no external program; no option changes these
-_ISOLATED: Final = {
+ISOLATED: Final = {
     "listen_addresses": "",
     "unix_socket_permissions": "0700",
     "port": "5432",
@@ -257,7 +257,7 @@ def start(
     """
     place, folder = quarters.place, quarters.folder
     major = source_major(manifest)
-    isolated = " ".join(f"-c {name}={value}" for name, value in _ISOLATED.items())
+    isolated = " ".join(f"-c {name}={value}" for name, value in ISOLATED.items())
     lines = _configuration(context, manifest, options, place)
     argv = ["env", "LC_ALL=C", "sh", "-c", _START, "sh", folder, _superuser(manifest), str(major), isolated]
     answer = capture(context, place, [*argv, *lines])
@@ -286,7 +286,7 @@ def _configuration(
 ) -> list[str]:
     """The lines for `_START`: ours, the source's, the user's. A later one overrides an earlier one."""
     given = {name.lower(): value for name, value in options.settings}
-    if fixed := sorted(given.keys() & {*_ISOLATED, "unix_socket_directories"}):
+    if fixed := sorted(given.keys() & {*ISOLATED, "unix_socket_directories"}):
         raise InvalidInput(
             f"{', '.join(fixed)} cannot be set: the scratch server must stay isolated", code="setting.invalid"
         )

@@ -25,7 +25,7 @@ FIRST_OWN_OID = 16384
 #: Our session overrides some settings, and its database may: for those, the value in the files counts.
 _IN_FILES = """(SELECT f.setting FROM pg_file_settings f
      WHERE lower(f.name) = lower(s.name) AND f.applied ORDER BY seqno DESC LIMIT 1)"""
-_CONFIGURATION = f"""
+CONFIGURATION = f"""
 (SELECT coalesce(json_object_agg(name, value), '{{}}') FROM (SELECT name, CASE
    WHEN source IN ('client', 'database', 'database user') THEN {_IN_FILES}
    WHEN source <> 'default' THEN current_setting(name) END
@@ -50,7 +50,7 @@ SELECT json_build_object(
     WHERE r.rolname !~ '^(pg_|{LOAD_ROLE_PREFIX})'),
  'superuser', (SELECT rolname FROM pg_authid WHERE oid = 10),
  'settings', (SELECT s.setconfig FROM pg_db_role_setting s WHERE s.setrole = 0 AND s.setdatabase = 0),
- 'configuration', {_CONFIGURATION}, 'records', {RECORDS},
+ 'configuration', {CONFIGURATION}, 'records', {RECORDS},
  'keywords', array(SELECT word FROM pg_get_keywords() WHERE catcode <> 'U'),
  'memberships', (SELECT coalesce(json_agg(to_jsonb(m) || jsonb_build_object('role', g.rolname,
     'member_name', u.rolname, 'grantor_name', b.rolname) ORDER BY g.rolname, u.rolname, b.rolname), '[]')

@@ -6,7 +6,7 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from hasteward import EngineContext, Plan, RestoreOptions
+from hasteward import EngineContext, Plan, RecoveryOptions, RestoreOptions, Selection
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.collect.lock import require_free
 from hasteward_sql.postgresql.facts.marks import has_our_name
@@ -28,12 +28,12 @@ SELECT to_json(array(SELECT name FROM pg_class JOIN pg_namespace n ON n.oid = re
 
 
 def with_restore(
-    context: EngineContext, destination: Destination, plan: Plan, options: RestoreOptions | None
+    context: EngineContext, destination: Destination, plan: Plan, asked: RecoveryOptions
 ) -> Plan:
     """`plan` with what that restore gives up, and with the unlogged tables. Raises as its gates would."""
-    login, texts = destination.login, destination.texts
+    login, texts, options = destination.login, destination.texts, asked.restore
     found = survey(context, login)
-    databases = _selected(found, options or RestoreOptions())
+    databases = _selected(found, asked.selection)
     unlogged = unlogged_by_database(context, login, [live.name for live in databases if live.connectable])
     notes = [*plan.notes, *(note for item in unlogged.items() for note in unlogged_notes(*item))]
     if options is None:
@@ -59,19 +59,17 @@ def with_restore(
         now = Live(live.size, live.sessions, live.applications, live.activity)
         item = Replacement(live.name, kept_name(job, number, live.name), now)
         replaced.append(gives_up(item, now, keep_old=options.keep_old))
-    if not options.databases:
-        notes.append("a database that did not exist at that moment is left as it is")
     return replace(plan, gives_up=tuple(replaced), notes=tuple(notes), after=restores_of(found).last)
 
 
-def _selected(found: Survey, options: RestoreOptions) -> list[LiveDatabase]:
+def _selected(found: Survey, selection: Selection) -> list[LiveDatabase]:
     of_users = [
         name
         for name, live in found.databases.items()
         if name not in {"template0", *BUILTIN_DATABASES} and not has_our_name(name, live.comment)
     ]
-    names = options.databases or of_users or BUILTIN_DATABASES[:1]
-    return [live for name, live in found.databases.items() if name in names]
+    names = selection.databases or of_users or BUILTIN_DATABASES[:1]
+    return [live for name, live in found.databases.items() if name in names and selection.holds(name)]
 
 
 def _check_table(context: EngineContext, login: Login, options: RestoreOptions) -> None:

@@ -14,6 +14,7 @@ from hasteward import (
     KeptServer,
     LastCommit,
     Refused,
+    Selection,
     Warned,
 )
 from hasteward_sql.formatting import counted
@@ -92,7 +93,7 @@ class RecoveredPostgres:
         context, login, release = self.context, self.server.login, self.server.release
         found = read_globals(context, login)
         if self.for_restore:
-            _require_whole(found, options.selection.databases)
+            _require_whole(found, options.selection)
         choice = select(context, login, release.major, found, options.selection)
         options.announce(choice.names)
         writer, catalog = write(context, Source(login, release, in_recovery=False), sink, found, choice)
@@ -101,9 +102,10 @@ class RecoveredPostgres:
         return DumpProof(str(login), release.text, writer.sections, catalog)
 
 
-def _require_whole(found: Globals, named: Sequence[str]) -> None:
+def _require_whole(found: Globals, selection: Selection) -> None:
     rows = {str(row["datname"]): row for row in found.databases}
-    for name in named or [name for name, row in rows.items() if not has_our_name(name, row["comment"])]:
+    of_users = [name for name, row in rows.items() if not has_our_name(name, row["comment"])]
+    for name in filter(selection.holds, selection.databases or of_users):
         if name not in rows:
             raise InvalidInput(
                 f"database {name} did not exist at that moment",

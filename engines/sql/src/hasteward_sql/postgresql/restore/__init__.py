@@ -197,7 +197,8 @@ def _plan(target: Target, source: RestoreSource, found: Survey, notes: Sequence[
     facts = RestoreFacts(
         snapshot=source.snapshot_id,
         member=source.manifest.member,
-        finished=source.manifest.started,
+        finished=source.manifest.dated,
+        recovered="recovered" in source.manifest.catalog,
         place=target.swap_context.destination.texts.place,
         new_roles=target.new_roles,
         leftovers=target.leftovers.names,

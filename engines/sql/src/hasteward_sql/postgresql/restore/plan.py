@@ -45,6 +45,12 @@ class RestoreFacts:
     keep_old: bool
     notes: tuple[str, ...]
     has_replicas: bool = True
+    recovered: bool = False
+
+    @property
+    def title(self) -> str:
+        """That of the plan."""
+        return restore_title(self.place, self.snapshot, self.member, self.finished, recovered=self.recovered)
 
 
 def restore_plan(databases: Sequence[Replacement], facts: RestoreFacts) -> Plan:
@@ -66,7 +72,7 @@ def restore_plan(databases: Sequence[Replacement], facts: RestoreFacts) -> Plan:
         steps.append(Step("drop the replaced databases", Reversal.FORWARD_ONLY))
     steps += replica_steps(has_replicas=facts.has_replicas)
     return Plan(
-        title=restore_title(facts.place, facts.snapshot, facts.member, facts.finished),
+        title=facts.title,
         steps=tuple(steps),
         gives_up=tuple(gives_up(item, item.live, keep_old=facts.keep_old) for item in replaced if item.live),
         notes=(
@@ -83,7 +89,7 @@ def fill_plan(name: str, facts: RestoreFacts) -> Plan:
         f"in one transaction: {roles}fill the empty database {name}, and verify its digest and object counts"
     )
     return Plan(
-        title=restore_title(facts.place, facts.snapshot, facts.member, facts.finished),
+        title=facts.title,
         steps=(
             *leftover_steps(facts.leftovers),
             Step(fill, Reversal.FORWARD_ONLY),
@@ -98,9 +104,10 @@ def fill_plan(name: str, facts: RestoreFacts) -> Plan:
     )
 
 
-def restore_title(place: str, snapshot: str, member: str, started: str) -> str:
+def restore_title(place: str, snapshot: str, member: str, started: str, *, recovered: bool = False) -> str:
     """The title of the plan."""
-    return f"restore {place} from snapshot {snapshot[:8]} (dumped from {member}, started {started})"
+    origin = "recovered, last commit" if recovered else f"dumped from {member}, started"
+    return f"restore {place} from snapshot {snapshot[:8]} ({origin} {started})"
 
 
 def replica_steps(*, has_replicas: bool) -> list[Step]:

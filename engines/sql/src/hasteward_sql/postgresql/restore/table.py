@@ -131,7 +131,10 @@ def restore_table(
         *(Step(f"add {link}", Reversal.REVERSIBLE) for link in links),
         *replica_steps(has_replicas=found.has_replicas),
     )
-    title = restore_title(texts.place, source.snapshot_id, manifest.member, manifest.started)
+    recovered = "recovered" in manifest.catalog
+    title = restore_title(
+        texts.place, source.snapshot_id, manifest.member, manifest.dated, recovered=recovered
+    )
     if not context.approve(Plan(title, steps, notes=tuple(notes), after=restores_of(found).last)):
         return RestoreOutcome(planned_only=True)
 

@@ -1,0 +1,177 @@
+"""Recovers a moment from pgBackRest, in a scratch server on the host of the live primary."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from functools import partial
+
+from hasteward import (
+    Algorithm,
+    ClusterRef,
+    EngineContext,
+    HostRef,
+    KeptServer,
+    LastCommit,
+    PhaseStarted,
+    Plan,
+    PlannedRecovery,
+    Progress,
+    RecoveryOptions,
+    RecoveryWindow,
+    Refused,
+    RunFailed,
+    ScratchLocation,
+    Step,
+    capture,
+    download,
+    keep_scratch,
+    scratch_command,
+    scratch_folder,
+)
+from hasteward_sql.formatting import human
+from hasteward_sql.postgresql.collect.client import Login, run_script
+from hasteward_sql.postgresql.collect.server import Server
+from hasteward_sql.postgresql.recovery.history import BaseBackup, choose_backup, format_lsn, in_utc
+from hasteward_sql.postgresql.recovery.live import WalState, archive_now, read_wal_state
+from hasteward_sql.postgresql.recovery.plan import with_restore
+from hasteward_sql.postgresql.recovery.recovered import RecoveredPostgres
+from hasteward_sql.postgresql.recovery.replay import SPARE, ReplaySetup, read_setup, replay
+from hasteward_sql.postgresql.recovery.stanza import Stanza, find_stanza, switched_off
+from hasteward_sql.postgresql.recovery.wal import BATCH, OVERLAP, WalReader, unreadable
+from hasteward_sql.postgresql.restore.target import Destination
+
+_DURABLE = "ALTER SYSTEM SET fsync = on; ALTER SYSTEM SET autovacuum = on; SELECT pg_reload_conf();\n"
+
+
+@dataclass(frozen=True, slots=True)
+class ArchivedServer:
+    """A live primary on `host`, with the `backups` that have led to it."""
+
+    server: Server
+    host: HostRef
+    state: WalState
+    stanza: Stanza
+    backups: list[BaseBackup]
+
+
+def window(context: EngineContext, server: Server) -> RecoveryWindow:
+    """From the oldest base backup until now. Raises Refused if the archiver fails."""
+    live = _read(context, server)
+    earliest, state = live.backups[0].earliest, live.state
+    if state.failing:
+        until = in_utc(state.archived) if state.archived else "its last success"
+        raise Refused(
+            f"the archiver fails, so {live.stanza} reaches only from {in_utc(earliest)} to {until}",
+            hint=live.stanza.hint("check"),
+            code="recovery.archiver",
+        )
+    return RecoveryWindow(str(live.stanza), earliest, max(earliest, state.now))
+
+
+def recover(
+    context: EngineContext,
+    cluster: ClusterRef,
+    server: Server,
+    options: RecoveryOptions,
+    destination_of: Callable[[ClusterRef, Server], Destination],
+) -> PlannedRecovery:
+    """Implements the hook `recover`."""
+    live = _read(context, server)
+    live.state.require_past(options.target.time)
+    backup = choose_backup(live.backups, options.target.time)
+    setup = read_setup(context, live.stanza.place, server, options.scratch)
+    steps = (
+        Step(
+            f"restore base backup {backup.name} ({human(backup.size)}, ended {in_utc(backup.ended)}) of"
+            f" {live.stanza} into a scratch folder in {live.host}"
+        ),
+        Step("if the archive ends too early, commit empty transactions and switch to a new WAL segment"),
+        Step("replay the WAL in an isolated server, up to the last commit of that moment"),
+    )
+    plan = with_restore(context, destination_of(cluster, server), Plan(f"recover {cluster}", steps), options)
+    return PlannedRecovery(plan, partial(_start, context, cluster, live, options, backup=backup, setup=setup))
+
+
+def _read(context: EngineContext, server: Server) -> ArchivedServer:
+    login = server.login
+    if login.address.remote or login.pooled or not isinstance(login.place, HostRef):
+        hint = "connect to the server itself, on its host: --via 'ssh HOST' without --db-host"
+        raise switched_off(f"the archive of {login} can be read only on its host", hint)
+    if not server.superuser:
+        raise switched_off(f"{login.user} is not a superuser", "give a superuser with --db-user")
+    if server.in_recovery:
+        raise switched_off(f"the server in {login} is a standby", "run the command for its primary")
+    state = read_wal_state(context, login)
+    stanza = find_stanza(context, login.place, server, state.archive_command)
+    if not (backups := state.history.usable(stanza.backups)):
+        raise Refused(
+            f"{stanza} has no base backup that leads to the server's timeline {state.history.timeline}",
+            hint=stanza.hint("backup"),
+            code="recovery.no_base_backup",
+        )
+    return ArchivedServer(server, login.place, state, stanza, backups)
+
+
+@contextmanager
+def _start(
+    context: EngineContext,
+    cluster: ClusterRef,
+    live: ArchivedServer,
+    options: RecoveryOptions,
+    *,
+    backup: BaseBackup,
+    setup: ReplaySetup,
+) -> Iterator[RecoveredPostgres]:
+    stanza, history, asked = live.stanza, live.state.history, options.target.time
+    archive = partial(archive_now, context, live.server.login, stanza.hint("check"))
+    # a failing archiver is refused before the long work, unless older WAL may do
+    recent = not asked or (live.state.archived and live.state.archived < asked)
+    now = archive() if recent else live.state.now
+    room = backup.size + OVERLAP + 2 * BATCH * history.segment_size + SPARE
+    with scratch_folder(context, setup.programs, room, beside=live.host, user=stanza.owner) as location:
+        wal = WalReader(context, location, stanza, history, backup)
+        context.reporter.emit(PhaseStarted("recover", f"restoring base backup {backup.name}"))
+        _restore_files(wal)
+        if not asked and backup.timeline != history.timeline:
+            _require_history_file(wal, live.server.directory)
+        context.reporter.emit(PhaseStarted("recover", "reading and replaying the WAL"))
+        last = wal.last_commit(asked or now, None if recent else archive)
+        server = replay(wal, setup, last)
+        time, position = (last.time, last.position) if last else (backup.ended, backup.stop)
+        keep = partial(_keep, context, cluster, location, server.login)
+        reached = LastCommit(time, format_lsn(position))
+        yield RecoveredPostgres(context, server, reached, keep, for_restore=options.restore is not None)
+
+
+def _restore_files(wal: WalReader) -> None:
+    backup, argv = wal.backup, wal.stanza.restore(wal.backup, wal.location.folder)
+
+    def report(printed: bytes | memoryview) -> None:
+        if shares := re.findall(rb", (\d+)[.\d]*%\)", printed):
+            wal.context.reporter.emit(Progress("recover", backup.size * int(shares[-1]) // 100, backup.size))
+
+    try:
+        download(wal.context, wal.location.place, argv, report, what="pgBackRest", algorithm=Algorithm.SHA256)
+    except RunFailed as error:
+        raise unreadable(f"base backup {backup.name}", error.message, wal.stanza.hint("verify")) from None
+
+
+def _require_history_file(wal: WalReader, directory: str) -> None:
+    """We replay with the live server's copy. A test of the archive must not depend on that server."""
+    name, folder = wal.history.file, wal.location.folder
+    argv = [*wal.stanza.archive_get(folder), name, f"{folder}/{name}"]
+    if capture(wal.context, wal.location.place, argv).exit_status:
+        raise Refused(
+            f"the archive lacks {name}: a recovery from it alone would end on an abandoned timeline",
+            hint=wal.stanza.hint("--no-archive-async", "archive-push", f"{directory}/pg_wal/{name}"),
+            code="recovery.timeline",
+        )
+
+
+def _keep(context: EngineContext, cluster: ClusterRef, location: ScratchLocation, login: Login) -> KeptServer:
+    run_script(context, login, _DURABLE, what="making the recovered server durable")
+    psql = ["psql", "-h", login.host, "-p", "5432", "-U", login.user, "-d", login.home]
+    return KeptServer(keep_scratch(context, cluster, location), scratch_command(location, psql))

@@ -1,0 +1,169 @@
+"""Starts an isolated server on a restored base backup, and waits until it has replayed and promoted."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Mapping
+from dataclasses import dataclass
+from itertools import starmap
+
+from hasteward import (
+    DrillOptions,
+    EngineContext,
+    HostRef,
+    InvalidInput,
+    Progress,
+    Refused,
+    Untried,
+    capture,
+)
+from hasteward_sql.postgresql.collect.catalog import CONFIGURATION
+from hasteward_sql.postgresql.collect.client import Login, one_line, query
+from hasteward_sql.postgresql.collect.server import Server, connect
+from hasteward_sql.postgresql.facts.configuration import configuration_line
+from hasteward_sql.postgresql.recovery.history import format_lsn, parse_lsn
+from hasteward_sql.postgresql.recovery.recovered import require_on_history, roll_back_prepared
+from hasteward_sql.postgresql.recovery.wal import FREE, WalCommit, WalReader, unreadable
+from hasteward_sql.postgresql.scratch import ISOLATED
+
+#: Without hot standby, the limits of the source need not be matched, however they were raised in the WAL.
+#: Without workers, a preloaded library runs no job.
+_FIXED = ISOLATED | {"hot_standby": "off", "max_worker_processes": "0", "lc_messages": "C"}
+#: settings that name a path or a command, or steer the replay or the log that we read
+_RESERVED = re.compile(r"(recovery_target|include|primary_|log).*|.*_(file|directory|directories|command)")
+_USUAL = {"huge_pages": "off", "dynamic_shared_memory_type": "mmap", "fsync": "off", "autovacuum": "off"}
+_LOGIN_TRIGGERS_FROM = 17
+#: our own role may be younger than the moment
+_LIVE = f"""
+SELECT json_build_array((SELECT setting FROM pg_config WHERE name = 'BINDIR'), {CONFIGURATION},
+ coalesce((SELECT rolname FROM pg_roles WHERE oid = 10 AND rolcanlogin), user),
+ current_setting('max_prepared_transactions')::int)
+"""  # noqa: S608  constants
+_VERSIONS = 'trap : TERM; PATH=$1:$PATH; for p in postgres pg_ctl pg_waldump; do "$p" --version || exit; done'
+#: $1 folder, $2 and $3 name and text of the history file, $4 the command that fetches WAL; the settings are
+#: on standard input. Nothing of the source's configuration stays.
+_START = r"""trap 'exit 143' TERM
+set -e
+cd "$1/data"
+rm -f postgresql.conf postgresql.auto.conf pg_hba.conf pg_ident.conf standby.signal tablespace_map
+cat >postgresql.conf
+echo 'local all all trust' >pg_hba.conf
+touch pg_ident.conf recovery.signal
+mkdir -m 700 ../run
+printf %s "$3" >"../$2"
+cat >../fetch <<END
+case \$1 in *.history) exec cp "../\$1" "\$2" 2>/dev/null ;; esac
+mv "../wal/00000001\${1#????????}" "\$2" 2>/dev/null || exec $4 "\$1" "\$PWD/\$2"
+END
+pg_ctl -D "$1/data" -l "$1/log" -w -t 30 start >/dev/null 2>&1 || :
+head -n 1 postmaster.pid >../pid 2>/dev/null || :
+"""
+#: Waits up to a second. Prints the state, the KiB free, the segments restored, and the size of the log.
+_WATCH = f"""trap 'exit 143' TERM
+{FREE}cd "$1" || exit
+for i in 1 2 3 4 5 6 7 8 9 10; do
+  s=ended; read -r p <pid && kill -0 "$p" && [ -f data/postmaster.pid ] || break
+  s=ready; ! grep -q ^ready data/postmaster.pid || break
+  s=busy; sleep 0.1
+done 2>/dev/null
+echo "$s" "$(free)" "$(exec grep -c 'restored log file' log)" "$(exec wc -c <log)"
+[ $s != ended ] || grep -E 'FATAL|PANIC|ERROR|signal|invalid value|unrecognized' log | head -n 3 >&2
+"""
+#: the live server may be on the same disk
+SPARE = 256 * 1024**2
+
+
+@dataclass(frozen=True, slots=True)
+class ReplaySetup:
+    """The folder of the server's `programs`, its `settings`, and the `superuser` to log in as."""
+
+    programs: str
+    settings: Mapping[str, str]
+    superuser: str
+
+
+def read_setup(context: EngineContext, place: HostRef, server: Server, options: DrillOptions) -> ReplaySetup:
+    """Like the live `server`, as far as a replay and a dump depend on it."""
+    given, major = {name.lower(): value for name, value in options.settings}, server.release.major
+    if fixed := [name for name in given if name in _FIXED or _RESERVED.fullmatch(name)]:
+        raise InvalidInput(
+            f"{', '.join(fixed)} cannot be set: the scratch server must stay isolated", code="setting.invalid"
+        )
+    programs, recorded, superuser, prepared = query(context, server.login, _LIVE)
+    programs = options.programs or programs
+    answer = capture(context, place, ["sh", "-c", _VERSIONS, "sh", programs])
+    if answer.exit_status or set(map(int, re.findall(rb"\(PostgreSQL\) (\d+)", answer.stdout))) != {major}:
+        raise Untried(
+            f"{programs} in {place} lacks postgres, pg_ctl or pg_waldump of PostgreSQL {major}",
+            hint=f"--programs /usr/lib/postgresql/{major}/bin",
+            code="scratch.programs",
+        )
+    # the limit may have been higher at the moment
+    settings = _USUAL | recorded | {"max_prepared_transactions": str(prepared + 100)}
+    if major >= _LOGIN_TRIGGERS_FROM:
+        settings["event_triggers"] = "off"
+    return ReplaySetup(programs, settings | given | _FIXED, superuser)
+
+
+def replay(wal: WalReader, setup: ReplaySetup, last: WalCommit | None) -> Server:
+    """The server with everything up to `last`; without one, up to the end of the backup."""
+    context, history, place, folder = wal.context, wal.history, wal.location.place, wal.location.folder
+    settings = {
+        **setup.settings,
+        **({"recovery_target_lsn": format_lsn(last.position)} if last else {"recovery_target": "immediate"}),
+        "recovery_target_timeline": str(history.timeline),
+        # a paused server would hold the locks of unfinished transactions
+        "recovery_target_action": "promote",
+        "restore_command": "sh ../fetch %f %p",
+        "unix_socket_directories": f'"{folder}/run"',
+    }
+    words = (folder, history.file, history.text, shlex.join(wal.stanza.archive_get(folder)))
+    lines = "\n".join(starmap(configuration_line, settings.items()))
+    answer = capture(context, place, ["sh", "-c", _START, "sh", *words], feed=f"{lines}\n")
+    if answer.exit_status:
+        raise Untried(f"the scratch server did not start: {one_line(answer.stderr)}")
+    _wait(wal, (last.position if last else wal.backup.stop) - wal.backup.start)
+    login = Login(
+        place, setup.superuser, f"{folder}/run", variables=("PGPORT=5432",), algorithm=answer.algorithm
+    )
+    server = connect(context, login)
+    reason = require_on_history(context, server.login, history).text.strip().rpartition("\t")[2]
+    after = re.fullmatch(r"after LSN (\S+)", reason)
+    if not (after and parse_lsn(after[1]) == last.position if last else reason == "reached consistency"):
+        raise Refused(
+            f"the replay has not stopped at the last commit of that moment, but: {reason}",
+            hint=wal.stanza.hint("verify"),
+            code="recovery.not_reached",
+        )
+    roll_back_prepared(context, server.login)
+    return server
+
+
+def _wait(wal: WalReader, total: int) -> None:
+    context, clock = wal.context, wal.context.clock
+    logged, since = "", clock.monotonic()
+    while True:
+        answer = capture(context, wal.location.place, ["sh", "-c", _WATCH, "sh", wal.location.folder])
+        if answer.exit_status:
+            raise Untried(f"the folder of the scratch server is gone: {one_line(answer.stderr)}")
+        state, free, segments, log = answer.stdout.decode().strip("\n").split(" ")
+        if state == "ready":
+            return
+        if int(free) * 1024 < SPARE:
+            raise unreadable("the replay", "No space left", "")
+        if state == "ended":
+            # up to its first segment, the server has read little but its settings
+            if not int(segments or 0) or re.search(r"signal|memory|maximum number", answer.stderr):
+                hint = "--scratch-setting NAME=VALUE changes its settings"
+                raise Untried(f"the scratch server has ended: {one_line(answer.stderr)}", hint=hint)
+            raise unreadable("the archived WAL", answer.stderr, wal.stanza.hint("verify"))
+        if log != logged:
+            logged, since = log, clock.monotonic()
+            done = min(int(segments) * wal.history.segment_size, total)
+            context.reporter.emit(Progress("replay WAL", done, total))
+        elif clock.monotonic() - since > context.tuning.stall_seconds:
+            raise Untried(
+                f"the replay has made no progress for {context.tuning.stall_seconds:.0f} s",
+                hint="--stall-timeout waits longer",
+            )

@@ -1,0 +1,167 @@
+"""Reads the archived WAL before a server replays it, to find the last commit up to a time.
+
+A server that is given the time replays all that precedes the next commit, and a DROP DATABASE has destroyed
+its files by then. It would also follow a CREATE TABLESPACE into the directory of the live server.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import UTC, datetime
+
+from hasteward import (
+    EngineContext,
+    HastewardError,
+    Progress,
+    Question,
+    Refused,
+    ScratchLocation,
+    Untried,
+    Warned,
+    capture,
+    capture_each,
+)
+from hasteward_sql.postgresql.facts.capacity import MIB
+from hasteward_sql.postgresql.recovery.history import BaseBackup, WalHistory, format_lsn, in_utc, parse_lsn
+from hasteward_sql.postgresql.recovery.stanza import Stanza, first_error
+
+#: segments that are fetched side by side
+BATCH = 4
+#: bytes that are read twice, for a record that has begun in the batch before
+OVERLAP = 64 * MIB
+#: a shell function: the KiB that are free in the current directory
+FREE = "free() { df -Pk . | awk 'NR == 2 { print $4 }'; }\n"
+#: All files are named as of timeline 1, because pg_waldump follows no fork. They stay for the replay, but
+#: with less than $5 KiB free the older segment $4 goes, and is fetched again then.
+_FETCH = f"""trap 'exit 143' TERM
+{FREE}mkdir -p "$1/wal" && cd "$1/wal" || exit 2
+n=$2 size=$3 f=$1/wal/00000001${{2#????????}}
+[ "$(free)" -gt "$5" ] || rm -f "00000001${{4#????????}}"
+shift 5
+"$@" "$n" "$f" || {{ s=$?; rm -f "$f"; exit $s; }}
+[ "$(wc -c <"$f")" -eq "$size" ] || {{ rm "$f"; echo "it is cut off" >&2; exit 2; }}
+"""
+#: Prints position and time of the `last` commit up to the time $4, and of the first `later` one; then the
+#: position of each `tablespace` that is created before that.
+_SCAN = r"""trap 'exit 143' TERM
+export TZ=UTC LC_ALL=C
+d=$1 s=$2
+read_wal() { trap : TERM; pg_waldump -p "$d/wal" -s "$s" -e "$1" -r "$2" || printf '\nfailed\n'; }
+read_wal "$3" Transaction | awk -F 'lsn: |, prev |, desc: ' -v until="$4" '
+  later { next }
+  $0 == "failed" { print }
+  $4 ~ /^COMMIT/ && match($4, /[0-9]+-[0-9]+-[0-9]+ [0-9:.]+/) {
+    time = substr($4, RSTART, RLENGTH)
+    if (time > until) later = $2 " " time; else last = $2 " " time
+  }
+  END { if (last) print "last", last; if (later) print "later", later }' >"$d/commits" || exit
+e=$(exec awk '$1 == "later" { print $2 }' "$d/commits")
+cat "$d/commits" && read_wal "${e:-$3}" Tablespace |
+  awk -F 'lsn: |, prev |, desc: ' '$0 == "failed"; $4 ~ /^CREATE [0-9]+ "[^"]/ { print "tablespace", $2 }'
+"""
+
+
+@dataclass(frozen=True, slots=True)
+class WalCommit:
+    """A commit record."""
+
+    position: int
+    time: datetime
+
+
+def unreadable(what: str, why: str, hint: str) -> HastewardError:
+    """The failure to get something from the archive, for which a full disk is no verdict."""
+    if "No space left" in why or "quota exceeded" in why:
+        hint = "set TMPDIR on the server's host to a folder with more space"
+        return Untried(f"the scratch server has no space left for {what}", hint=hint, code="recovery.space")
+    return Refused(f"{what} cannot be used: {first_error(why)}", hint=hint, code="recovery.archive")
+
+
+@dataclass(frozen=True, slots=True)
+class WalReader:
+    """The WAL after a `backup` that has been restored into `location`."""
+
+    context: EngineContext
+    location: ScratchLocation
+    stanza: Stanza
+    history: WalHistory
+    backup: BaseBackup
+
+    def last_commit(self, time: datetime, archive: Callable[[], object] | None) -> WalCommit | None:
+        """None if the backup has all commits up to `time`. `archive` brings the archive up to date; it is
+        called once if the WAL ends too early.
+        """
+        size, backup = self.history.segment_size, self.backup
+        number, start = backup.start // size, backup.start
+        commits: dict[str, WalCommit] = {}
+        tablespaces: list[int] = []
+        while True:
+            count, why = self._fetch(number)
+            number += count
+            if count:
+                printed = self._scan(start, number * size, time)
+                for kind, position, at in re.findall(r"(last|later) (\S+) (.+)", printed):
+                    commits[kind] = WalCommit(parse_lsn(position), datetime.fromisoformat(f"{at}Z"))
+                tablespaces += map(parse_lsn, re.findall(r"tablespace (\S+)", printed))
+                self.context.reporter.emit(Progress("read WAL", number * size - backup.start))
+            last = commits.get("last")
+            if "later" in commits:
+                return self._checked(last, commits["later"], tablespaces)
+            start = max(start, number * size - OVERLAP, last.position if last else 0)
+            if why and archive:
+                archive()
+                archive = None
+            elif why:
+                reach = f"; the last commit before it is of {in_utc(last.time)}" if last else ""
+                what = f"WAL segment {self.history.segment(number)}"
+                raise unreadable(what, why + reach, self.stanza.hint("verify"))
+
+    def _fetch(self, first: int) -> tuple[int, str]:
+        """How many segments in a row have arrived, and why the next one has not."""
+        history, folder = self.history, self.location.folder
+        reserve, questions = (self.backup.size + 2048 * MIB) // 1024, []
+        for number in range(first, first + BATCH):
+            old = history.segment(max(0, number - BATCH - OVERLAP // history.segment_size - 1))
+            words = (folder, history.segment(number), str(history.segment_size), old, str(reserve))
+            argv = ["sh", "-c", _FETCH, "sh", *words, *self.stanza.archive_get(folder)]
+            questions.append(Question(self.location.place, argv))
+        for count, answer in enumerate(capture_each(self.context, questions)):
+            if isinstance(answer, HastewardError):
+                raise answer
+            if answer.exit_status:
+                return count, answer.stderr.strip() or "it is not in the archive"
+        return BATCH, ""
+
+    def _scan(self, start: int, end: int, time: datetime) -> str:
+        until = f"{time.astimezone(UTC):%Y-%m-%d %H:%M:%S.%f}"
+        argv = ["sh", "-c", _SCAN, "sh", self.location.folder, format_lsn(start), format_lsn(end), until]
+        answer = capture(self.context, self.location.place, argv)
+        if answer.exit_status or b"failed" in answer.stdout:
+            raise unreadable("the archived WAL", answer.stderr.partition("\n")[0], self.stanza.hint("verify"))
+        return answer.stdout.decode()
+
+    def _checked(self, last: WalCommit | None, later: WalCommit, tablespaces: list[int]) -> WalCommit | None:
+        backup, timeline_at = self.backup, self.history.timeline_at
+        end = max(last.position if last else 0, backup.stop - 1)
+        if later.position <= end:
+            raise Refused(
+                f"backup {backup.name} has a later commit, of {in_utc(later.time)}: a clock was set back",
+                hint="give an --at before that backup, or after that commit",
+                code="recovery.outside_window",
+            )
+        if tablespaces and tablespaces[0] <= end:
+            raise Refused(
+                f"a tablespace was created at {format_lsn(tablespaces[0])}, after base backup {backup.name}"
+                " began; to replay that would write into the live server's directory",
+                hint=f"give an --at before CREATE TABLESPACE; for the future: {self.stanza.hint('backup')}",
+                code="recovery.tablespace",
+            )
+        if timeline_at(end) != timeline_at(later.position):
+            text = (
+                f"timeline {timeline_at(end)} was left before the next commit, of {in_utc(later.time)}: what"
+                " a former primary committed after that fork is not in the result"
+            )
+            self.context.reporter.emit(Warned("recovery.fork", text))
+        return last if last and last.position >= backup.stop else None
