@@ -32,6 +32,8 @@ BESIDE_CAPABILITIES = {
     "discard",
     "export",
     "contents",
+    "recovery_window",
+    "changes",
     "plan_stop",
     "identify",
     "survey",

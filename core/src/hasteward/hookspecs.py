@@ -512,7 +512,8 @@ class EngineSpec(PluginSpec):
         """Say from when to when `recover` can work, for ``hasteward triage`` and ``doctor``.
 
         MUST NOT change anything, and MUST be quick: it need not read the logs. Return None if this kind of
-        data has no logs. Raise Refused if there is no window, with what to switch on as the hint. Optional.
+        data has no logs. Raise Refused if there is no window, with what to do as the hint; its code is
+        ``recovery.off`` if the logs are not switched on. Optional.
         """
         raise NotImplementedError
 

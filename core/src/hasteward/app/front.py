@@ -20,6 +20,7 @@ from hasteward.app.world import World
 from hasteward.builtin.accept.request import AcceptRequest
 from hasteward.builtin.backup.request import BackupRequest, NativeBackupRequest
 from hasteward.builtin.backups.request import BackupsRequest
+from hasteward.builtin.changes.request import ChangesRequest
 from hasteward.builtin.check.request import CheckRequest
 from hasteward.builtin.copy.request import CopyRequest
 from hasteward.builtin.diff.request import DiffRequest
@@ -40,6 +41,7 @@ from hasteward.builtin.operator.policies.request import PoliciesRequest
 from hasteward.builtin.prune.request import PruneRequest
 from hasteward.builtin.repair.request import RepairRequest
 from hasteward.builtin.repositories.request import RepositoriesRequest
+from hasteward.builtin.restore.point_in_time import PointInTimeRequest
 from hasteward.builtin.restore.request import RestoreRequest
 from hasteward.builtin.runs.request import RunsRequest
 from hasteward.builtin.s3.request import RecoverRequest
@@ -47,6 +49,7 @@ from hasteward.builtin.stats.request import StatsRequest
 from hasteward.builtin.status.request import FleetRequest, StatusRequest
 from hasteward.builtin.triage.request import TriageRequest
 from hasteward.builtin.undo.request import UndoRequest
+from hasteward.builtin.verify.native import NativeVerifyRequest
 from hasteward.builtin.verify.request import VerifyRequest
 from hasteward.domain.kept import Unwanted
 from hasteward.domain.retention_policy import Policy
@@ -67,6 +70,7 @@ __all__ = [
     "Access",
     "BackupRequest",
     "BackupsRequest",
+    "ChangesRequest",
     "CheckRequest",
     "ClusterRequest",
     "Confirmation",
@@ -91,11 +95,13 @@ __all__ = [
     "LsRequest",
     "MountRequest",
     "NativeBackupRequest",
+    "NativeVerifyRequest",
     "NotifyRequest",
     "PasswordCommand",
     "PasswordFile",
     "PasswordSecret",
     "PasswordText",
+    "PointInTimeRequest",
     "PoliciesRequest",
     "Policy",
     "PruneRequest",

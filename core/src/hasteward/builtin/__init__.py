@@ -17,6 +17,7 @@ DEFAULT_PLUGINS = (
     "hasteward.builtin.status",
     "hasteward.builtin.backups",
     "hasteward.builtin.kept",
+    "hasteward.builtin.changes",
     "hasteward.builtin.operator.policies",
     "hasteward.builtin.hosts.containers",
     "hasteward.builtin.repositories",

@@ -237,14 +237,14 @@ def _namesake(typed: Settings, named: Inputs) -> str:
     return ""
 
 
-def default_repository(typed: Settings, clusters: Mapping[str, Table]) -> str:
+def default_repository(typed: Settings, clusters: Mapping[str, Table], name: str = "") -> str:
     """The repository of a named cluster if none is given: the first one that a job names for it, else the
-    first of the file; "" if there is none.
+    first of the file; "" if there is none. `name` is by default that of the settings.
     """
     repositories = tables(typed.file, "repositories")
     for job in tables(typed.file, "jobs").values():
         covered = {one.name for one in job.named("clusters", clusters) or clusters.values()}
-        if typed.text(NAME.name) in covered and (named := job.named("repositories", repositories)):
+        if (name or typed.text(NAME.name)) in covered and (named := job.named("repositories", repositories)):
             return named[0].name
     return next(iter(repositories), "")
 

@@ -8,6 +8,7 @@ import re
 import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
+from datetime import datetime
 from functools import cached_property
 from pathlib import Path
 from typing import cast
@@ -240,6 +241,14 @@ class Inputs:
         if not all(values):
             raise InvalidInput(f"{found.place} is empty", code="setting.invalid")
         return tuple(dict.fromkeys(values))
+
+    def moment(self, name: str) -> datetime:
+        """The past time that a setting gives, as people type it."""
+        from hasteward.domain.moment import parse_moment
+        from hasteward.domain.zone import named
+
+        flag, now = self.settings.resolved(name).setting.flag, self.execution.clock.now()
+        return parse_moment(self.settings.text(name), now, named(self.time_zone), flag)
 
     def listed_namespace(self) -> str:
         """The namespace to list, "" for all."""

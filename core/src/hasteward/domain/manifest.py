@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from typing import Any
 
 from hasteward.domain.selection import Selection
-from hasteward.domain.tags import exclusions
+from hasteward.domain.tags import SnapshotType, exclusions
 
 SCHEMA = 1
 #: limit for the parts of all sections together, because a manifest is read into memory
@@ -86,6 +86,11 @@ class Manifest:
     zone: str = ""
     tree: str = ""
     configuration: Mapping[str, Any] | None = field(default=None, repr=False)
+
+    @property
+    def dated(self) -> str:
+        """The time of its data: that of the last commit if it was recovered, else `started`."""
+        return str(self.catalog["recovered"]["time"]) if self.type == SnapshotType.RECOVERED else self.started
 
     @property
     def excluded(self) -> tuple[str, ...]:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Iterable
 from dataclasses import dataclass, field, fields
-from datetime import datetime
+from datetime import UTC, datetime
 from enum import StrEnum
 from urllib.parse import quote, unquote
 
@@ -149,6 +149,19 @@ class Snapshot:
     def incomplete(self) -> tuple[str, ...]:
         """The databases in it that a restore had begun to load, and not finished."""
         return selection_of(self.tags.incomplete)
+
+    @property
+    def is_recovered(self) -> bool:
+        """Whether it is the dump of a point-in-time recovery, which counts as no backup."""
+        return self.tags.type == SnapshotType.RECOVERED
+
+    @property
+    def expires(self) -> datetime | None:
+        """From when a prune removes it, if it was recovered."""
+        try:
+            return datetime.fromisoformat(self.tags.expires).astimezone(UTC)
+        except ValueError:
+            return None
 
     @property
     def is_tree(self) -> bool:

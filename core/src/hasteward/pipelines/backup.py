@@ -179,7 +179,7 @@ def save_dump(
             if entry.proven and not entry.damaged and wanted.matches(entry.snapshot):
                 yield read_manifest(repository, entry)
 
-    def produce(sink: _Sink) -> DumpProof:
+    def produce(sink: SnapshotSink) -> DumpProof:
         sink.configuration = options.configuration
         able = layout.tree_format and hasattr(repository, "save_tree")
         trees = _Trees(sink, layout.tree_format) if able else None
@@ -218,7 +218,7 @@ def save(
     repository: Repository,
     path: str,
     tags: SnapshotTags,
-    produce: Callable[[_Sink], DumpProof],
+    produce: Callable[[SnapshotSink], DumpProof],
     *,
     time: datetime | None = None,
     known: Baseline = _UNKNOWN,
@@ -233,7 +233,7 @@ def save(
     with contextlib.ExitStack() as stack:
         if known.usual_size is None:
             repository.prefetch("snapshots")
-        sink = _Sink(context, repository, stack, path=path, tags=tags, time=time, known=known)
+        sink = SnapshotSink(context, repository, stack, path=path, tags=tags, time=time, known=known)
         comparison = sink.comparison
         proof = produce(sink)
         if proof.planned_only:
@@ -299,7 +299,7 @@ def _manifest(context: EngineContext, tags: SnapshotTags, path: str, proof: Dump
     )
 
 
-class _Sink:
+class SnapshotSink:
     """Starts both snapshots with the first byte, so that a dry run starts none. Reports progress.
 
     The manifest is written last, but restic needs half a second to open the repository, so it starts now as
@@ -382,6 +382,7 @@ class _Sink:
         return replace(tags, follows=self._follows, gaps=self._gaps, databases=self._databases)
 
     def write(self, data: bytes | memoryview) -> None:
+        """Implements `DumpSink.write`."""
         stream, proving = self._data, self._proving
         stream.write(data)
         self.position += len(data)
@@ -476,7 +477,7 @@ class _Sink:
 class _Trees:
     """Implements `TreeSink`."""
 
-    sink: _Sink
+    sink: SnapshotSink
     format: str
 
     def save(self, paths: Sequence[str], exclude: Sequence[str] = ()) -> None:

@@ -111,7 +111,7 @@ def _by_id(
     entry = called(found, reference)
     have = entry.snapshot
     # the engine says what a snapshot lacks of a selection
-    if not any(replace(one, selection=()).matches(have) for one in wanted):
+    if not any(replace(one, selection=()).matches(_as_backup(have)) for one in wanted):
         raise InvalidInput(
             f"snapshot {have.short_id} is a {_noun(have.tags.type)} of {have.tags.engine}/{have.cluster}"
             f" at {have.path}, not of {what}",
@@ -123,6 +123,13 @@ def _by_id(
     if flagged := flagged_in(have, wanted[0].selected):
         tell(Warned("snapshot.incomplete", incomplete_in(have.id, flagged)))
     return entry
+
+
+def _as_backup(snapshot: Snapshot) -> Snapshot:
+    """By its id, a recovered snapshot serves wherever a backup does."""
+    if not snapshot.is_recovered:
+        return snapshot
+    return replace(snapshot, tags=replace(snapshot.tags, type=SnapshotType.BACKUP))
 
 
 def require_one_cluster(found: Sequence[SnapshotEntry], wanted: SnapshotFilter) -> None:

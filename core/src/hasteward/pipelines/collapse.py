@@ -33,7 +33,7 @@ class SizeCheck:
     def gap(self) -> StoredGap | None:
         """None if the size is as it should be."""
         backups = self._compared()
-        if not backups:
+        if not backups or self.earlier.tags.type == SnapshotType.RECOVERED:  # moments are in no order
             return None
         last = last_compared(backups)
         if lasting := self._open_in(last):

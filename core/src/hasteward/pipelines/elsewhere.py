@@ -117,6 +117,8 @@ def notes(snapshot: Snapshot, cluster: ClusterRef, options: RestoreOptions) -> I
     """For the plan: whose data goes where, and what the backup leaves out."""
     if options.from_cluster:
         yield f"the data of {options.from_cluster}, {_whose(snapshot)}, goes into {cluster}"
+    if snapshot.is_recovered:
+        yield f"this data was recovered; its last commit is of {snapshot.time:%Y-%m-%d %H:%M:%S} UTC"
     if options.original_is_gone:
         yield f"you confirm that the original is gone: this is no copy, and what ran there runs in {cluster}"
     if flagged := flagged_in(snapshot, Selection(options.databases)):

@@ -264,7 +264,7 @@ class _Restore:
         manifest, snapshot = manifest_of(self.repository, entry), entry.snapshot
         require_format(snapshot, manifest, self.engine.info.name, self.engine.layout(self.context.options))
         elsewhere.require_held(manifest, self.request.options.databases, self.request.options.table)
-        text = f"snapshot {snapshot.short_id} of {manifest.started} is proven"
+        text = f"snapshot {snapshot.short_id} of {manifest.dated} is proven"
         self.context.reporter.emit(StepDone("repository", text))
         return manifest
 

@@ -9,6 +9,7 @@ from datetime import datetime
 from typing import Protocol
 
 from hasteward.domain.plan import Plan
+from hasteward.domain.selection import WHOLE, Selection
 from hasteward.ports.context import DumpOptions, DumpProof, DumpSink, RestoreOptions, RestoreSource
 from hasteward.ports.drill import DrillOptions
 
@@ -27,13 +28,15 @@ class RecoveryTarget:
 class RecoveryOptions:
     """What the hook `recover` is asked for.
 
-    `restore` is the restore that will follow, if one does. `keep` means that `RecoveredServer.keep` will be
-    called. `scratch` sets the server up. `backups` gives the cluster's proven backups up to the target,
-    newest first, for logs that are replayed onto a dump; each manifest costs a read of the repository.
+    `restore` is the restore that will follow, if one does, and `selection` what is dumped for it. `keep`
+    means that `RecoveredServer.keep` will be called, last. `scratch` sets the server up. `backups` gives the
+    cluster's proven backups up to the target, newest first, for logs that are replayed onto a dump; each
+    manifest costs a read of the repository.
     """
 
     target: RecoveryTarget = field(default_factory=RecoveryTarget)
     restore: RestoreOptions | None = None
+    selection: Selection = WHOLE
     keep: bool = False
     scratch: DrillOptions = field(default_factory=DrillOptions)
     backups: Callable[[], Iterable[RestoreSource]] = field(default=tuple, compare=False)

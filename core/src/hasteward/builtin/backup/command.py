@@ -95,7 +95,7 @@ def require_dump(settings: Settings) -> None:
         raise InvalidInput(
             f"--method {settings.text('method')}: only the database's operator can restore its backups, into"
             " a new cluster",
-            hint="omit --method to restore a snapshot of the repository",
+            hint="omit --method to restore a snapshot of the repository, or give --at for a past moment",
             code="method.unavailable",
         )
 

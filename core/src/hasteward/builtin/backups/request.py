@@ -28,7 +28,7 @@ class SnapshotData(Result):
     `damaged` means that a check has found that it cannot be restored. `selection` is what it holds, empty if
     that is the whole cluster or was not recorded. If it is of an empty or much smaller successor of another
     cluster, `predecessor` is the id of the last backup of that one. `incomplete` are the databases in it that
-    a restore or a migration was changing.
+    a restore or a migration was changing. A recovered snapshot is dated by its last commit, and `expires`.
     """
 
     id: str
@@ -52,6 +52,7 @@ class SnapshotData(Result):
     predecessor: str = ""
     incomplete: tuple[str, ...] = ()
     gaps: tuple[GapData, ...] = ()
+    expires: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -115,6 +116,7 @@ class BackupsRequest:
                 predecessor=entry.predecessor.id if entry.predecessor else "",
                 incomplete=entry.snapshot.incomplete,
                 gaps=gaps_data(entry.gaps),
+                expires=entry.snapshot.expires,
             )
             for entry in found
         )

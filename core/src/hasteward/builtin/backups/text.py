@@ -47,8 +47,7 @@ def _table(data: BackupsData, paint: Paint) -> Iterable[str]:
         (
             one.id[:8],
             moment(one.time),
-            # a member can have a dump and captured files; the file name says which member and which of them
-            one.type if one.type == "backup" else f"{one.type} {one.path.rpartition('/')[2]}",
+            _type(one),
             one.namespace,
             one.cluster,
             one.engine,
@@ -61,6 +60,15 @@ def _table(data: BackupsData, paint: Paint) -> Iterable[str]:
     ]
     header = ("ID", "TIME", "TYPE", "NAMESPACE", "CLUSTER", "ENGINE", "SIZE", "PROOF", "VERIFIED")
     yield from table((*header, "SELECTION") if selected else header, rows, right=("SIZE",))
+
+
+def _type(snapshot: SnapshotData) -> str:
+    if snapshot.expires:
+        return f"{snapshot.type}, expires {snapshot.expires:%Y-%m-%d}"
+    # a member can have a dump and captured files; the file name says which member and which of them
+    return (
+        snapshot.type if snapshot.type == "backup" else f"{snapshot.type} {snapshot.path.rpartition('/')[2]}"
+    )
 
 
 def _proof(one: SnapshotData, paint: Paint) -> str:

@@ -97,7 +97,9 @@ class DiffRequest:
     def _pair(self, found: Sequence[SnapshotEntry]) -> Sequence[SnapshotEntry]:
         if len(self.snapshots) > 2:  # noqa: PLR2004 (two are compared)
             raise InvalidInput("only two snapshots can be compared", code="snapshot.many")
-        chosen = [called(found, reference) for reference in self.snapshots] or [self._newest(found)]
+        chosen = [called(found, reference) for reference in self.snapshots]
+        found = [entry for entry in found if not entry.snapshot.is_recovered]
+        chosen = chosen or [self._newest(found)]
         if len(chosen) == 2:  # noqa: PLR2004 (as above)
             return chosen
         newest = chosen[0].snapshot

@@ -14,15 +14,21 @@ if TYPE_CHECKING:
     from hasteward.ports.request import RepositoryRequest
 
 
-def _repository(inputs: Inputs) -> RepositoryRequest | HastewardError | None:
-    """That of the settings, else the first of the file."""
+def _repository(inputs: Inputs, cluster: str = "") -> RepositoryRequest | HastewardError | None:
+    """That of the settings, else that of the named `cluster`, else the first of the file."""
+    from hasteward.cli.clusters import cluster_tables, default_repository
     from hasteward.cli.repositories import named_repository
+    from hasteward.config.resolve import Origin
     from hasteward.config.tables import tables
 
+    settings = inputs.settings
     try:
-        if inputs.settings.text("backups_path"):
+        if cluster and settings.resolved("backups_path").origin in {Origin.DEFAULT, Origin.TABLE}:
+            own = default_repository(settings, cluster_tables(settings.file, inputs.execution), cluster)
+            return named_repository(inputs, own) if own else None
+        if settings.text("backups_path"):
             return inputs.repository()
-        names = tables(inputs.settings.file, "repositories")
+        names = tables(settings.file, "repositories")
         return next((named_repository(inputs, name) for name in names), None)
     except HastewardError as error:
         return error
@@ -58,7 +64,8 @@ def _work(inputs: Inputs) -> Work:
             doctor,
         )
     tables = [] if name else list(cluster_tables(file, inputs.execution).values())
-    named = [cluster_inputs(one, inputs.execution) for one in tables if not one.problem]
+    named = {table.name: cluster_inputs(table, inputs.execution) for table in tables if not table.problem}
+    on_hosts = {table: own.cluster() for table, own in named.items() if own.via is not None}
     if name and inputs.without_kubernetes:
         message, hint = no_cluster(inputs, name)
         if inputs.settings.text("engine"):
@@ -70,11 +77,12 @@ def _work(inputs: Inputs) -> Work:
         repository,
         "" if inputs.without_kubernetes else inputs.namespace,
         _options(inputs),
-        clusters=tuple(one.cluster() for one in named if one.via is not None),
+        clusters=tuple(on_hosts.values()),
         only=name,
         unreachable=tuple(one.problem for one in tables if one.problem),
-        kubernetes=True if name or any(one.via is None for one in named) else None,
+        kubernetes=True if name or len(named) > len(on_hosts) else None,
         uncovered=uncovered,
+        repositories={found.cluster: _repository(inputs, table) for table, found in on_hosts.items()},
     )
     return Work(request, doctor)
 

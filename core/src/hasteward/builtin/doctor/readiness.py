@@ -6,6 +6,7 @@ from collections.abc import Iterator, Sequence
 from typing import TYPE_CHECKING
 
 from hasteward.app.clusters import Search, discovering, each
+from hasteward.app.recovery import check_window
 from hasteward.app.report import known
 from hasteward.app.rights import GRANT, missing_rights, rights
 from hasteward.domain.capability import Capability, EngineInfo, Supported
@@ -18,11 +19,11 @@ if TYPE_CHECKING:
     from hasteward.plugins import Engine
     from hasteward.ports.discovery import FoundCluster
     from hasteward.ports.kubernetes import Kubernetes
-    from hasteward.ports.request import ClusterRequest
+    from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
 
 def check_engines(
-    run: Execution, search: Search, only: str = ""
+    run: Execution, search: Search, only: str = "", repository: RepositoryRequest | None = None
 ) -> Iterator[tuple[ClusterRef | None, Check]]:
     """Check our rights for each engine, then let it check its clusters, or `only` one. Yields None as the
     cluster of a check that is not about a single one.
@@ -41,7 +42,7 @@ def check_engines(
     for engine, why in unread:
         yield None, Check("clusters", f"{engine.info.name}: {why.reason}", Verdict.SKIPPED)
     asked = [one for one in found if one[0].supports(Capability.CHECKS)]
-    answers = each(asked, lambda one: _ask(run, search, *one))
+    answers = each(asked, lambda one: _ask(run, search, repository, *one))
     for (_, cluster), checks in zip(asked, answers, strict=True):
         yield from ((cluster.cluster, check) for check in checks)
 
@@ -92,10 +93,22 @@ def _verbs(info: EngineInfo) -> dict[str, tuple[Capability, ...]]:
     }
 
 
-def _ask(run: Execution, search: Search, engine: Engine, found: FoundCluster) -> Sequence[Check]:
+def _ask(
+    run: Execution, search: Search, repository: RepositoryRequest | None, engine: Engine, found: FoundCluster
+) -> Sequence[Check]:
     if found.problem:
         return (Check("cluster", found.problem, Verdict.PROBLEM),)
-    return check_cluster(run, search.request(engine, found))
+    return check_with_window(run, search.request(engine, found), repository)
+
+
+def check_with_window(
+    run: Execution, request: ClusterRequest, repository: RepositoryRequest | None
+) -> Sequence[Check]:
+    """`check_cluster`, and the recovery window unless nothing works."""
+    checks = check_cluster(run, request)
+    answers = not checks or any(check.verdict is Verdict.OK for check in checks)
+    window = check_window(run, request, repository) if answers else None
+    return (*checks, window) if window else checks
 
 
 def check_cluster(run: Execution, request: ClusterRequest) -> Sequence[Check]:

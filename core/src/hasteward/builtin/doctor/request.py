@@ -3,9 +3,8 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
-from functools import partial
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.clusters import Search, each
@@ -17,7 +16,7 @@ from hasteward.app.report import known
 from hasteward.app.results import ClusterData
 from hasteward.app.rights import connect
 from hasteward.app.space import Measuring, remedy
-from hasteward.builtin.doctor.readiness import check_cluster, check_engines
+from hasteward.builtin.doctor.readiness import check_engines, check_with_window
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.space import shortage
 from hasteward.plugins import INSTALL_AN_ENGINE
@@ -85,6 +84,8 @@ class DoctorRequest:
     unreachable: tuple[HastewardError, ...] = ()
     #: a warning for each server and mount that no backup covers
     uncovered: tuple[CheckData, ...] = ()
+    #: of the `clusters` that are not backed up to `repository`
+    repositories: Mapping[ClusterRef, RepositoryRequest | HastewardError | None] = field(default_factory=dict)
 
     def perform(self, run: Execution) -> DoctorData:
         """Run all checks. They change nothing."""
@@ -121,9 +122,13 @@ class DoctorRequest:
 
     def _hosts(self, run: Execution) -> Iterator[CheckData]:
         yield from (_problem("cluster", error) for error in self.unreachable)
-        for request, checks in zip(
-            self.clusters, each(self.clusters, partial(check_cluster, run)), strict=True
-        ):
+
+        def ask(request: ClusterRequest) -> Sequence[Check]:
+            return check_with_window(
+                run, request, _usable(self.repositories.get(request.cluster, self.repository))
+            )
+
+        for request, checks in zip(self.clusters, each(self.clusters, ask), strict=True):
             yield from (_said(check, request.cluster) for check in checks)
 
     def _cluster(self, run: Execution) -> Iterator[CheckData]:
@@ -178,10 +183,15 @@ class DoctorRequest:
                 "rights", "skipped", text, "give --namespace to check them and the clusters there"
             )
             return
-        found = list(check_engines(run, Search(self.access, self.namespace, self.options), self.only))
+        search = Search(self.access, self.namespace, self.options)
+        found = list(check_engines(run, search, self.only, _usable(self.repository)))
         if not any(check.id == "rights" for _, check in found):
             yield CheckData("rights", "skipped", "no installed engine takes backups", "")
         yield from (_said(check, cluster) for cluster, check in found)
+
+
+def _usable(repository: RepositoryRequest | HastewardError | None) -> RepositoryRequest | None:
+    return None if isinstance(repository, HastewardError) else repository
 
 
 def _space(run: Execution, repository: RepositoryRequest) -> Iterator[CheckData]:

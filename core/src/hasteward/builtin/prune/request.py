@@ -33,7 +33,7 @@ from hasteward.domain.errors import (
 from hasteward.domain.events import PhaseStarted
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.retention_policy import Policy
-from hasteward.domain.snapshot import RECORDS, Snapshot, SnapshotEntry, SnapshotFilter, entries
+from hasteward.domain.snapshot import RECORDS, Snapshot, SnapshotEntry, SnapshotFilter, SnapshotType, entries
 from hasteward.domain.space import expected_growth, shortage
 from hasteward.domain.units import counted, some_of
 from hasteward.pipelines.catalog import with_selection
@@ -248,7 +248,9 @@ class PruneRequest:
     def _decide(
         self, run: Execution, repository: Repository, rules: Retentions | None, there: Sequence[SnapshotEntry]
     ) -> list[PruneDecision]:
-        data = [entry for entry in there if self.type in {"", entry.snapshot.tags.type}]
+        # or no scheduled prune would ever remove a recovered snapshot
+        types = {self.type, SnapshotType.RECOVERED} if self.type == SnapshotType.BACKUP else {self.type}
+        data = [entry for entry in there if not self.type or entry.snapshot.tags.type in types]
         data, now = _with_selections(run, repository, data), run.clock.now()
         return rules.decide(data, now) if rules else decide(data, self.policy, now)
 

@@ -15,6 +15,7 @@ have one. These rules are different:
 - The newest proven and the newest verified backup of a series are always kept.
 - So is the last backup without a gap, while that is open.
 - A backup belongs to the day that it was made on in the time zone that it records.
+- A recovered snapshot is not counted. It is kept until it expires.
 """
 
 from __future__ import annotations
@@ -79,6 +80,12 @@ class _Job:
 
 def decide(found: Sequence[SnapshotEntry], policy: Policy, now: datetime) -> list[PruneDecision]:
     """The decision for every job in `found`, newest first."""
+    expiring = [
+        PruneDecision((entry,), now < expiry, (f"expire{'s' if now < expiry else 'd'} {expiry:%Y-%m-%d}",))
+        for entry in found
+        if (expiry := entry.snapshot.expires)
+    ]
+    found = [entry for entry in found if not entry.snapshot.expires]
     series: dict[Hashable, list[_Job]] = defaultdict(list)
     for job in sorted(_jobs(found, now), key=lambda job: (job.best.time, job.best.id), reverse=True):
         # each kind of backup has its own file and is counted separately; captures of a repair count together
@@ -87,7 +94,7 @@ def decide(found: Sequence[SnapshotEntry], policy: Policy, now: datetime) -> lis
         series[series_of(job.best), files].append(job)
     needed = needed_for_gaps(found)
     decisions = [_spared(one, needed) for jobs in series.values() for one in _judge_warily(jobs, policy, now)]
-    return sorted(decisions, key=lambda one: one.entries[0].snapshot.time, reverse=True)
+    return sorted(decisions + expiring, key=lambda one: one.entries[0].snapshot.time, reverse=True)
 
 
 def _spared(decision: PruneDecision, needed: dict[str, str]) -> PruneDecision:

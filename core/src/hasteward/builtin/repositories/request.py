@@ -175,7 +175,7 @@ class _Look:
         repository.prefetch("snapshots")
         info, snapshots = repository.open(), repository.snapshots()
         listed, damage = entries(snapshots), known_damage(snapshots)
-        backups = [entry.snapshot for entry in listed if entry.proven]
+        backups = [entry for entry in listed if entry.proven and not entry.snapshot.is_recovered]
         checks = [one.time for one in snapshots if one.tags.type == SnapshotType.CHECK]
         return RepositoryData(
             name=self.name,
@@ -184,8 +184,8 @@ class _Look:
             state=State.READY,
             reason="",
             backups=len(backups),
-            size=sum(one.size or 0 for one in backups),
-            newest=next((one.snapshot.time for one in listed if one.proven and not one.damaged), None),
+            size=sum(entry.snapshot.size or 0 for entry in backups),
+            newest=next((entry.snapshot.time for entry in backups if not entry.damaged), None),
             checked=max(checks, default=None),
             damage_found=damage.found if damage else None,
             damaged=sum(one.damaged for one in listed),

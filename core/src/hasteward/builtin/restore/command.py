@@ -3,11 +3,18 @@
 from __future__ import annotations
 
 import re
+from collections.abc import Callable
 from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
 from hasteward.builtin.backup.command import METHOD, require_dump
+from hasteward.builtin.restore.scratch import (
+    PROGRAMS,
+    SCRATCH_SETTING,
+    SCRATCH_STORAGE_CLASS,
+    scratch_options,
+)
 from hasteward.cli.command import WORK_CODES, Command, Work
 from hasteward.cli.global_flags import HARMLESS_FLAGS
 from hasteward.cli.shared import CLUSTER, CONFIRM, DATABASE, INSTANCE, PART, REPOSITORY, SNAPSHOT, TABLE, YES
@@ -19,6 +26,25 @@ if TYPE_CHECKING:
 
 _FULL_ID = "[0-9a-f]{64}"
 
+AT = per_run(
+    "at",
+    Kind.TEXT,
+    "A past moment, such as 14:31 or '10 minutes ago'. It is recovered from the database's logs. A day and a"
+    " zone may be added: '2026-12-29 14:31:05 UTC'.",
+    metavar="TIME",
+)
+BEFORE = per_run(
+    "before_change",
+    Kind.TEXT,
+    "Restore the moment just before this transaction of `hasteward get changes`.",
+    metavar="ID",
+    spelled="--before",
+)
+KEEP_SERVER = per_run(
+    "keep_server",
+    Kind.BOOLEAN,
+    "With --at or --before: leave the recovered server running, and restore only what --database names.",
+)
 FROM_CLUSTER = per_run(
     "from_cluster",
     Kind.TEXT,
@@ -33,7 +59,7 @@ ORIGINAL_IS_GONE = per_run(
 AS = per_run(
     "as",
     Kind.TEXT,
-    "Restore the database, or the table, under this new name. Nothing is replaced.",
+    "Restore the database or table under this new name. Nothing is replaced.",
     metavar="NAME",
 )
 KEEP_OLD = Setting(
@@ -93,7 +119,20 @@ def _work(inputs: Inputs) -> Work:
     from hasteward.ports.context import RestoreOptions, TakeoverOptions
 
     settings = inputs.settings
-    require_dump(settings)
+    at, before = ("".join(inputs.typed(setting.name)) for setting in (AT, BEFORE))
+    kind_of_request: Callable[..., RestoreRequest] = RestoreRequest
+    if at or before or settings.flag(KEEP_SERVER.name):
+        from hasteward.builtin.restore.point_in_time import PointInTimeRequest
+        from hasteward.ports.recovery import RecoveryTarget
+
+        kind_of_request = partial(
+            PointInTimeRequest,
+            target=RecoveryTarget(inputs.moment(AT.name) if at else None, before.strip()),
+            keep_server=settings.flag(KEEP_SERVER.name),
+            scratch=scratch_options(settings),
+        )
+    else:
+        require_dump(settings)
     cluster = inputs.cluster()
     source, table, rename = ("".join(inputs.typed(one.name)) for one in (FROM_CLUSTER, TABLE, AS))
     kind = TakeoverOptions if settings.flag(ORIGINAL_IS_GONE.name) else RestoreOptions
@@ -113,7 +152,7 @@ def _work(inputs: Inputs) -> Work:
     repository, ids = inputs.repository(), (settings.text("snapshot"), settings.text(MANIFEST.name))
     if all(re.fullmatch(_FULL_ID, text) for text in ids):
         repository = replace(repository, needed=ids)
-    request = RestoreRequest(
+    request = kind_of_request(
         cluster,
         repository,
         settings.text("snapshot"),
@@ -130,6 +169,9 @@ COMMAND = Command(
     "It is loaded beside the live data and checked. Only then is it made live.",
     settings=(
         SNAPSHOT,
+        AT,
+        BEFORE,
+        KEEP_SERVER,
         FROM_CLUSTER,
         ORIGINAL_IS_GONE,
         *PART,
@@ -138,6 +180,9 @@ COMMAND = Command(
         KEEP_OLD,
         AS_SUPERUSER,
         PARALLEL,
+        SCRATCH_STORAGE_CLASS,
+        SCRATCH_SETTING,
+        PROGRAMS,
         METHOD,
         YES,
         CONFIRM,
@@ -164,7 +209,7 @@ COMMAND = Command(
         "hasteward restore -c shop --backups-path /backups --database orders --yes",
     ),
     essential=(
-        *("cluster", "snapshot", "database", "table", "as", "include_path", "into", "from_cluster"),
+        *("cluster", "snapshot", "at", "database", "table", "as", "include_path", "into", "from_cluster"),
         *("dry_run", "yes"),
     ),
     ignores=HARMLESS_FLAGS,

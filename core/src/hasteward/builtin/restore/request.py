@@ -4,18 +4,19 @@ from __future__ import annotations
 
 import os
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.adapters.lineage import StoredLineage
 from hasteward.adapters.restic.known import default_state_file
 from hasteward.app import rights
-from hasteward.app.document import Result
+from hasteward.app.document import Result, stamp
 from hasteward.app.results import ClusterData, PlanData
 from hasteward.builtin.restore.owned import owned_by
 from hasteward.domain.capability import Capability
 from hasteward.domain.selection import WHOLE, Selection
 from hasteward.pipelines.extract import choose, is_capture
-from hasteward.pipelines.restore import RestoreParameters, restore
+from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore
 from hasteward.ports.context import RestoreOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
@@ -27,6 +28,32 @@ if TYPE_CHECKING:
 
 
 @dataclass(frozen=True, slots=True)
+class PointInTimeData(Result):
+    """The moment that was asked for, `at` or `before`, and the last commit that the data holds. Its snapshot
+    `expires`. `server` is the recovered server if it is kept, and `connect` the command that logs in to it.
+
+    `at` and `lastCommit` are in RFC 3339, to the microsecond, because they may be given to ``--at``.
+    """
+
+    at: str | None
+    before: str
+    last_commit: str | None
+    last_commit_position: str
+    expires: datetime | None
+    server: str
+    connect: str
+
+    def summarize(self) -> dict[str, Any]:
+        """The facts for the operator."""
+        expires = self.expires and stamp(self.expires)
+        return {
+            "lastCommit": self.last_commit,
+            "lastCommitPosition": self.last_commit_position,
+            "expires": expires,
+        }
+
+
+@dataclass(frozen=True, slots=True)
 class RestoreData(Result):
     """What was restored, where the replaced data is kept, and what was checked.
 
@@ -34,6 +61,7 @@ class RestoreData(Result):
     a copy does not run, each with the statement that switches it on. `untriaged` means that the engine
     triages other clusters, but not this one. `manifest` is the id of the snapshot's manifest.
     `take_over` is the command that restores a copy again with nothing switched off, if its original is gone.
+    `recovery` is null unless a point in time was asked for; `snapshot` is then empty if none was saved.
     """
 
     cluster: ClusterData
@@ -49,6 +77,7 @@ class RestoreData(Result):
     untriaged: bool = False
     manifest: str = ""
     take_over: str = ""
+    recovery: PointInTimeData | None = None
 
     def summarize(self) -> dict[str, Any]:
         """The facts for the operator."""
@@ -60,6 +89,7 @@ class RestoreData(Result):
             "kept": self.kept,
             "seconds": self.seconds,
             "undo": self.undo,
+            **(self.recovery.summarize() if self.recovery else {}),
         }
 
 
@@ -87,7 +117,13 @@ class RestoreRequest:
         rights.require(run, self.cluster, engine, Capability.RESTORE, repository=repository)
         if engine.info.capture and self.options.instance is not None and not self.options.from_cluster:
             self._allowed_to_extract(run, engine, repository)
-        request = RestoreParameters(
+        with owned_by(self.owner, run, self.cluster) as context:
+            return self._data(
+                run, engine, restore(engine, context, cluster, repository, self._parameters(run))
+            )
+
+    def _parameters(self, run: Execution) -> RestoreParameters:
+        return RestoreParameters(
             snapshot=self.snapshot,
             options=self.options,
             agreed=(run.confirmation.agreed or bool(run.confirmation.token)) and not run.dry_run,
@@ -95,16 +131,17 @@ class RestoreRequest:
             lineage=_lineage(),
             selection=self.selection,
         )
-        with owned_by(self.owner, run, self.cluster) as context:
-            result = restore(engine, context, cluster, repository, request)
+
+    def _data(self, run: Execution, engine: Engine, result: RestoreResult) -> RestoreData:
         added = self.options.only_adds and self.options.keep_old and not result.dry_run
         undoes = (
             (result.outcome.kept or added) and not result.outcome.in_place and engine.supports("put_back")
         )
         held_back = result.outcome.switched_off and self.options.is_copy and not self.options.only_adds
-        take_over = f"{request.command} --snapshot {result.snapshot[:8]} --original-is-gone"
+        command = self.cluster.command("restore", flags=self.flags)
+        take_over = f"{command} --snapshot {result.snapshot[:8]} --original-is-gone"
         return RestoreData(
-            cluster=ClusterData.of(cluster),
+            cluster=ClusterData.of(self.cluster.cluster),
             snapshot=result.snapshot,
             restored=result.outcome.restored,
             kept=result.outcome.kept,

@@ -2,21 +2,31 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterable
+from datetime import datetime
 from typing import TYPE_CHECKING
 
 from hasteward.cli.human import dry_run, flags
 from hasteward.cli.paint import Paint
-from hasteward.cli.render.units import seconds
+from hasteward.cli.render.units import moment, seconds
+from hasteward.domain.moment import shown
 
 if TYPE_CHECKING:
-    from hasteward.builtin.restore.request import RestoreData
+    from hasteward.app.results import ClusterData
+    from hasteward.builtin.restore.request import PointInTimeData, RestoreData
 
 
 def restore(data: RestoreData, paint: Paint, *, looks: bool = True) -> Iterable[str]:
     """What is live now. `looks` is False if the engine does not support triage."""
     if data.dry_run:
         yield from dry_run(data.plan, paint, token=True)
+        if data.recovery and data.recovery.at:
+            yield f"For this very moment, give --at {data.recovery.at}"
+        return
+    if data.recovery:
+        yield from _recovery(data.recovery, data.cluster, paint)
+    if not data.snapshot:
         return
     yield f"{paint.good('Restored')} from snapshot {data.snapshot[:8]} in {seconds(data.seconds)}"
     yield from (f"  live now: {text}" for text in data.restored)
@@ -29,3 +39,15 @@ def restore(data: RestoreData, paint: Paint, *, looks: bool = True) -> Iterable[
         yield f"Undo it: {data.undo}"
     if looks and not data.untriaged:
         yield f"Look at it: hasteward triage {flags(data.cluster)}"
+
+
+def _recovery(data: PointInTimeData, cluster: ClusterData, paint: Paint) -> Iterable[str]:
+    if data.last_commit:
+        time = shown(datetime.fromisoformat(data.last_commit).astimezone())
+        yield f"{paint.good('Recovered')} up to the last commit, of {time}: {data.last_commit_position}"
+    if data.expires:
+        yield f"  its snapshot expires at {moment(data.expires)}"
+    if data.server:
+        yield f"The recovered server is kept. Log in: {data.connect}"
+        yield "To remove it:"
+        yield f"next: hasteward discard {shlex.quote(data.server)} {flags(cluster)}"

@@ -110,7 +110,7 @@ class StatsRequest:
         info, launcher = repository.open(), launcher_of(repository)
         snapshots = repository.snapshots()
         listed, damage = entries(snapshots), known_damage(snapshots)
-        every = [entry.snapshot for entry in listed if entry.proven]
+        every = [entry.snapshot for entry in listed if entry.proven and not entry.snapshot.is_recovered]
         wanted = SnapshotFilter(self.engine.lower(), self.namespace, self.cluster)
         found: dict[tuple[str, str, str], list[Snapshot]] = {}
         for one in every if self.clusters else ():

@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.app import rights
 from hasteward.app.document import Result
+from hasteward.app.recovery import check_window
 from hasteward.app.results import ClusterData, PlanData
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode
@@ -68,7 +69,8 @@ class TriageData(Result):
     rebuilt from. `plan` shows which servers ``--deep=stop`` would stop; it is null without a dry run.
     `maintenance` says how a user has disabled the automation around the cluster, "" if nobody has.
     `illegible` are stopped members whose files give no position, if that is all that is unknown.
-    `unrepaired` says why the engine does not repair this kind of cluster, "" if it does.
+    `unrepaired` says why the engine does not repair this kind of cluster, "" if it does. `recovery` says from
+    when to when a point in time can be restored, or why not; then `recoveryHint` says what to do.
     """
 
     cluster: ClusterData
@@ -85,6 +87,8 @@ class TriageData(Result):
     maintenance: str
     illegible: tuple[str, ...] = ()
     unrepaired: str = ""
+    recovery: str = ""
+    recovery_hint: str = ""
 
     @property
     def status(self) -> ExitCode:
@@ -95,7 +99,7 @@ class TriageData(Result):
 @dataclass(frozen=True, slots=True)
 class TriageRequest:
     """Triage a cluster. `depth` limits what it may do. With `warn`, missing rights cause a warning, and
-    an unfinished repair, or the choices of a person, become a diagnosis.
+    an unfinished repair, or the choices of a person, become a diagnosis; the recovery window is read too.
     """
 
     command: ClassVar[str] = "triage"
@@ -114,7 +118,9 @@ class TriageRequest:
         report = triage(engine, context, self.cluster.cluster)
         if self.warn:
             report = advised(engine, context, report)
-        return replace(data_of(report), plan=run.recorder.plan if run.dry_run else None)
+        data = replace(data_of(report), plan=run.recorder.plan if run.dry_run else None)
+        window = check_window(run, self.cluster) if self.warn else None
+        return replace(data, recovery=window.what, recovery_hint=window.remedy) if window else data
 
 
 def data_of(report: TriageReport) -> TriageData:

@@ -33,6 +33,8 @@ def triage(data: TriageData, paint: Paint) -> Iterable[str]:
     verdict += f": {grave};" if grave else ":"
     yield f"{paint.bold(name)} ({data.cluster.engine}): {verdict} {_latest(data)}"
     yield f"  because {data.authority_reason}"
+    if data.recovery:
+        yield f"  {'; '.join((data.recovery, *data.recovery_hint.splitlines()))}"
     if data.members:
         yield ""
         rows = [row for member in data.members for row in _member(member, paint)]

@@ -2,14 +2,20 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Iterable
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from hasteward.builtin.restore.command import AS_SUPERUSER, PARALLEL
+from hasteward.builtin.restore.scratch import (
+    PROGRAMS,
+    SCRATCH_SETTING,
+    SCRATCH_STORAGE_CLASS,
+    scratch_options,
+)
 from hasteward.cli.command import WORK_CODES, Command, Work
 from hasteward.cli.shared import CLUSTER, REPOSITORY, SELECTION, SNAPSHOT
-from hasteward.config.setting import Kind, lasting
+from hasteward.config.setting import Kind, Setting, lasting
 from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
@@ -32,38 +38,37 @@ SCRATCH_PULL_SECRET = lasting(
     "Secret in the scratch namespace with which the image is pulled; may be repeated.",
     metavar="NAME",
 )
-SCRATCH_STORAGE_CLASS = lasting(
-    "scratch_storage_class", Kind.TEXT, "Storage class of the scratch server's volume.", metavar="NAME"
-)
 SCRATCH_USER = lasting(
     "scratch_user",
     Kind.INTEGER,
     "User that the pod of the scratch server runs as; by default that of the cluster's pods.",
     metavar="UID",
 )
-SCRATCH_SETTING = lasting(
-    "scratch_setting",
-    Kind.LIST,
-    "Setting of the scratch server, beside those that the backup recorded of its source; may be repeated.",
-    metavar="NAME=VALUE",
-)
-PROGRAMS = lasting(
-    "programs",
-    Kind.TEXT,
-    "Run the scratch server on this machine, with the programs of this directory. Its data is below TMPDIR.",
-    metavar="DIR",
-    is_path=True,
+#: it has no variable, because that would also change what the Jobs of a policy verify
+VERIFY_METHOD = Setting(
+    "verify_method",
+    Kind.CHOICE,
+    "`dump`: restore a snapshot of the repository; `native`: recover from the database's own archive.",
+    short="-m",
+    default="dump",
+    choices=("dump", "native"),
+    spelled="--method",
 )
 
 
 def _text(data: VerifyData, paint: Paint) -> Iterable[str]:
     from hasteward.cli.human import dry_run
+    from hasteward.domain.moment import shown
     from hasteward.domain.units import duration
 
     about = f"Snapshot {data.snapshot[:8]}"
     match data.verdict:
         case None:
             yield from dry_run(data.plan, paint)
+        case "verified" if data.last_commit:
+            took = duration(data.restore_seconds)
+            yield f"The archive is {paint.good('verified')}: recovered in {took}, and all data can be read"
+            yield f"  last commit: {shown(data.last_commit.astimezone())}"
         case "verified":
             took = duration(data.restore_seconds)
             yield f"{about} is {paint.good('verified')}: restored in {took}, and nothing differs"
@@ -75,29 +80,29 @@ def _text(data: VerifyData, paint: Paint) -> Iterable[str]:
     yield from (f"Of {other}" for other in data.others)
 
 
-def _pair(text: str) -> tuple[str, str]:
-    found = re.fullmatch(r"([A-Za-z][\w.-]*)=([^\x00-\x1f]*)", text, re.ASCII)
-    if found is None:
-        raise InvalidInput(f"--scratch-setting: {text!r} is not NAME=VALUE", code="setting.invalid")
-    return found[1], found[2]
-
-
 def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.verify.request import VerifyRequest
-    from hasteward.ports.drill import DrillOptions
 
     chosen = inputs.settings
-    options = DrillOptions(
+    options = replace(
+        scratch_options(chosen),
         namespace=chosen.text("scratch_namespace"),
         image=chosen.text("scratch_image"),
-        storage_class=chosen.text("scratch_storage_class"),
-        programs=chosen.text("programs"),
-        as_superuser=chosen.flag("as_superuser"),
-        settings=tuple(map(_pair, chosen.items("scratch_setting"))),
         user=chosen.integer("scratch_user"),
         pull_secrets=chosen.items("scratch_pull_secret"),
     )
     snapshot, instance = chosen.text("snapshot"), chosen.integer("instance")
+    if chosen.text(VERIFY_METHOD.name) == "native":
+        from hasteward.builtin.verify.native import NativeVerifyRequest
+
+        if inputs.typed("snapshot") or instance is not None:
+            raise InvalidInput(
+                "--method native tries the archive, and no snapshot",
+                hint="omit --snapshot and -i",
+                code="setting.conflict",
+            )
+        repository = inputs.repository() if chosen.text("backups_path") else None
+        return Work(NativeVerifyRequest(inputs.cluster(), repository, options), _text)
     request = VerifyRequest(
         inputs.cluster(), inputs.repository(), snapshot, instance, options, inputs.selection()
     )
@@ -110,6 +115,7 @@ COMMAND = Command(
     " touched. The verdict is stored next to the snapshot.",
     settings=(
         SNAPSHOT,
+        VERIFY_METHOD,
         SCRATCH_NAMESPACE,
         SCRATCH_IMAGE,
         SCRATCH_PULL_SECRET,
@@ -134,6 +140,7 @@ COMMAND = Command(
         "exclude_database": "`latest` may be a backup without this database.",
         "exclude_table_data": "`latest` may be a backup that was made with this pattern.",
     },
+    needs_repository=lambda settings: settings.text(VERIFY_METHOD.name) == "dump",
     data="hasteward.builtin.verify.request:VerifyData",
     examples=(
         "hasteward verify -c shop -n db --backups-path /backups",

@@ -4,10 +4,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from datetime import datetime
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.app import rights
-from hasteward.app.document import Result
+from hasteward.app.document import Result, stamp
 from hasteward.app.report import error_data
 from hasteward.app.results import ClusterData, ErrorData, PlanData
 from hasteward.domain.capability import Capability
@@ -57,6 +58,7 @@ class VerifyData(Result):
     differs from the stored dump. `restoreSeconds` is the duration of the restore alone.
 
     A job drills each series of the cluster. Then this is the worst drill, and `others` are the rest.
+    With ``--method native`` there is no `snapshot`, and `lastCommit` is the newest that was recovered.
     """
 
     cluster: ClusterData
@@ -68,6 +70,7 @@ class VerifyData(Result):
     dry_run: bool
     plan: PlanData | None
     others: tuple[SeriesDrillData, ...] = ()
+    last_commit: datetime | None = None
 
     @property
     def status(self) -> ExitCode:
@@ -88,6 +91,7 @@ class VerifyData(Result):
             "differences": self.differences,
             "restoreSeconds": self.restore_seconds,
             "seconds": self.seconds,
+            **({"lastCommit": stamp(self.last_commit)} if self.last_commit else {}),
         }
 
 

@@ -81,7 +81,7 @@ TYPE = per_run(
     "Type of snapshots.",
     short="-t",
     default="all",
-    choices=("backup", "diverged", "all"),
+    choices=("backup", "diverged", "recovered", "all"),
 )
 SNAPSHOT = per_run(
     "snapshot",

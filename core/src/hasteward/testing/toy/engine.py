@@ -3,9 +3,10 @@
 from __future__ import annotations
 
 import fnmatch
-from collections.abc import Callable, Collection
-from contextlib import AbstractContextManager
+from collections.abc import Callable, Collection, Mapping
+from contextlib import AbstractContextManager, nullcontext
 from dataclasses import replace
+from datetime import UTC, datetime
 
 from hasteward.domain.capability import Capability, DumpLayout, EngineInfo, Feature, Right, Unsupported
 from hasteward.domain.check import Check
@@ -45,12 +46,14 @@ from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.drill import DrillOptions, ScratchServer
 from hasteward.ports.host import Place
 from hasteward.ports.kubernetes import PODS, Resource
+from hasteward.ports.recovery import LoggedChange, PlannedRecovery, RecoveryOptions
 from hasteward.streams.proof import Algorithm
 from hasteward.testing.toy.drill import ToyScratch
 from hasteward.testing.toy.heal import FILES, FILES_FORMAT, acts, fence, handlers, tell
 from hasteward.testing.toy.kept import approved, list_kept, read_restores, undoable
 from hasteward.testing.toy.parts import COPY, DATABASE, copies, one_table, require_known, tables_of
-from hasteward.testing.toy.servers import END
+from hasteward.testing.toy.recover import replayed
+from hasteward.testing.toy.servers import END, ROWS
 from hasteward.testing.toy.triage import collect, fences, judge, pod
 
 #: the custom resources that declare a cluster and request a backup
@@ -84,6 +87,8 @@ class ToyEngine(EngineSpec):
     #: answers of `discover` and `checks`; None for the real ones
     clusters: Reading[tuple[FoundCluster, ...]] | None = None
     checked: tuple[Check, ...] | None = None
+    #: the rows after each commit, for `recover`
+    log: Mapping[datetime, bytes] = {datetime(2020, 1, 1, tzinfo=UTC): ROWS}
     #: as in `EngineInfo`
     ignores: frozenset[str] = frozenset()
     features: frozenset[Feature] = frozenset(Feature)
@@ -300,6 +305,29 @@ class ToyEngine(EngineSpec):
                 digest = Algorithm(section.algorithm)
                 upload(context, scratch, ["toyload", "live"], pieces, what="the files", algorithm=digest)
             return self.dumped(context, sink, scratch)
+
+    @hookimpl
+    def recover(
+        self, context: EngineContext, cluster: ClusterRef, options: RecoveryOptions
+    ) -> PlannedRecovery:
+        """Replay the `log`."""
+        server, restores = (
+            replayed(context, self.log, options.target),
+            read_restores(context, _place(context, cluster)),
+        )
+        gives_up = self.gives_up if options.restore and not options.restore.only_adds else ()
+        plan = Plan("", (Step("replay the log in a scratch server"),), gives_up, after=restores.last)
+        return PlannedRecovery(plan, lambda: nullcontext(server))
+
+    @hookimpl
+    def changes(
+        self, context: EngineContext, cluster: ClusterRef, since: datetime, rows: int
+    ) -> tuple[LoggedChange, ...]:
+        """Every commit rewrites all rows."""
+        commits = enumerate(sorted(self.log), 1)
+        return tuple(
+            LoggedChange(str(number), time, "UPDATE", DATABASE) for number, time in commits if time >= since
+        )
 
     @hookimpl
     def drill(

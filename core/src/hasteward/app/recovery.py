@@ -1,0 +1,69 @@
+"""What commands need that ask about a recovery, and may have no repository."""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterable
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING
+
+from hasteward.app.report import known
+from hasteward.app.world import is_out_of_reach
+from hasteward.domain.check import Check, Verdict
+from hasteward.domain.errors import InvalidInput, Refused
+from hasteward.domain.moment import shown
+from hasteward.ports.recovery import RecoveryOptions
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+    from hasteward.ports.context import RestoreSource
+    from hasteward.ports.request import ClusterRequest, RepositoryRequest
+
+
+def up_to_now(
+    run: Execution, request: ClusterRequest, repository: RepositoryRequest | None
+) -> RecoveryOptions:
+    """Options without a target. The repository is opened only if the engine asks for backups."""
+
+    def backups() -> Iterable[RestoreSource]:
+        from hasteward.pipelines.recover import ClusterHistory
+
+        if repository is None or is_out_of_reach(repository):
+            raise InvalidInput(
+                "the logs are replayed onto a backup, but no repository can be read here",
+                hint="give --backups-path",
+                code="setting.missing",
+            )
+        opened = run.repository(repository)
+        return ClusterHistory(run.engine(request), run.context(request), request.cluster, opened).bases()
+
+    return RecoveryOptions(backups=backups)
+
+
+def check_window(
+    run: Execution, request: ClusterRequest, repository: RepositoryRequest | None = None
+) -> Check | None:
+    """From when to when a recovery is possible, or why not. None for data that has no logs."""
+    try:
+        engine, options = run.engine(request), up_to_now(run, request, repository)
+        if not engine.supports("recovery_window"):
+            return None
+        context = run.context(request)
+        window = engine.hooks.recovery_window(context=context, cluster=request.cluster, options=options)
+    except Refused as refusal:
+        is_off = refusal.code == "recovery.off"
+        state, verdict = ("is off", Verdict.OK) if is_off else ("is not possible", Verdict.WARNING)
+        return Check("recovery", f"point-in-time recovery {state}: {refusal.message}", verdict, refusal.hint)
+    except Exception as failure:  # noqa: BLE001  it must not cost the rest of a triage
+        error = known(failure)
+        return Check(
+            "recovery", f"the recovery window is not known: {error.message}", Verdict.SKIPPED, error.hint
+        )
+    if window is None:
+        return None
+    # rounded inwards, so that both times can be given to --at
+    earliest = datetime.fromtimestamp(math.ceil(window.earliest.timestamp()), UTC)
+    latest = max(earliest, window.latest.astimezone(UTC).replace(microsecond=0))
+    return Check(
+        "recovery", f"point-in-time recovery from {shown(earliest)} to {shown(latest)}, by {window.source}"
+    )

@@ -1,0 +1,19 @@
+"""List the transactions that may have been accidents."""
+
+from __future__ import annotations
+
+from hasteward.hookspecs import CommandSpec, hookimpl
+
+
+@hookimpl
+def commands() -> tuple[CommandSpec, ...]:
+    """Its command."""
+    return (
+        CommandSpec(
+            "get changes",
+            "List recent drops, truncations and mass changes.",
+            f"{__name__}.command:COMMAND",
+            section="Look around",
+            suggest_for=("changes",),
+        ),
+    )

@@ -1,0 +1,66 @@
+"""``hasteward get changes``."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Iterable
+from typing import TYPE_CHECKING
+
+from hasteward.builtin.kept.command import GET as GET_KEPT
+from hasteward.cli.command import Command, Work
+from hasteward.cli.shared import REPOSITORY
+from hasteward.config.setting import Kind, per_run
+from hasteward.domain.errors import ExitCode
+
+if TYPE_CHECKING:
+    from hasteward.builtin.changes.request import ChangesData
+    from hasteward.cli.inputs import Inputs
+    from hasteward.cli.paint import Paint
+
+_SINCE = per_run(
+    "since", Kind.TEXT, "List what came after this time.", default="24 hours ago", metavar="TIME"
+)
+_MIN_ROWS = per_run(
+    "min_rows",
+    Kind.INTEGER,
+    "List updates and deletions of at least so many rows.",
+    default=1000,
+    metavar="N",
+)
+
+
+def _text(data: ChangesData, _paint: Paint) -> Iterable[str]:
+    from hasteward.cli.human import flags
+    from hasteward.cli.render.units import moment, table
+
+    if not data.changes:
+        yield f"The logs show no such change since {moment(data.since)}. --since and --min-rows find more."
+        return
+    rows = [
+        (change.id, moment(change.time), change.action, change.subject, str(change.rows or "?"))
+        for change in data.changes
+    ]
+    yield from table(("ID", "TIME", "CHANGE", "OF", "ROWS"), rows, right=("ROWS",))
+    yield "To see how the moment before the last one is restored (--database and --table restore less):"
+    last = shlex.quote(data.changes[-1].id)
+    yield f"next: hasteward restore {flags(data.cluster)} --before {last} --dry-run"
+
+
+def _work(inputs: Inputs) -> Work:
+    from hasteward.builtin.changes.request import ChangesRequest
+
+    rows = inputs.settings.integer(_MIN_ROWS.name) or 1
+    return Work(ChangesRequest(inputs.cluster(), inputs.moment(_SINCE.name), rows), _text)
+
+
+COMMAND = Command(
+    _work,
+    "Reads the database's logs, and lists the transactions that dropped or truncated something, or changed"
+    " very many rows. It shows no content of a row. `hasteward restore --before` takes their ids.",
+    settings=(_SINCE, _MIN_ROWS, *GET_KEPT.settings, *REPOSITORY),
+    exit_codes={**GET_KEPT.exit_codes, ExitCode.REFUSED: "the logs are switched off, or cannot be read"},
+    needs_repository=False,
+    notes={"backups_path": "Not opened; the restore that is suggested repeats it."},
+    data="hasteward.builtin.changes.request:ChangesData",
+    examples=("hasteward get changes -c wiki", "hasteward get changes -c wiki --since 14:00 --min-rows 50"),
+)

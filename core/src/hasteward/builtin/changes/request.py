@@ -1,0 +1,55 @@
+"""The request of ``get changes``, and its result."""
+
+from __future__ import annotations
+
+from dataclasses import asdict, dataclass
+from datetime import datetime
+from typing import TYPE_CHECKING, ClassVar
+
+from hasteward.app.document import Result
+from hasteward.app.results import ClusterData
+from hasteward.domain.errors import InvalidInput
+from hasteward.ports.request import ClusterRequest
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+
+
+@dataclass(frozen=True, slots=True)
+class LoggedChangeData(Result):
+    """`id` is for ``restore --before``. `subject` is the table or database; `rows` is null if not logged."""
+
+    id: str
+    time: datetime
+    action: str
+    subject: str
+    rows: int | None
+
+
+@dataclass(frozen=True, slots=True)
+class ChangesData(Result):
+    """The changes `since` then, oldest first."""
+
+    cluster: ClusterData
+    since: datetime
+    changes: tuple[LoggedChangeData, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class ChangesRequest:
+    """List the transactions `since` then that dropped or truncated something, or changed so many `rows`."""
+
+    command: ClassVar[str] = "get changes"
+    cluster: ClusterRequest
+    since: datetime
+    rows: int
+
+    def perform(self, run: Execution) -> ChangesData:
+        """Read the database's logs."""
+        engine, cluster = run.engine(self.cluster), self.cluster.cluster
+        if not engine.supports("changes"):
+            raise InvalidInput(f"engine {engine.info.name} cannot list changes", code="engine.unsupported")
+        context = run.context(self.cluster)
+        changes = engine.hooks.changes(context=context, cluster=cluster, since=self.since, rows=self.rows)
+        rows = tuple(LoggedChangeData(**asdict(change)) for change in changes)
+        return ChangesData(ClusterData.of(cluster), self.since, rows)

@@ -1,0 +1,80 @@
+"""Restore a past moment from the database's logs."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from datetime import UTC, datetime
+from typing import TYPE_CHECKING
+
+from hasteward.app import rights
+from hasteward.builtin.restore.owned import owned_by
+from hasteward.builtin.restore.request import PointInTimeData, RestoreData, RestoreRequest
+from hasteward.domain.capability import Capability
+from hasteward.domain.errors import InvalidInput
+from hasteward.pipelines.catalog import LATEST
+from hasteward.pipelines.recover import ClusterHistory, recover
+from hasteward.ports.drill import DrillOptions
+from hasteward.ports.recovery import RecoveryOptions, RecoveryTarget
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+
+
+@dataclass(frozen=True, slots=True, kw_only=True)
+class PointInTimeRequest(RestoreRequest):
+    """Restore the moment `target` of the cluster itself. With `keep_server`, the recovered server stays, and
+    only the databases that `options` name are restored. `scratch` sets that server up.
+    """
+
+    target: RecoveryTarget
+    keep_server: bool = False
+    scratch: DrillOptions = field(default_factory=DrillOptions)
+
+    def __post_init__(self) -> None:
+        if not (self.target.time or self.target.before):
+            raise InvalidInput(
+                "a recovery needs a moment", hint="give --at or --before", code="setting.missing"
+            )
+        sources = {
+            "--at": self.target.time,
+            "--before": self.target.before,
+            "--snapshot": self.snapshot != LATEST,
+            "--from-cluster": self.options.from_cluster,
+            "--original-is-gone": self.options.original_is_gone,
+            "-i": self.options.instance is not None,
+        }
+        first, *others = (flag for flag, given in sources.items() if given)
+        if others:
+            raise InvalidInput(
+                f"{first} and {others[0]} exclude each other",
+                hint="omit one of them",
+                code="setting.conflict",
+            )
+
+    def perform(self, run: Execution) -> RestoreData:
+        """Recover it in a scratch server, and restore a dump of that."""
+        engine = run.engine(self.cluster, Capability.RECOVER, Capability.RESTORE)
+        repository = run.repository(self.repository)
+        repository.prefetch("snapshots")
+        rights.require(
+            run, self.cluster, engine, Capability.RECOVER, Capability.RESTORE, repository=repository
+        )
+        asked = RecoveryOptions(self.target, keep=self.keep_server, scratch=self.scratch)
+        with owned_by(self.owner, run, self.cluster) as context:
+            history = ClusterHistory(engine, context, self.cluster.cluster, repository)
+            result = recover(history, self._parameters(run), asked)
+        last, server = result.last_commit, result.server
+        recovery = PointInTimeData(
+            at=_exact(self.target.time) if self.target.time else None,
+            before=self.target.before,
+            last_commit=_exact(last.time) if last else None,
+            last_commit_position=last.position if last else "",
+            expires=result.expires,
+            server=server.name if server else "",
+            connect=server.connect if server else "",
+        )
+        return replace(self._data(run, engine, result.restore), recovery=recovery)
+
+
+def _exact(moment: datetime) -> str:
+    return moment.astimezone(UTC).isoformat().replace("+00:00", "Z")

@@ -1,0 +1,49 @@
+"""The settings of a scratch server that ``restore --at`` and ``verify`` share."""
+
+from __future__ import annotations
+
+import re
+from typing import TYPE_CHECKING
+
+from hasteward.config.setting import Kind, lasting
+from hasteward.domain.errors import InvalidInput
+
+if TYPE_CHECKING:
+    from hasteward.config.resolve import Settings
+    from hasteward.ports.drill import DrillOptions
+
+SCRATCH_STORAGE_CLASS = lasting(
+    "scratch_storage_class", Kind.TEXT, "Storage class of the scratch server's volume.", metavar="NAME"
+)
+SCRATCH_SETTING = lasting(
+    "scratch_setting",
+    Kind.LIST,
+    "Setting of the scratch server, beside those that the backup recorded of its source; may be repeated.",
+    metavar="NAME=VALUE",
+)
+PROGRAMS = lasting(
+    "programs",
+    Kind.TEXT,
+    "Run the scratch server on this machine, with the programs of this directory. Its data is below TMPDIR.",
+    metavar="DIR",
+    is_path=True,
+)
+
+
+def scratch_options(settings: Settings) -> DrillOptions:
+    """What these settings, and ``--as-superuser``, ask for."""
+    from hasteward.ports.drill import DrillOptions
+
+    return DrillOptions(
+        storage_class=settings.text(SCRATCH_STORAGE_CLASS.name),
+        programs=settings.text(PROGRAMS.name),
+        as_superuser=settings.flag("as_superuser"),
+        settings=tuple(map(_pair, settings.items(SCRATCH_SETTING.name))),
+    )
+
+
+def _pair(text: str) -> tuple[str, str]:
+    found = re.fullmatch(r"([A-Za-z][\w.-]*)=([^\x00-\x1f]*)", text, re.ASCII)
+    if found is None:
+        raise InvalidInput(f"--scratch-setting: {text!r} is not NAME=VALUE", code="setting.invalid")
+    return found[1], found[2]

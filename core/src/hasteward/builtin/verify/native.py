@@ -1,0 +1,76 @@
+"""Verify the database's own archive: recover all of it in a scratch server, and read the data."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, field, replace
+from typing import TYPE_CHECKING, ClassVar
+
+from hasteward.app import rights
+from hasteward.app.recovery import up_to_now
+from hasteward.app.results import ClusterData
+from hasteward.builtin.verify.request import VerifyData
+from hasteward.domain.capability import Capability
+from hasteward.domain.errors import Refused, Unproven, Untried
+from hasteward.domain.events import PhaseStarted
+from hasteward.domain.plan import Step
+from hasteward.domain.verdict import VerdictResult
+from hasteward.ports.context import DumpOptions
+from hasteward.ports.drill import DrillOptions
+from hasteward.ports.request import ClusterRequest, RepositoryRequest
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+
+
+@dataclass(frozen=True, slots=True)
+class NativeVerifyRequest:
+    """Recover the cluster up to now. `repository` is needed only if the logs are replayed onto a dump."""
+
+    command: ClassVar[str] = "verify"
+    cluster: ClusterRequest
+    repository: RepositoryRequest | None = None
+    options: DrillOptions = field(default_factory=DrillOptions)
+
+    def perform(self, run: Execution) -> VerifyData:
+        """Raises Unproven if the archive does not lead to the present. Nothing is stored."""
+        try:
+            return self._drill(run)
+        except Refused as refusal:
+            if refusal.code == "recovery.off" or not refusal.code.startswith("recovery."):
+                raise
+            ending = Untried if refusal.code == "recovery.space" else Unproven
+            raise ending(refusal.message, hint=refusal.hint, code=refusal.code) from refusal
+
+    def _drill(self, run: Execution) -> VerifyData:
+        engine, cluster = run.engine(self.cluster, Capability.RECOVER), self.cluster.cluster
+        rights.require(run, self.cluster, engine, Capability.RECOVER)
+        context, begun = run.context(self.cluster), run.clock.monotonic()
+        options = replace(up_to_now(run, self.cluster, self.repository), scratch=self.options)
+        planned = engine.hooks.recover(context=context, cluster=cluster, options=options)
+        steps = (*planned.plan.steps, Step("read all of its data"), Step("remove the server with its data"))
+        last_commit, recovered = None, begun
+        if context.approve(replace(planned.plan, title=f"verify the archive of {cluster}", steps=steps)):
+            with planned.start() as server:
+                last_commit, recovered = server.last_commit.time, run.clock.monotonic()
+                context.reporter.emit(PhaseStarted("verify", "reading the recovered data"))
+                server.dump(_Nowhere(), DumpOptions())
+        return VerifyData(
+            cluster=ClusterData.of(cluster),
+            snapshot="",
+            verdict=VerdictResult.VERIFIED if last_commit else None,
+            differences=(),
+            restore_seconds=round(recovered - begun, 3),
+            seconds=round(run.clock.monotonic() - begun, 3),
+            dry_run=run.dry_run,
+            plan=run.recorder.plan,
+            last_commit=last_commit,
+        )
+
+
+class _Nowhere:
+    """A `DumpSink` that keeps nothing."""
+
+    position = 0
+
+    def write(self, data: bytes | memoryview) -> None:
+        self.position += len(data)

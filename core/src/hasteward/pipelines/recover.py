@@ -1,0 +1,226 @@
+"""Restore a past moment: recover it in a scratch server, save a dump of that, and restore the dump.
+
+One plan is confirmed, before the recovery. The cluster is locked only for the restore, so that backups and
+repairs go on meanwhile.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime, timedelta
+from functools import cached_property, partial
+
+from hasteward.domain.capability import Capability
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import HastewardError, Refused, Untried
+from hasteward.domain.events import Planned, StepDone
+from hasteward.domain.history import own_backups
+from hasteward.domain.identity import to_tag
+from hasteward.domain.moment import shown
+from hasteward.domain.plan import Plan, Reversal, Step, outdated
+from hasteward.domain.selection import Selection
+from hasteward.domain.snapshot import SnapshotEntry, SnapshotType, data_path
+from hasteward.pipelines import elsewhere
+from hasteward.pipelines.backup import SnapshotSink, save, tags_of
+from hasteward.pipelines.catalog import backups
+from hasteward.pipelines.dropped import dated
+from hasteward.pipelines.extract import wanted_snapshot
+from hasteward.pipelines.manifests import manifest_of
+from hasteward.pipelines.owner import identifiers
+from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore
+from hasteward.pipelines.sections import StoredSections
+from hasteward.plugins import Engine
+from hasteward.ports.context import DumpOptions, DumpProof, EngineContext, RestoreOutcome
+from hasteward.ports.recovery import KeptServer, LastCommit, RecoveredServer, RecoveryOptions
+from hasteward.ports.repository import Repository
+
+#: how long a prune keeps a recovered snapshot
+_LIFETIME = timedelta(days=7)
+
+
+@dataclass(frozen=True, slots=True)
+class RecoveryResult:
+    """`last_commit` is None in a dry run, and `expires` if no snapshot was saved."""
+
+    restore: RestoreResult
+    last_commit: LastCommit | None = None
+    expires: datetime | None = None
+    server: KeptServer | None = None
+
+
+@dataclass(frozen=True)
+class ClusterHistory:
+    """A cluster and its backups."""
+
+    engine: Engine
+    context: EngineContext
+    cluster: ClusterRef
+    repository: Repository
+
+    @cached_property
+    def identity(self) -> str:
+        """The cluster's identifiers, as a tag."""
+        return to_tag(identifiers(self.engine, self.context, self.cluster))
+
+    @cached_property
+    def backups(self) -> list[SnapshotEntry]:
+        """Its own sound ones, newest first."""
+        wanted = wanted_snapshot(self.engine.layout(self.context.options), self.cluster, None)
+        sound = [entry for entry in backups(self.repository, wanted) if entry.proven and not entry.damaged]
+        return own_backups(sound, self.identity)
+
+    def bases(self, until: datetime | None = None) -> Iterator[StoredSections]:
+        """Implements `RecoveryOptions.backups`."""
+        for entry in self.backups:
+            if until is None or entry.snapshot.time <= until:
+                manifest = partial(manifest_of, self.repository, entry)
+                yield StoredSections(self.context, self.repository, entry.snapshot, manifest)
+
+
+def recover(history: ClusterHistory, request: RestoreParameters, asked: RecoveryOptions) -> RecoveryResult:
+    """Restore the moment that is `asked` for. If the server is kept and no database named, that is all."""
+    engine, context, cluster = history.engine, history.context, history.cluster
+    spec, begun = engine.require(Capability.RECOVER), context.clock.monotonic()
+    engine.require_features(elsewhere.features_of(request.options), context.options)
+    elsewhere.require_consistent(request.options, dropped_tables=engine.info.dropped_tables)
+    options = _completed(history, request, asked)
+    expires = context.run.started + _LIFETIME
+    with _naming_a_backup(history, options, request.command):
+        # the guards behind `check_lease` take a call for the first change of live data
+        planned = spec.recover(
+            context=replace(context, check_lease=lambda: None), cluster=cluster, options=options
+        )
+    plan = _plan(history, planned.plan, replace(options, target=asked.target), expires)
+    if not context.approve(plan):
+        return RecoveryResult(RestoreResult("", RestoreOutcome(planned_only=True), 0.0, dry_run=True))
+
+    with _naming_a_backup(history, options, request.command), planned.start() as server:
+        last = server.last_commit
+        context.reporter.emit(
+            StepDone("recover", f"the last commit is {last.position}, of {shown(last.time)}")
+        )
+        snapshot = _save(history, server, options.selection, expires) if options.restore else ""
+        if kept := server.keep() if options.keep else None:
+            context.reporter.emit(StepDone("recover", f"the server is kept as {kept.name}"))
+
+    result = RestoreResult("", RestoreOutcome(), 0.0)
+    if options.restore:
+        result = _restore(history, replace(request, snapshot=snapshot, options=options.restore), plan)
+    result = replace(result, seconds=round(context.clock.monotonic() - begun, 3))
+    return RecoveryResult(result, last, expires if snapshot else None, kept)
+
+
+def _completed(
+    history: ClusterHistory, request: RestoreParameters, asked: RecoveryOptions
+) -> RecoveryOptions:
+    """The logs hold the whole server, but a cluster that is defined as some of its databases means those."""
+    time = asked.target.time and asked.target.time.astimezone(UTC)
+    options = replace(asked, target=replace(asked.target, time=time), backups=partial(history.bases, time))
+    if asked.keep and not request.options.databases:
+        return options
+    selection = replace(request.selection.only(request.options.databases), exclude_table_data=())
+    return replace(
+        options, selection=selection, restore=replace(request.options, databases=selection.databases)
+    )
+
+
+def _plan(history: ClusterHistory, plan: Plan, options: RecoveryOptions, expires: datetime) -> Plan:
+    """The engine's plan with the steps that follow the recovery."""
+    time, before, wanted = options.target.time, options.target.before, options.restore
+    steps = [Step("leave the server running" if options.keep else "remove the server with its data")]
+    notes = []
+    if wanted:
+        what = f"database {', '.join(wanted.databases)}" if wanted.databases else "its databases"
+        part = f"table {wanted.table}" if wanted.table else "the dump"
+        name = f" as {wanted.rename}" if wanted.rename else ""
+        steps = [
+            Step(f"dump {what} into a recovered snapshot, which expires on {expires:%Y-%m-%d}"),
+            *steps,
+            Step(f"load {part} beside the live data, check it, and make it live{name}", Reversal.REVERSIBLE),
+        ]
+        if plan.gives_up and not wanted.keep_old:
+            steps.append(Step("drop the data that was replaced", Reversal.FORWARD_ONLY))
+        if not wanted.databases:
+            notes.append("a database that was created after this moment stays as it is")
+    moment = f"at {shown(time)}" if time else f"just before {before}"
+    work = (time and time.timestamp(), before, wanted, options.selection, options.keep)
+    return replace(
+        plan,
+        title=f"{'restore' if wanted else 'recover'} {history.cluster} as it was {moment}",
+        steps=(*plan.steps, *steps),
+        notes=(*plan.notes, *notes),
+        about=(str(history.cluster), history.identity, repr(work), *plan.about),
+    )
+
+
+def _save(history: ClusterHistory, server: RecoveredServer, selection: Selection, expires: datetime) -> str:
+    context, last = history.context, server.last_commit
+    layout = history.engine.layout(context.options)
+    tags = replace(
+        tags_of(context, history.cluster, SnapshotType.RECOVERED, layout.format),
+        identity=history.identity,
+        selection=layout.tag(selection),
+        expires=expires.isoformat(),
+    )
+
+    def produce(sink: SnapshotSink) -> DumpProof:
+        proof = server.dump(sink, DumpOptions(selection=selection, flag_incomplete=sink.flag_incomplete))
+        recovered = {"time": last.time.isoformat(), "position": last.position}
+        return replace(proof, catalog=proof.catalog | {"recovered": recovered})
+
+    path, time = data_path(history.cluster, layout.file), last.time.astimezone(UTC).replace(microsecond=0)
+    return save(context, history.repository, path, tags, produce, time=time).snapshot
+
+
+def _restore(history: ClusterHistory, request: RestoreParameters, confirmed: Plan) -> RestoreResult:
+    context = history.context
+
+    def approve(plan: Plan) -> bool:
+        if plan.gives_up and plan.after != confirmed.after:
+            raise outdated("another restore or undo has run")
+        if not set(plan.replaced) <= set(confirmed.replaced):
+            return context.approve(plan)
+        context.reporter.emit(Planned(plan))
+        return True
+
+    try:
+        confirming = replace(context, approve=approve)
+        return restore(history.engine, confirming, history.cluster, history.repository, request)
+    except HastewardError as error:
+        _add_hint(
+            error, f"to go on without a new recovery: {request.command} --snapshot {request.snapshot[:8]}"
+        )
+        raise
+
+
+@contextmanager
+def _naming_a_backup(history: ClusterHistory, options: RecoveryOptions, command: str) -> Iterator[None]:
+    try:
+        yield
+    except (Refused, Untried) as error:
+        with suppress(HastewardError):  # the refusal matters more
+            _add_nearest(error, history.backups, options, command)
+        raise
+
+
+def _add_nearest(
+    error: HastewardError, found: list[SnapshotEntry], options: RecoveryOptions, command: str
+) -> None:
+    """The last one before the moment, because a later one may have the accident in it."""
+    time, databases = options.target.time, options.selection.databases
+    snapshots = (entry.snapshot for entry in found)
+    holding = [backup for backup in snapshots if all(map(Selection.of(backup.selection).holds, databases))]
+    if not holding:
+        error.message += "; the repository has no backup to restore instead"
+        return
+    earlier = [backup for backup in holding if time is None or backup.time <= time]
+    nearest = earlier[0] if earlier else holding[-1]
+    error.message += f"; the {'nearest' if time else 'newest'} backup is {dated(nearest)}"
+    error.message += "" if earlier else ", which is after that moment"
+    _add_hint(error, f"to restore that backup: {command} --snapshot {nearest.short_id}")
+
+
+def _add_hint(error: HastewardError, line: str) -> None:
+    error.hint = f"{error.hint}\n{line}".lstrip()

@@ -1,0 +1,240 @@
+"""`restore --at`, and what the other commands make of a recovery."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Callable
+from dataclasses import replace
+from datetime import timedelta
+from typing import Any
+
+import pytest
+from toy_cli import CLUSTER, STORE, Cli, Done
+
+from hasteward import RecoveryWindow, Refused, Restores, RunFailed, hookimpl
+from hasteward.builtin.prune.rules import decide
+from hasteward.domain.retention_policy import Policy
+from hasteward.domain.snapshot import entries
+from hasteward.testing import VirtualClock
+from hasteward.testing.toy.servers import END
+
+JSON = ("--output", "json")
+NOW = VirtualClock().now()
+FIRST, SECOND = NOW - timedelta(hours=2), NOW - timedelta(hours=1)
+OLD, NEWER = b"old\n" + END, b"newer\n" * 300_000 + END
+AT = ("--at", "90 minutes ago")
+
+
+@pytest.fixture(autouse=True)
+def log(cli: Cli) -> None:
+    cli.toy.log = {FIRST: OLD, SECOND: NEWER}
+
+
+def restore(cli: Cli, *words: str) -> Done:
+    return cli("restore", *CLUSTER, *STORE, *words)
+
+
+def error(done: Done) -> dict[str, Any]:
+    return dict(done.envelope["errors"][0])
+
+
+def last_suggested(text: str) -> list[str]:
+    return shlex.split(text.rpartition("next: hasteward ")[2].splitlines()[0])
+
+
+def back_up(cli: Cli, hours_ago: int) -> str:
+    cli.clock = lambda: VirtualClock(NOW - timedelta(hours=hours_ago))
+    snapshot = cli("backup", *CLUSTER, *STORE, *JSON).data["snapshot"]
+    cli.clock = VirtualClock
+    return str(snapshot)
+
+
+def during_recovery(cli: Cli, act: Callable[[], None]) -> None:
+    plan = cli.toy.recover
+
+    @hookimpl
+    def recover(context: Any, cluster: Any, options: Any) -> Any:
+        planned = plan(context, cluster, options)
+        return replace(planned, start=lambda: act() or planned.start())
+
+    cli.toy.recover = recover
+
+
+@pytest.mark.parametrize("moment", [AT, ("--before", "2")])
+def test_the_moment_is_restored_and_undone(cli: Cli, moment: tuple[str, str]) -> None:
+    live = cli.machine.servers.live
+
+    done = restore(cli, *moment, "--yes")
+
+    assert cli.machine.servers.live == OLD
+    assert f"{FIRST:%Y-%m-%d %H:%M:%S} UTC" in done.out
+    assert "commit 1" in done.out
+    assert cli("undo", *CLUSTER, "--yes").code == 0
+    assert cli.machine.servers.live == live
+
+
+@pytest.mark.parametrize(("words", "status"), [((), 21), (("--dry-run", "--no-keep-old"), 0)])
+def test_nothing_is_recovered_before_the_confirmation(cli: Cli, words: tuple[str, ...], status: int) -> None:
+    started = []
+    during_recovery(cli, lambda: started.append(True))
+
+    assert restore(cli, *AT, *words).code == status
+    assert not started
+
+
+def test_a_token_confirms_one_moment_in_any_spelling_once(cli: Cli) -> None:
+    planned = restore(cli, *AT, "--dry-run", *JSON).data
+    confirm = ("--confirm", planned["plan"]["token"], *JSON)
+
+    assert error(restore(cli, "--at", "89 minutes ago", *confirm))["code"] == "gate.token"
+    assert restore(cli, "--at", planned["recovery"]["at"], *confirm).code == 0
+    assert error(restore(cli, *AT, *confirm))["code"] == "gate.token"
+
+
+def test_a_token_does_not_cover_what_appears_during_the_recovery(cli: Cli) -> None:
+    live, token = cli.machine.servers.live, restore(cli, *AT, "--dry-run", *JSON).data["plan"]["token"]
+    during_recovery(cli, lambda: setattr(cli.toy, "gives_up", ("a new database",)))
+
+    done = restore(cli, *AT, "--confirm", token)
+
+    assert (done.code, cli.machine.servers.live) == (21, live)
+    assert cli(*last_suggested(done.err), "--yes").code == 0
+    assert cli.machine.servers.live == OLD
+
+
+def test_a_restore_during_the_recovery_is_not_overwritten(cli: Cli) -> None:
+    record = Restores().swapped("another", "20260101T000000Z").text
+    during_recovery(cli, lambda: setattr(cli.machine.servers, "restores", record))
+
+    assert error(restore(cli, *AT, "--yes", *JSON))["code"] == "plan.outdated"
+
+
+def test_a_kept_server_alone_replaces_and_stores_nothing(cli: Cli) -> None:
+    before = cli.machine.picture()
+
+    done = restore(cli, *AT, "--keep-server")
+
+    assert last_suggested(done.out)[0] == "discard"
+    assert cli.machine.picture() == before
+
+
+def test_a_named_database_is_restored_from_a_kept_server_too(cli: Cli) -> None:
+    data = restore(cli, *AT, "--keep-server", "--database", "box", "--as", "then", *JSON).data
+
+    assert data["restored"] == ["then"]
+    assert data["recovery"]["server"]
+
+
+def test_the_snapshot_is_never_latest_and_only_expires(cli: Cli) -> None:
+    backup = back_up(cli, 3)
+    recovered = restore(cli, *AT, "--yes", *JSON).data["snapshot"]
+    listed = entries(cli.repository.snapshots())
+
+    def kept(days: int) -> set[str]:
+        decisions = decide(listed, Policy(1, 0, 0, 0), NOW + timedelta(days=days))
+        return {decision.entries[0].snapshot.id for decision in decisions if decision.kept}
+
+    assert (listed[0].snapshot.id, listed[0].snapshot.time, listed[0].proven) == (recovered, FIRST, True)
+    assert f"recovered, expires {NOW + timedelta(days=7):%Y-%m-%d}" in cli("get", "backups", *STORE).out
+    assert restore(cli, "--dry-run", *JSON).data["snapshot"] == backup
+    assert (kept(6), kept(7)) == ({backup, recovered}, {backup})
+    cli.clock = lambda: VirtualClock(NOW + timedelta(days=8))
+    assert [row["id"] for row in cli("prune", *STORE, "--dry-run", *JSON).data["removed"]] == [recovered]
+
+
+def test_a_smaller_moment_has_not_shrunk(cli: Cli) -> None:
+    assert restore(cli, "--at", "1 minute ago", "--yes").code == 0
+
+    assert restore(cli, *AT, "--yes", *JSON).envelope["warnings"] == []
+
+
+def test_a_refusal_names_the_nearest_backup(cli: Cli) -> None:
+    assert "no backup to restore instead" in restore(cli, "--at", "5 hours ago").err
+    oldest, middle, _ = (back_up(cli, hours)[:8] for hours in (9, 7, 4))
+
+    assert middle in last_suggested(restore(cli, "--at", "5 hours ago").err)
+    too_early = restore(cli, "--at", "1 day ago").err
+    assert oldest in last_suggested(too_early)
+    assert "after that moment" in too_early
+
+
+def test_an_engine_gets_the_own_backups_before_the_moment(cli: Cli) -> None:
+    wanted, plan, given = back_up(cli, 4), cli.toy.recover, []
+    back_up(cli, 1)
+    own, cli.machine.servers.identity = cli.machine.servers.identity, "namesake"
+    back_up(cli, 3)
+    cli.machine.servers.identity = own
+
+    @hookimpl
+    def recover(context: Any, cluster: Any, options: Any) -> Any:
+        given.extend((source.snapshot_id, source.manifest.type) for source in options.backups())
+        return plan(context, cluster, options)
+
+    cli.toy.recover = recover
+    restore(cli, *AT, "--dry-run")
+
+    assert given == [(wanted, "backup")]
+
+
+@pytest.mark.parametrize(
+    "words",
+    [
+        (*AT, "--before", "2"),
+        (*AT, "--snapshot", "abcd"),
+        (*AT, "--from-cluster", "db/other"),
+        (*AT, "-i", "1"),
+        ("--keep-server",),
+        ("--at", ""),
+        ("--before", " "),
+    ],
+)
+def test_an_unclear_moment_restores_nothing(cli: Cli, words: tuple[str, ...]) -> None:
+    back_up(cli, 3)
+    before = cli.machine.picture()
+
+    assert restore(cli, *words, "--yes").code == 3
+    assert cli.machine.picture() == before
+
+
+def test_the_archive_is_verified_without_a_repository(cli: Cli) -> None:
+    verify = ("verify", *CLUSTER, "--method", "native")
+
+    assert cli(*verify, "--dry-run", *JSON).data["verdict"] is None
+    assert f"{SECOND:%H:%M:%S} UTC" in cli(*verify).out
+    cli.toy.log = {}
+    assert cli(*verify).code == 22
+
+
+def test_the_method_of_backups_is_not_that_of_verify(cli: Cli, monkeypatch: pytest.MonkeyPatch) -> None:
+    backup = back_up(cli, 1)
+    monkeypatch.setenv("HASTEWARD_BACKUP_METHOD", "native")
+
+    assert cli("verify", *CLUSTER, *STORE, "--scratch-namespace", "drills", *JSON).data["snapshot"] == backup
+
+
+@pytest.mark.parametrize(
+    ("answer", "text"),
+    [
+        (RecoveryWindow("the log", FIRST - timedelta(seconds=0.5), SECOND), f"from {FIRST:%F %T} UTC to"),
+        (Refused("no log", hint="switch it on", code="recovery.off"), "is off: no log; switch it on"),
+        (Refused("a gap", code="recovery.gap"), "is not possible: a gap"),
+        (RunFailed("no answer"), "is not known: no answer"),
+    ],
+)
+def test_triage_tells_the_window_and_keeps_its_verdict(cli: Cli, answer: Any, text: str) -> None:
+    @hookimpl
+    def recovery_window() -> Any:
+        if isinstance(answer, Exception):
+            raise answer
+        return answer
+
+    cli.toy.recovery_window = recovery_window
+    done = cli("triage", *CLUSTER)
+
+    assert done.code == 0
+    assert text in done.out
+
+
+def test_changes_lead_to_the_restore_before_one(cli: Cli) -> None:
+    assert "no such change" in cli("get", "changes", *CLUSTER, "--since", "5m ago").out
+    assert "just before 2" in cli(*last_suggested(cli("get", "changes", *CLUSTER, *STORE).out)).out
