@@ -30,7 +30,9 @@ SWAPPED = "hasteward_swapped"
 #: comment of a placeholder table or sequence, which exists only during a restore
 PLACEHOLDER = "hasteward: stands in while a restore works"
 SYSTEM = ("information_schema", "performance_schema", "mysql", "sys")
-_ACCOUNTS = ("mysql.sys", "mysql.session", "mysql.infoschema", "mariadb.sys", "PUBLIC")
+#: our account in the scratch server of a recovery; it has no password, and must get into no dump
+RECOVERING = "hasteward.recovery"
+_ACCOUNTS = ("mysql.sys", "mysql.session", "mysql.infoschema", "mariadb.sys", "PUBLIC", RECOVERING)
 #: a pseudo-account of MariaDB that can have grants
 PUBLIC = "PUBLIC"
 _PUBLIC_SINCE = (10, 11)

@@ -214,8 +214,11 @@ class Server:
         """A command line for one of the client programs. The option file must be the first option."""
         option = "--defaults-file" if self.option_files else "--defaults-extra-file"
         first = [f"{option}={password_file}"] if self.password else []
-        common = [f"--user={self.user}", "--default-character-set=utf8mb4", _PACKET]
-        return [program, *first, *common, *self._reaching(), *self._tls(), *options]
+        return [program, *first, *self.connection(), "--default-character-set=utf8mb4", _PACKET, *options]
+
+    def connection(self) -> list[str]:
+        """The options for user, address and TLS."""
+        return [f"--user={self.user}", *self._reaching(), *self._tls()]
 
     def _reaching(self) -> list[str]:
         """The options for `address`. Without --protocol, "localhost" means the socket, whatever the port."""

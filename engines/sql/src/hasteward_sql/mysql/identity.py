@@ -19,11 +19,12 @@ _UUID_DIGITS = 32
 
 def read_identity(context: EngineContext, server: Server) -> Identity:
     """Query the server, and read its data directory if the client programs can reach it."""
-    found = _identifiers(context, server)
+    found = read_identifiers(context, server)
     return Identity(found, attempt(f"the tables in {server.where}", lambda: holds_data(context, server)))
 
 
-def _identifiers(context: EngineContext, server: Server) -> dict[str, str]:
+def read_identifiers(context: EngineContext, server: Server) -> dict[str, str]:
+    """Empty where they cannot be read."""
     if server.flavour is Flavour.MYSQL:
         return {SERVER: str(server.rows(context, f"SELECT {shown('@@server_uuid')}")[0][0])}
     if server.address and not server.address.socket:

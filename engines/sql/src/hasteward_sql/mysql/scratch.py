@@ -155,6 +155,8 @@ def start(
     manifest: Manifest,
     options: DrillOptions,
     quarters: ScratchLocation,
+    *,
+    time_zones: bool = False,
 ) -> MysqlScratch:
     """Start an empty server that is set up like the source. Raises DependencyError if the programs are
     missing or have another version, Refused if client programs reach another server, and RunFailed if the
@@ -187,7 +189,7 @@ def start(
             code="scratch.other_server",
         )
     _check_engines(quiet, server, engines(catalog))
-    if needs_time_zones(catalog):
+    if time_zones or needs_time_zones(catalog):
         capture(quiet, place, ["sh", "-c", _TIME_ZONES, "sh", flavour, server.client])
     return MysqlScratch(quiet, cluster, server, zone_known=bool(catalog.get("time_zone")))
 

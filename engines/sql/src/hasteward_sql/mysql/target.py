@@ -61,6 +61,7 @@ from hasteward_sql.mysql.privileges import FOR_TABLES
 from hasteward_sql.mysql.record import Survey, may_record, read_survey
 from hasteward_sql.mysql.replicas import Followers, read_followers
 from hasteward_sql.mysql.rewrite import Rewrite, User, definers_in
+from hasteward_sql.mysql.rights import check_schemas
 from hasteward_sql.mysql.server_lock import require_idle
 from hasteward_sql.mysql.state import kept_name
 from hasteward_sql.mysql.swap import Names
@@ -114,9 +115,7 @@ def prepare(
     notes += followers.check(moved=moved, loaded=loaded, force=options.force)
     check_writable(item.live for item in items)
     replaced = [item.live for item in items if not (item.names.fresh or item.table)]
-    check_ignored(server, (one for one in replaced if one.triggers))
-    check_functions(context, server, replaced)
-    check_movable(context, server, replaced)
+    _check_replaceable(context, server, replaced)
     missing, lacks, twins = _accounts(context, server, source, survey, options)
     if options.is_copy:
         items = tuple(replace(one, rewrite=rewrite_of(server, manifest, one, twins)) for one in items)
@@ -167,6 +166,36 @@ def prepare(
     return Target(
         items, missing, plan, lacks, survey, servers, tablespaces, bool(followers.blocking(moved)), clearable
     )
+
+
+def preview(
+    context: EngineContext,
+    cluster: ClusterRef,
+    server: Server,
+    source: RestoreSource,
+    options: RestoreOptions,
+    *,
+    schemas: Sequence[str],
+) -> Plan:
+    """The checks and the plan of `prepare` for a snapshot that is yet to be made from `source`, as far as
+    they do not depend on its content.
+    """
+    check_role(context, server, force=options.force)
+    require_idle(context, server)
+    blank = SchemaEntry(charset="", collation="", bytes=0, tables={options.table: ""}, counts=None)
+    survey = read_survey(context, server)
+    items = _items(context, server, dict.fromkeys(schemas, blank), survey.schemas, options, in_place=False)
+    check_schemas(server, FOR_TABLES, [item.names.live for item in items])
+    replaced = [item.live for item in items if not (item.names.fresh or item.table)]
+    _check_replaceable(context, server, replaced)
+    plan = _plan(context, cluster, server, source, items=items, options=options)
+    return replace(plan, after=survey.restores.last)
+
+
+def _check_replaceable(context: EngineContext, server: Server, replaced: Sequence[Schema]) -> None:
+    check_ignored(server, (schema for schema in replaced if schema.triggers))
+    check_functions(context, server, replaced)
+    check_movable(context, server, replaced)
 
 
 def _with_events(manifest: Manifest, item: Item, live: Events, twins: Mapping[User, User]) -> Item:
@@ -315,6 +344,6 @@ def _plan(
         gives_up.append(f"schema {names.live} ({describe_live(item.live, users)}; {kept})")
     if gives_up and not options.keep_old:
         steps.append(Step("drop the replaced schemas", Reversal.FORWARD_ONLY))
-    title = f"restore snapshot {source.snapshot_id[:8]} of {source.manifest.started} into {cluster}"
+    title = f"restore snapshot {source.snapshot_id[:8]} of {source.manifest.dated} into {cluster}"
     title += f" in {server.where}" if server.address else ""
     return Plan(title, tuple(steps), tuple(gives_up))

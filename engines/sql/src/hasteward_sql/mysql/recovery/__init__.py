@@ -1,0 +1,188 @@
+"""Point-in-time recovery of MariaDB: a whole dump, then all that the live server has logged since.
+
+The plan reads the logs once, to prove them and to find the last transaction. Nothing is filtered, because a
+statement can change any schema, and no error is skipped.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Generator, Iterator
+from contextlib import closing, contextmanager
+from dataclasses import replace
+from datetime import UTC, datetime
+from functools import partial
+from itertools import islice
+
+from hasteward import (
+    ClusterRef,
+    DependencyError,
+    EngineContext,
+    HostRef,
+    InvalidInput,
+    LastCommit,
+    PhaseStarted,
+    Plan,
+    PlannedRecovery,
+    RecoveryOptions,
+    RecoveryWindow,
+    Refused,
+    RestoreSource,
+    Reversal,
+    Step,
+    Untried,
+    Warned,
+    scratch_folder,
+    some_of,
+)
+from hasteward_sql.formatting import counted, human
+from hasteward_sql.mysql.catalog import is_ours
+from hasteward_sql.mysql.client import Flavour, Server
+from hasteward_sql.mysql.gates import variables
+from hasteward_sql.mysql.manifest import catalog_of
+from hasteward_sql.mysql.quoting import identifier
+from hasteward_sql.mysql.recovery.accidents import changes
+from hasteward_sql.mysql.recovery.bases import earliest, usable_dumps
+from hasteward_sql.mysql.recovery.log_events import LogEvent
+from hasteward_sql.mysql.recovery.logs import BinaryLogs, find_logs
+from hasteward_sql.mysql.recovery.replay import replay, store
+from hasteward_sql.mysql.recovery.route import ReplayRoute, find_route, no_such_change, utc
+from hasteward_sql.mysql.recovery.server import RecoveredMariadb, check_settled, start_like
+from hasteward_sql.mysql.scratch import MYSQL
+from hasteward_sql.mysql.state import mark_table
+from hasteward_sql.mysql.target import preview
+
+__all__ = ["changes", "recover", "window"]
+
+#: each costs a read of the repository, so the window may begin earlier than it says
+_WINDOW_DUMPS = 14
+
+
+def window(
+    context: EngineContext, _cluster: ClusterRef, server: Server, options: RecoveryOptions
+) -> RecoveryWindow | None:
+    """From the oldest dump that the logs continue, until now."""
+    if server.flavour is not Flavour.MARIADB or server.galera:
+        return None
+    logs = find_logs(context, server)
+    _check_format(logs, force=False)
+    *_, oldest = islice(usable_dumps(logs, options), _WINDOW_DUMPS)
+    first = earliest(oldest.manifest)
+    return RecoveryWindow("the binary logs", first, max(first, datetime.fromtimestamp(logs.now, UTC)))
+
+
+def recover(
+    context: EngineContext, cluster: ClusterRef, server: Server, options: RecoveryOptions
+) -> PlannedRecovery:
+    """The scratch server runs where the client programs do; for a pod, on this machine."""
+    logs, target, restore = find_logs(context, server), options.target, options.restore
+    _check_request(logs, options)
+    doubts = _check_format(logs, force=restore is None or restore.force)
+    base = next(usable_dumps(logs, options))
+    with closing(_events(logs, base)) as events:
+        route = find_route(events, target, catalog_of(base.manifest)["schemas"], logs.now)
+    route.doubts += doubts
+    plan = Plan("", ())
+    if restore:
+        names = sorted(
+            name.lower() if server.lower_case == 1 else name for name in route.schemas if not is_ours(name)
+        )
+        if (missing := [name for name in restore.databases if name not in names]) or not names:
+            raise InvalidInput(
+                f"at that moment the server had no schema {', '.join(missing) or 'of a user'}",
+                hint=f"choose another moment, or a schema that it had: {some_of(names) or 'none'}",
+                code="restore.no_such_database",
+            )
+        names = [*filter(options.selection.holds, names)]
+        plan = preview(context, cluster, server, base, restore, schemas=names)
+    last = f", up to {route.gtid} of {utc(route.time)}" if route.gtid else ""
+    steps = (
+        Step(
+            f"start a scratch MariaDB on {_host(server)} ({human(_room(base, route))})", Reversal.REVERSIBLE
+        ),
+        Step(f"load backup {base.snapshot_id[:8]} of {base.manifest.started} into it"),
+        Step(f"replay {counted(route.transactions, 'transaction')} of the binary logs{last}"),
+    )
+    notes = [*route.doubts, "what a session has changed under sql_log_bin=0 is in no log, and is missing"]
+    if target.time:
+        notes.append(
+            f"the log has whole seconds: commits from {utc(int(target.time.timestamp()))} on are left out"
+        )
+    plan = replace(plan, title=f"recover {cluster} from its binary logs", steps=steps, notes=tuple(notes))
+    return PlannedRecovery(plan, partial(_recovered, cluster, logs, base, route, options))
+
+
+def _check_request(logs: BinaryLogs, options: RecoveryOptions) -> None:
+    target = options.target
+    if target.before and not re.fullmatch(r"\d+-\d+-\d+", target.before):
+        raise no_such_change(target.before)
+    if target.time and int(target.time.timestamp()) > logs.now:
+        raise Refused(
+            f"by the clock of the server it is only {utc(logs.now)}",
+            hint="give the moment by that clock",
+            code="recovery.clock",
+        )
+    if not isinstance(logs.server.place, HostRef) and not options.scratch.programs:
+        raise Untried(
+            "a MariaDB in a pod is recovered on this machine, which needs the server's programs",
+            hint="--programs /usr/sbin   # the folder with mariadbd of the same version",
+        )
+
+
+def _check_format(logs: BinaryLogs, *, force: bool) -> list[str]:
+    if variables(logs.context, logs.server, "binlog_format")["binlog_format"] != "STATEMENT":
+        return []
+    text = "binlog_format is STATEMENT: UUID(), SYSDATE(), LIMIT and the like may replay differently"
+    if not force:
+        hint = "set binlog_format to MIXED or ROW, and make a backup; --force replays these logs anyway"
+        raise Refused(text, hint=hint, code="recovery.log_format")
+    return [text]
+
+
+def _events(logs: BinaryLogs, base: RestoreSource) -> Generator[LogEvent]:
+    position = catalog_of(base.manifest)["binlog"]
+    return logs.chain(position["file"], int(position["offset"]), position["gtid"])
+
+
+def _host(server: Server) -> HostRef:
+    return server.place if isinstance(server.place, HostRef) else HostRef()
+
+
+def _room(base: RestoreSource, route: ReplayRoute) -> int:
+    """The logs are stored, and their rows need pages and indexes."""
+    return MYSQL.room(base.manifest) + 3 * route.length
+
+
+@contextmanager
+def _recovered(
+    cluster: ClusterRef, logs: BinaryLogs, base: RestoreSource, route: ReplayRoute, options: RecoveryOptions
+) -> Iterator[RecoveredMariadb]:
+    context, live, catalog = logs.context, logs.server, catalog_of(base.manifest)
+    # the server may have been upgraded since the dump, and its programs with it
+    manifest = replace(base.manifest, server_version=live.version)
+    programs = options.scratch.programs or MYSQL.programs(manifest)
+    with scratch_folder(context, programs, _room(base, route), beside=_host(live)) as location:
+        try:
+            scratch = start_like(
+                context, cluster, live, manifest=manifest, options=options.scratch, location=location
+            )
+        except DependencyError as error:
+            raise Untried(error.message, hint=error.hint.partition("   #")[0]) from error
+        if route.gtid:
+            with closing(_events(logs, base)) as events:
+                store(context, scratch.server, events, route)
+        scratch.restore(base)
+        last = LastCommit(datetime.fromisoformat(manifest.started), catalog["binlog"]["gtid"])
+        if route.gtid:
+            # Empty in the place of what restores had kept: a discard then replays, and an undo fails.
+            for name in catalog["excluded"]:
+                scratch.server.run(
+                    context, f"CREATE DATABASE {identifier(name)}", mark_table(name), what=name
+                )
+            context.reporter.emit(PhaseStarted("replay", f"replaying the binary logs up to {route.gtid}"))
+            replay(context, scratch.server, route)
+            check_settled(scratch, options.selection)
+            last = LastCommit(max(last.time, datetime.fromtimestamp(route.time, UTC)), route.gtid)
+        for doubt in route.doubts:
+            context.reporter.emit(Warned("recovery.doubt", doubt))
+        yield RecoveredMariadb(scratch, location, last, live)

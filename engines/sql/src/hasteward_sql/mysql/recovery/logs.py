@@ -1,0 +1,178 @@
+"""Reads the binary logs as a replica would, so that the server decrypts them and no file is needed.
+
+``mariadb-binlog`` exits with 0 for a file that is cut or missing, so the chain is proven here.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import os
+import zlib
+from collections.abc import Generator, Iterator, Mapping
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from typing import BinaryIO
+
+from hasteward import EngineContext, Refused, RunFailed, Untried, download
+from hasteward_sql.mysql.client import Flavour, Server
+from hasteward_sql.mysql.quoting import account, option_file
+from hasteward_sql.mysql.recovery.log_events import (
+    ENCRYPTION,
+    FORMAT,
+    GTID,
+    GTID_LIST,
+    HEADER,
+    MAGIC,
+    LogEvent,
+    by_domain,
+)
+from hasteward_sql.mysql.settings import LOGGED
+
+#: Prints the log $1. With --raw the program writes only to a file of that name, so that is a link.
+#: It fails at options in [client] that it does not know, so it gets only those of the connection.
+_FETCH = r"""n=$1 p=mariadb-binlog; shift
+command -v $p >/dev/null || p=mysqlbinlog
+d=$(mktemp -d) && ln -s /dev/stdout "$d/$n" || exit
+trap 'rm -rf "$d"' EXIT; trap 'exit 143' TERM
+exec 3>&1
+s=$({ {
+  echo '[client]'
+  my_print_defaults client client-server client-mariadb </dev/null |
+    grep -E '^--(loose.)?(host|port|socket|protocol|password=|((skip|disable).)?ssl|tls|plugin|default.a)' |
+    sed -E 's/^--(loose.)?/loose-/; s/[\\"]/\\&/g; s/=(.*)/="\1"/'
+  cat
+} | { $p --defaults-file=/dev/stdin "$@" --result-file="$d/" "$n"; echo $? >&4; } |
+  { dd bs=1 count=1 2>/dev/null; rm -rf "$d"; cat; } >&3; } 4>&1)
+exit "$s"
+"""
+_SWITCH_ON = "in the server's option file, restart it, and make a backup"
+
+
+def broken(what: str) -> Refused:
+    """The refusal of logs that lack something."""
+    hint = "recover to an earlier moment; a new backup makes later ones possible"
+    return Refused(f"the binary logs are not complete: {what}", hint=hint, code="recovery.log_broken")
+
+
+@dataclass(frozen=True, slots=True)
+class BinaryLogs:
+    """The `sizes` of the files, oldest first, hold all that was committed before the server's time `now`."""
+
+    context: EngineContext
+    server: Server
+    now: int
+    sizes: Mapping[str, int]
+
+    def begun(self, file: str) -> int:
+        """When the server created this file."""
+        with contextlib.closing(self.read(file)) as events:
+            return next(events).time
+
+    def since(self, file: str) -> list[str]:
+        """This file, and all later ones."""
+        return [*self.sizes][[*self.sizes].index(file) :]
+
+    def chain(self, first: str, offset: int, position: str) -> Generator[LogEvent]:
+        """All events from a place whose GTIDs are `position`. Each file must begin where the last ended."""
+        state = by_domain(position)
+        for file in self.since(first):
+            with contextlib.closing(self.read(file, offset if file == first else len(MAGIC))) as events:
+                for event in events:
+                    if event.kind == GTID:
+                        gtid = event.gtid
+                        state[gtid.partition("-")[0]] = gtid
+                    elif event.kind == GTID_LIST and (lost := event.earlier.items() - state.items()):
+                        raise broken(
+                            f"a file before {file} is missing or cut, with transaction {min(lost)[1]}"
+                        )
+                    yield event
+
+    def read(self, file: str, at: int = len(MAGIC)) -> Generator[LogEvent]:
+        """The format of a file, and its events from `at`, with their positions and checksums compared."""
+        size, summed = self.sizes[file], None
+        with self._open(file, at) as stream:
+            stream.read(len(MAGIC))
+            while (at < size or summed is None) and len(data := stream.read(HEADER.size)) == HEADER.size:
+                time, kind, _, length, end, _ = HEADER.unpack(data)
+                data += stream.read(max(0, length - HEADER.size))
+                if len(data) != length:
+                    break
+                summed = data[-5] == 1 if kind == FORMAT else summed
+                # the opening events are sent for any offset; newer servers may leave positions out
+                at += length if end or kind not in {FORMAT, ENCRYPTION} else 0
+                # this is the CRC-32 of anything that ends with its own
+                if (end and end != at % 2**32) or (summed and zlib.crc32(data) != 0x2144DF1C):  # noqa: PLR2004 - see above
+                    raise broken(f"{file} is damaged before position {at}")
+                yield LogEvent(kind, time, data, data[HEADER.size : -4 if summed else None], file, at)
+        if at != size or summed is None:
+            raise broken(f"{file} is cut at position {at}")
+
+    @contextlib.contextmanager
+    def _open(self, file: str, at: int) -> Iterator[BinaryIO]:
+        server, (reading, writing) = self.server, os.pipe()
+        options = [*server.connection(), "--read-from-remote-server", "--raw", f"--start-position={at}"]
+        argv, feed = (
+            ["sh", "-c", _FETCH, "sh", file, *options],
+            server.password and option_file(server.password),
+        )
+
+        def fetch() -> None:
+            with contextlib.suppress(BrokenPipeError), os.fdopen(writing, "wb") as pipe:
+                place, what = server.place, f"reading {file}"
+                download(
+                    self.context,
+                    place,
+                    argv,
+                    lambda data: pipe.writelines([data]),
+                    what=what,
+                    algorithm=server.algorithm,
+                    feed=feed,
+                )
+
+        with ThreadPoolExecutor(1) as pool, os.fdopen(reading, "rb", 1 << 18) as stream:
+            fetched = pool.submit(fetch)
+            yield stream
+        try:
+            fetched.result()
+        except RunFailed as error:
+            said = error.message.partition("reading packet from server: ")[2]
+            if said and not said.startswith(("Lost connection", "Access denied")):
+                raise broken(f"the server cannot read {file}: {said}") from error
+            hint = f"mariadb-binlog and my_print_defaults must be installed in {server.place}"
+            raise Untried(error.message, hint=hint) from error
+
+
+def find_logs(context: EngineContext, server: Server) -> BinaryLogs:
+    """Raises Refused unless the server logs all of its changes."""
+    if server.flavour is not Flavour.MARIADB or server.galera:
+        raise Refused(
+            "point-in-time recovery is for MariaDB without Galera, and not for MySQL",
+            hint="restore a backup instead",
+            code="recovery.off",
+        )
+    if server.found.get(LOGGED) != "ON":
+        raise Refused(
+            "the server writes no binary log", hint=f"set log_bin {_SWITCH_ON}", code="recovery.off"
+        )
+    if rights := ", ".join(server.privileges.lacks(["BINLOG MONITOR", "REPLICATION SLAVE"])):
+        user = account(*server.privileges.account or (server.user, "%"))
+        raise Untried(f"{server.user} may not read the binary logs", hint=f"GRANT {rights} ON *.* TO {user}")
+    (now, forwards, applied), (_, replicating), (_, _, *filters), *files = server.table(
+        context,
+        "SELECT UNIX_TIMESTAMP(), @@log_slave_updates, @@gtid_slave_pos; SHOW STATUS LIKE 'Slaves_running';"
+        " SHOW MASTER STATUS; SHOW BINARY LOGS",
+    )
+    if any(filters[:2]):
+        option = "binlog_do_db" if filters[0] else "binlog_ignore_db"
+        raise Refused(
+            f"the binary log is filtered by {option}, so it may lack changes to any schema",
+            hint=f"remove {option} {_SWITCH_ON}",
+            code="recovery.log_filtered",
+        )
+    if forwards in {"0", "OFF"} and (applied or replicating != "0"):
+        raise Refused(
+            "the server is or was a replica, and its binary log lacks what it has replicated",
+            hint=f"set log_slave_updates {_SWITCH_ON}",
+            code="recovery.log_filtered",
+        )
+    return BinaryLogs(context, server, int(now), {row[0]: int(row[1]) for row in files})

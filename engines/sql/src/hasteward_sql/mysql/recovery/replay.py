@@ -1,0 +1,133 @@
+"""Copies the events of a route to the scratch folder, and applies them there.
+
+They are stored first, because the live server ends a reader that waits for a long statement.
+"""
+
+from __future__ import annotations
+
+import re
+import zlib
+from collections.abc import Iterable, Iterator
+
+from hasteward import EngineContext, HastewardError, Progress, Refused, RunFailed, Untried, download, upload
+from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.quoting import account, encoded
+from hasteward_sql.mysql.recovery.log_events import MAGIC, QUERY, ROWS, STATEMENTS, TABLE_MAP, LogEvent
+from hasteward_sql.mysql.recovery.logs import broken
+from hasteward_sql.mysql.recovery.route import ReplayRoute
+
+_PIECE = 1024 * 1024
+_ALTER_EVENT = re.compile(rb"(?is)(?>(?:\s|/\*.*?\*/|(?:--\s|#)[^\n]*)*)ALTER(?=\s+EVENT\b)")
+#: $1 follows the events, if all could be printed. A second session reports progress while the server answers.
+_REPLAY = r"""cd "$TMPDIR" && exec 5<replay && rm replay || exit
+p=mariadb-binlog o= q=$1; shift
+command -v $p >/dev/null || p=mysqlbinlog
+case $($p --no-defaults --help) in *gtid-strict-mode*) o=--skip-gtid-strict-mode ;; esac
+while [ ! -e ended ] && echo 'SELECT 1;'; do sleep 0.25; done | "$@" --unbuffered 2>/dev/null |
+  while read -r l; do read -r l </proc/self/fdinfo/5; echo "$l"; done &
+{
+  $p --no-defaults $o --skip-print-row-count --skip-annotate-row-events --local-load="$TMPDIR/tmp" - \
+    <&5 2>said && ! grep -q ERROR said && printf '%s\n' "$q"
+} | "$@" --binary-mode --comments --local-infile=1 --loose-skip-print-query-on-error | tail -c 200 >reached
+: >ended; wait
+cat reached; rm -f said ended reached tmp/SQL_LOAD*
+"""
+#: The log may have changed or dropped our account, as "all accounts without a password".
+_LAST = (
+    "SELECT CONCAT('reached ', @@gtid_domain_id, '-', @@server_id, '-', @@gtid_seq_no) INTO @reached;"
+    " CREATE OR REPLACE USER {0}; GRANT ALL ON *.* TO {0} WITH GRANT OPTION; SELECT @reached;"
+)
+#: errors whose text has only names; that of others may quote a row
+_OF_NAMES = {1007, 1008, 1017, 1032, 1049, 1050, 1051, 1133, 1141, 1146, 1286, 1290, 1305, 1396, 1449, 1539}
+#: a full disk, too little memory, a server that has died
+_OF_SURROUNDINGS = {3, 5, 1021, 1037, 1041, 1114, 2002, 2006, 2013}
+
+
+def store(context: EngineContext, scratch: Server, events: Iterable[LogEvent], route: ReplayRoute) -> None:
+    """Raises Refused unless they are the events that the plan has read."""
+    argv, chunks = ["sh", "-c", 'cat >"$TMPDIR/replay"'], _chunks(events, route)
+    try:
+        upload(context, scratch.place, argv, chunks, what="storing the logs", algorithm=scratch.algorithm)
+    except RunFailed as error:
+        raise Untried(
+            error.message, hint="set TMPDIR to a folder with more space", code="recovery.space"
+        ) from error
+
+
+def _chunks(events: Iterable[LogEvent], route: ReplayRoute) -> Iterator[bytes]:
+    chunk, maps, length, checksum = bytearray(MAGIC), b"", 0, 0
+    for event in events:
+        data, body = event.data, event.body
+        length, checksum = length + len(data), zlib.crc32(data, checksum)
+        if event.kind == TABLE_MAP:
+            maps += data
+        elif event.kind in ROWS and body[6] & 1:
+            maps = b""
+        elif event.kind in ROWS and len(chunk) + len(data) >= _PIECE:
+            # All rows up to this flag become one packet, and a huge statement would exceed every limit.
+            data = event.with_body(body[:6] + bytes([body[6] | 1]) + body[7:]) + maps
+        elif event.kind in STATEMENTS:
+            data = _with_definer(event)
+        chunk += data
+        if length >= route.length:
+            break
+        if len(chunk) >= _PIECE:
+            yield bytes(chunk)
+            chunk.clear()
+    if (length, checksum) != (route.length, route.checksum):
+        raise broken("they have changed since the plan was made")
+    yield bytes(chunk)
+
+
+def _with_definer(event: LogEvent) -> bytes:
+    """Whoever alters an event becomes its definer, and ``mariadb-binlog`` does not print who that was."""
+    head, _, text = event.statement()
+    if not ((found := _ALTER_EVENT.match(text)) and (user := event.invoker)):
+        return event.data
+    definer = encoded(f" DEFINER={account(user[0], user[1] or None)}")
+    return event.with_body(head + found[0] + definer + text[found.end() :], QUERY)
+
+
+def replay(context: EngineContext, scratch: Server, route: ReplayRoute) -> None:
+    """Apply what was stored. Raises unless the server got to the end of the route without an error."""
+    tail = bytearray()
+
+    def watch(data: bytes | memoryview) -> None:
+        tail[:] = (tail + data)[-200:]
+        if done := re.search(rb"pos:\s+(\d+)\n\Z", tail):
+            context.reporter.emit(Progress("replay", int(done[1]), about=route.length))
+
+    client = scratch.words(
+        scratch.client, [*scratch.asking(), "--batch", "-N", "--skip-reconnect"], password_file=""
+    )
+    argv = ["sh", "-c", _REPLAY, "sh", _LAST.format(account(scratch.user, "localhost")), *client]
+    try:
+        said = download(
+            context, scratch.place, argv, watch, what="the replay", algorithm=scratch.algorithm
+        ).said
+    except HastewardError as error:  # its message may quote a statement
+        raise Untried(f"the replay broke off ({error.code})", hint="run the same command again") from None
+    if not tail.endswith(f"reached {route.gtid}\n".encode()):
+        raise _failure(said, route)
+    # prepared at that moment, and so not committed
+    prepared = [row[3] for row in scratch.table(context, "XA RECOVER FORMAT='SQL'")]
+    for xid in prepared:
+        scratch.run(context, f"XA ROLLBACK {xid}", what="rolling back a prepared transaction")
+
+
+def _failure(said: str, route: ReplayRoute) -> HastewardError:
+    errors = re.findall(r"^ERROR (\d+) \(\w+\)(?: at line \d+)?: (.*)", said, re.MULTILINE)
+    number = int(errors[-1][0]) if errors else 0
+    if not number or number in _OF_SURROUNDINGS:
+        cause = f"error {number}" if number else "mariadb-binlog failed"
+        return Untried(
+            f"the replay stopped before {route.gtid}: {cause}",
+            hint="the scratch server needs enough memory and space, and mariadb-binlog of its version",
+        )
+    text = errors[-1][1] if number in _OF_NAMES else "its text may quote a row, and is not shown"
+    return Refused(
+        f"the replay failed with error {number} ({text}): the log needs something that the backup lacks, such"
+        " as data that a restore had kept, a temporary table, a plugin, or a change under sql_log_bin=0",
+        hint="recover to a moment before that change, or after the next backup",
+        code="recovery.replay",
+    )

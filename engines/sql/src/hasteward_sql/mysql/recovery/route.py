@@ -1,0 +1,171 @@
+"""Groups log events into transactions, and decides where a replay stops. It reads only what it is given."""
+
+from __future__ import annotations
+
+import contextlib
+import zlib
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass, field
+from datetime import UTC, datetime
+from itertools import islice
+
+from hasteward import RecoveryTarget, Refused
+from hasteward_sql.formatting import counted
+from hasteward_sql.mysql.recovery.log_events import (
+    FORMAT,
+    GTID,
+    INCIDENT,
+    ROTATE,
+    ROWS,
+    STATEMENT,
+    STATEMENTS,
+    STOP,
+    XA_PREPARE,
+    XID,
+    LogEvent,
+)
+from hasteward_sql.mysql.recovery.logs import broken
+from hasteward_sql.mysql.recovery.statements import effects, outline
+
+#: events after the stop that are searched for earlier times
+_AHEAD = 10_000
+
+
+def utc(seconds: int) -> str:
+    """A time of the log, as ``--at`` takes it."""
+    return f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%d %H:%M:%S} UTC"
+
+
+@dataclass(slots=True)
+class LogCursor:
+    """Follows the transactions of a log, which is in the order of their commits.
+
+    An event has the time at which its statement began, or that of SET TIMESTAMP. A logged statement also has
+    the distance from there to its real end. So `time`, the latest of all these so far, is the best lower
+    bound of a commit; `own` is that of this transaction alone. Times after `now` tell nothing.
+    """
+
+    now: int
+    gtid: str = ""
+    time: int = 0
+    own: int = 0
+    open: bool = False
+    single: bool = False
+    by_rows: bool = False
+
+    def take(self, event: LogEvent) -> bool:
+        """Returns whether `event` ends a transaction."""
+        kind, time = event.kind, event.time
+        ends = kind in {XID, XA_PREPARE}
+        if kind == GTID:
+            self.gtid, self.own, self.open, self.single = event.gtid, 0, True, bool(event.body[12] & 1)
+        elif kind in STATEMENTS:
+            time, self.by_rows = time + STATEMENT.unpack_from(event.body)[1], self.by_rows and not self.single
+            ends = self.single or event.statement()[2] in {b"COMMIT", b"ROLLBACK"}
+            self.by_rows &= ends
+        elif kind in ROWS:
+            self.by_rows = True
+        if self.own < time <= self.now + 60:
+            self.own, self.time = time, max(self.time, time)
+        self.open &= not ends
+        return ends
+
+
+@dataclass(slots=True)
+class ReplayRoute:
+    """The first `length` bytes of the events after a dump, which end with transaction `gtid` of `time`.
+
+    `schemas` exist then. `doubts` say what the log cannot prove.
+    """
+
+    schemas: set[str]
+    gtid: str = ""
+    time: int = 0
+    transactions: int = 0
+    length: int = 0
+    checksum: int = 0
+    doubts: list[str] = field(default_factory=list)
+
+
+def find_route(
+    events: Iterator[LogEvent], target: RecoveryTarget, schemas: Iterable[str], now: int
+) -> ReplayRoute:
+    """Raises Refused if `events` do not lead to `target`. Its own second may be after it, and is left out."""
+    route, cursor = ReplayRoute(set(schemas)), LogCursor(now)
+    limit = int(target.time.timestamp()) if target.time else 2**32
+    length, checksum, by_rows, previous = 0, 0, False, None
+    try:
+        for event in events:
+            _check_opening(event, previous, cursor, route)
+            ends, previous = cursor.take(event), event
+            # a new file first has to show that none is missing
+            if (
+                cursor.time >= limit and (cursor.open or ends or event.kind in {ROTATE, STOP})
+            ) or cursor.gtid == (target.before or None):
+                break
+            _follow(event, cursor, route)
+            length, checksum = length + len(event.data), zlib.crc32(event.data, checksum)
+            if ends:
+                route.gtid, route.time, route.length, route.checksum = (
+                    cursor.gtid,
+                    cursor.time,
+                    length,
+                    checksum,
+                )
+                route.transactions, by_rows = route.transactions + 1, cursor.by_rows
+    except Refused as error:
+        if route.gtid:
+            error.message += f"; they are whole up to transaction {route.gtid} of {utc(route.time)}"
+        raise
+    if target.before and cursor.gtid != target.before:
+        raise no_such_change(target.before)
+    if target.time:
+        route.doubts += _doubts_of_time(events, cursor, limit, route.gtid if by_rows else "")
+    return route
+
+
+def no_such_change(gtid: str) -> Refused:
+    """The refusal of ``--before``."""
+    hint = "give --before an id that hasteward get changes lists"
+    return Refused(f"the binary logs have no transaction {gtid}", hint=hint, code="recovery.no_such_change")
+
+
+def _check_opening(event: LogEvent, previous: LogEvent | None, cursor: LogCursor, route: ReplayRoute) -> None:
+    if previous is None or event.kind not in {GTID, FORMAT}:
+        return
+    if cursor.open:
+        raise broken(f"{previous.file} is cut inside transaction {cursor.gtid}")
+    if event.kind == FORMAT and previous.kind != ROTATE:
+        crash = (
+            "" if previous.kind == STOP else " after a crash, which can cut the log unless sync_binlog is 1"
+        )
+        route.doubts.append(
+            f"the server started again at {utc(event.time)}{crash}; if it ran without log_bin or with a"
+            " filter before that, those changes are missing"
+        )
+
+
+def _follow(event: LogEvent, cursor: LogCursor, route: ReplayRoute) -> None:
+    if event.kind == INCIDENT:
+        raise broken(f"the server notes in {event.file} that it could not log a change")
+    if event.kind not in STATEMENTS:
+        return
+    if error := STATEMENT.unpack_from(event.body)[3]:
+        raise broken(f"{cursor.gtid} failed halfway with error {error}, as in a non-transactional table")
+    for action, schema, table in effects(b"", outline(event.statement()[2])) if cursor.single else ():
+        if not table:
+            (route.schemas.discard if action.startswith("DROP") else route.schemas.add)(schema)
+
+
+def _doubts_of_time(events: Iterator[LogEvent], cursor: LogCursor, limit: int, by_rows: str) -> Iterator[str]:
+    if by_rows:
+        yield (
+            f"{by_rows} is logged as rows, and dated by the start of its last statement: if that ran long or"
+            " under SET TIMESTAMP, it was committed after the moment; --before is exact"
+        )
+    first, earlier = cursor.gtid, 0
+    with contextlib.suppress(Refused):  # what follows the stop need not be whole
+        for event in islice(events, _AHEAD):
+            earlier += cursor.take(event) and 0 < cursor.own < limit
+    if earlier:
+        yield f"left out: {counted(earlier, 'transaction')} dated before the moment, but logged after {first}"

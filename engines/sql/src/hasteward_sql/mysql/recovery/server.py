@@ -1,0 +1,143 @@
+"""The scratch server of a recovery, set up so that logged statements have the effect that they had."""
+
+from __future__ import annotations
+
+import zoneinfo
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+from datetime import datetime, timedelta
+
+from hasteward import (
+    ClusterRef,
+    DrillOptions,
+    DumpOptions,
+    DumpProof,
+    DumpSink,
+    EngineContext,
+    HostRef,
+    KeptServer,
+    LastCommit,
+    Manifest,
+    Refused,
+    ScratchLocation,
+    Selection,
+    Untried,
+    keep_scratch,
+    scratch_command,
+)
+from hasteward_sql.mysql.accounts import drop_sql
+from hasteward_sql.mysql.catalog import RECOVERING, account_name, read_names
+from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.dump import dump
+from hasteward_sql.mysql.gates import variables
+from hasteward_sql.mysql.quoting import account
+from hasteward_sql.mysql.record import read_survey
+from hasteward_sql.mysql.scratch import MysqlScratch, start
+from hasteward_sql.mysql.state import incomplete, interrupted_run
+
+#: they change what a statement does, and neither the log nor the manifest has them
+_UNLOGGED = (
+    "block_encryption_mode",
+    "default_storage_engine",
+    "explicit_defaults_for_timestamp",
+    "group_concat_max_len",
+    "max_recursive_iterations",
+    "max_sp_recursion_depth",
+)
+#: our restores switch these checks off, which the log does not tell
+_LENIENT = {"innodb_strict_mode": "OFF", "system_versioning_alter_history": "KEEP"}
+_OFFSETS = (
+    "SET time_zone = SYSTEM, max_recursive_iterations = 9999; WITH RECURSIVE days (t) AS (SELECT 2145000000"
+    " UNION ALL SELECT t - 500000 FROM days WHERE t > 500000)"
+    " SELECT t, TIMESTAMPDIFF(SECOND, '1970-01-01', FROM_UNIXTIME(t)) - t FROM days"
+)
+
+
+def start_like(
+    context: EngineContext,
+    cluster: ClusterRef,
+    live: Server,
+    *,
+    manifest: Manifest,
+    options: DrillOptions,
+    location: ScratchLocation,
+) -> MysqlScratch:
+    """An empty server with no account but ours, so that all others are the source's, root too."""
+    # the log says only SYSTEM where NOW() or a TIMESTAMP depended on the zone of the host
+    offsets, place = live.table(context, _OFFSETS), location.place
+    if (zone := _zone_with(offsets)) and isinstance(place, HostRef):
+        location = replace(location, place=replace(place, prefix=(*place.prefix, "env", f"TZ={zone}")))
+    files = f"{location.folder}/tmp"  # noqa: S108 - inside the scratch folder
+    like = (variables(context, live, *_UNLOGGED) | _LENIENT).items()
+    options = replace(options, settings=(*like, *options.settings, ("secure_file_priv", files)))
+    named = "SELECT CONVERT_TZ('2020-01-01', 'UTC', 'Europe/Paris') IS NULL"
+    zones = live.lines(context, named)
+    scratch = start(context, cluster, manifest, options, location, time_zones=zones == ["0"])
+    server = scratch.server
+    if server.table(context, _OFFSETS) != offsets or server.lines(context, named) > zones:
+        raise Untried(
+            "the scratch server lacks the time zones of the live server, so it would replay other times",
+            hint="install tzdata and mariadb-tzinfo-to-sql there, and set TZ as the live server has it",
+        )
+    others = drop_sql([account_name(*pair) for pair in read_names(context, server)])
+    server.run(
+        context,
+        f"RENAME USER root@localhost TO {account(RECOVERING, 'localhost')}",
+        *others,
+        what="removing the accounts",
+    )
+    return replace(scratch, server=replace(server, user=RECOVERING))
+
+
+def _zone_with(offsets: Sequence[Sequence[str]]) -> str:
+    if all(offset == "0" for _, offset in offsets):
+        return "UTC0"
+    for zone in map(zoneinfo.ZoneInfo, sorted(zoneinfo.available_timezones() - {"localtime"})):
+        if all(
+            datetime.fromtimestamp(int(at), zone).utcoffset() == timedelta(0, int(by)) for at, by in offsets
+        ):
+            return zone.key
+    return ""
+
+
+def check_settled(scratch: MysqlScratch, selection: Selection) -> None:
+    """Refuse a moment at which a restore of ours had done half of its work."""
+    survey = read_survey(scratch.context, scratch.server)
+    loading = (kept.run for kept in incomplete(survey.marks) if selection.holds(kept.live))
+    if run := interrupted_run(survey.kept, survey.loading) or next(loading, ""):
+        raise Refused(
+            f"at that moment, run {run} of hasteward was in the middle of a restore or an undo",
+            hint="recover to a moment before or after that run",
+            code="recovery.during_restore",
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class RecoveredMariadb:
+    """Implements `hasteward.RecoveredServer`."""
+
+    scratch: MysqlScratch
+    location: ScratchLocation
+    last_commit: LastCommit
+    live: Server
+
+    def dump(self, sink: DumpSink, options: DumpOptions) -> DumpProof:
+        """With the time zone of the live server in its catalog."""
+        scratch, server = self.scratch, replace(self.scratch.server, zone=self.live.zone)
+        return dump(
+            scratch.context, scratch.cluster, server, sink, options.selection, announce=options.announce
+        )
+
+    def keep(self) -> KeptServer:
+        """From now on its commits are durable."""
+        context, server = self.scratch.context, self.scratch.server
+        server.plain(context, "SET GLOBAL innodb_flush_log_at_trx_commit = 1; FLUSH ENGINE LOGS")
+        login = [
+            server.client,
+            "--no-defaults",
+            f"--socket={self.location.folder}/s",
+            f"--user={server.user}",
+        ]
+        return KeptServer(
+            keep_scratch(context, self.scratch.cluster, self.location), scratch_command(self.location, login)
+        )

@@ -1,0 +1,53 @@
+"""What a logged statement does, and to what. No literal of it is returned. Pure."""
+
+from __future__ import annotations
+
+import re
+
+from hasteward_sql.mysql.scanner import ANY_NAME, NAME, TEXT, unquoted
+
+_NOISE = re.compile(
+    rb'(?s)(%b|"(?:[^"\\]|\\.)*")|(%b|\'.*|\b(?:0x\w+|\d+)\b)|/\*M?!\d*|\*/|/\*.*?\*/|(?:--\s|#)[^\n]*'
+    % (NAME, TEXT)
+)
+_TABLE = rb"(?:(%b)\s*\.\s*)?(%b)" % (ANY_NAME, ANY_NAME)
+_ACTION = re.compile(
+    rb"(?is)\s*(?:SET\s+STATEMENT\b.*?\bFOR\s+)?(?:ANALYZE\s+)?(UPDATE|DELETE|TRUNCATE|"
+    rb"ALTER(?=(?:\s+(?:ONLINE|IGNORE))*\s+TABLE\b)|"
+    rb"(?:DROP|CREATE(?:\s+OR\s+REPLACE)?)\s+(?:TABLE|DATABASE|SCHEMA|SEQUENCE|VIEW))\b"
+    rb"(?:\s*\b(?:TABLE|FROM|IGNORE|LOW_PRIORITY|IF|NOT|EXISTS|(?:ONLINE|QUICK|HISTORY)(?=\s+(?:FROM|IGNORE|TABLE)\b))\b)*"
+    rb"[\s(]*(%b(?:\s*,\s*%b)*)" % (_TABLE, _TABLE)
+)
+_LOSING = re.compile(
+    rb"(?i)\b(?:TRUNCATE(?=\s+PARTITION)|DROP)\b(?!\s+(?:FOREIGN|PRIMARY|INDEX|KEY|CONSTRAINT|CHECK|DEFAULT)\b)"
+)
+_READ = 64 * 1024
+
+
+def outline(text: bytes) -> bytes:
+    """Its beginning without comments, and with ``?`` for numbers and for what is in single quotes."""
+    return _NOISE.sub(lambda found: found[1] or (b"?" if found[2] else b" "), text[:_READ])
+
+
+def effects(selected: bytes, outlined: bytes) -> list[tuple[str, str, str]]:
+    """Action, schema and table ("" for a whole schema) of what it creates, drops or overwrites."""
+    if not (found := _ACTION.match(outlined)):
+        return []
+    action = " ".join(found[1].decode().upper().split()).replace("SCHEMA", "DATABASE")
+    if action == "ALTER":
+        if not (losing := _LOSING.search(outlined, found.end())):
+            return []
+        action = f"ALTER TABLE {losing[0].decode().upper()}"
+    alias = rb"(?i)(?:FROM|JOIN|,)\s*%b\s+(?:AS\s+)?" % _TABLE
+    if (
+        action == "DELETE"
+        and b"FROM" not in found[0].upper()
+        and (real := re.search(alias + re.escape(found[2]) + rb"(?!\w)", outlined))
+    ):
+        return [(action, unquoted(real[1] or selected), unquoted(real[2]))]
+    if action.endswith("DATABASE"):
+        return [(action, unquoted(found[2]), "")]
+    return [
+        (action, unquoted(schema or selected), unquoted(name))
+        for schema, name in re.findall(_TABLE, found[2])
+    ]
