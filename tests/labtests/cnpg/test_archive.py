@@ -109,5 +109,5 @@ def test_the_plugin_recovers_a_backup_of_a_standby_across_a_switchover() -> None
         lab.wait_ready("past-1", timeout=90)
         assert lab.psql("past-1", "TABLE t") == "1"
         for role, stays in (("postgres", True), ("app", False)):
-            password = f"SELECT rolpassword FROM pg_authid WHERE rolname = '{role}'"
+            password = f"SELECT rolpassword FROM pg_authid WHERE rolname = '{role}'"  # noqa: S608  constants
             assert (lab.psql("past-1", password) == lab.psql("pg-2", password)) is stays
