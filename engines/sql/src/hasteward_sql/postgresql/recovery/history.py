@@ -66,7 +66,13 @@ class WalHistory:
 
     def timeline_at(self, position: int) -> int:
         """The timeline on which this byte was written."""
-        return next((timeline for timeline, end in self.forks if position < end), self.timeline)
+        timeline = self.timeline
+        # newest first: after a recovery to an earlier time, a fork can precede that of its parent
+        for parent, fork in reversed(self.forks):
+            if position >= fork:
+                break
+            timeline = parent
+        return timeline
 
     def segment(self, number: int) -> str:
         """The file with that segment. One with a fork is whole only on the later timeline."""

@@ -43,13 +43,8 @@ def require_on_history(context: EngineContext, login: Login, live: WalHistory) -
     an abandoned branch, which PostgreSQL follows without an error.
     """
     reached = read_wal_state(context, login).history
-    timeline, end = reached.forks[-1]
-    # the server names the timeline of the file that it has read last
-    of_file = int(live.segment((end - 1) // live.segment_size)[:8], 16)
-    if not live.timeline_at(end - 1) <= timeline <= of_file or timeline not in {
-        live.timeline,
-        *dict(live.forks),
-    }:
+    _, end = reached.forks[-1]
+    if (timeline := reached.timeline_at(end - 1)) != live.timeline_at(end - 1):
         raise Refused(
             f"the replay ended at {format_lsn(end)} of timeline {timeline}, which has not led to the live"
             f" server on timeline {live.timeline}",
