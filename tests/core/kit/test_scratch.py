@@ -8,60 +8,32 @@ import signal
 import subprocess
 import sys
 import tempfile
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Any, cast
+from typing import Any
 
 import pytest
+from scratch_folders import SERVER, context, is_gone, wait_for
 
-from hasteward.adapters.host.processes import HostProcesses
 from hasteward.domain.errors import DependencyError, RunFailed, Unproven, Untried
 from hasteward.kit.dead_scratch import remove_dead
 from hasteward.kit.drill import helper_like
 from hasteward.kit.scratch import scratch_folder
 from hasteward.kit.streaming import capture, upload
-from hasteward.ports.context import EngineContext, Run, Tuning
 from hasteward.ports.drill import DrillOptions
 from hasteward.streams.proof import Algorithm
-from hasteward.testing import RecordingReporter, VirtualClock
 
-#: A fake server that writes its PID file.
-SERVER = 'setsid tail -F "$1/log" >/dev/null 2>&1 & echo $! >"$1/pid"'
+SUPPORT = Path(__file__).parents[2] / "support"
 HERE = """
 import time
 from hasteward.kit.streaming import capture
-from test_scratch import SERVER, context, scratch_folder
+from hasteward.kit.scratch import scratch_folder
+from scratch_folders import SERVER, context
 with scratch_folder(context(), "", 1) as quarters:
     capture(context(), quarters.place, ["sh", "-c", SERVER, "sh", quarters.folder])
     print(quarters.folder, flush=True)
     time.sleep(1000)
 """
-
-
-def context(**environment: str) -> EngineContext:
-    clock = VirtualClock()
-    return EngineContext(
-        kubernetes=cast("Any", None),
-        clock=clock,
-        reporter=RecordingReporter(),
-        run=Run("1" * 16, clock.now()),
-        approve=lambda _: True,
-        tuning=Tuning(stall_seconds=30),
-        host=HostProcesses(dict(os.environ) | environment, Path("/nonexistent")),
-    )
-
-
-def wait_for(what: Callable[[], bool]) -> None:
-    deadline = time.monotonic() + 20
-    while not what():
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
-
-
-def is_gone(pid: int) -> bool:
-    stat = Path(f"/proc/{pid}/stat")
-    return not stat.exists() or ") Z " in stat.read_text()
 
 
 @pytest.fixture
@@ -87,7 +59,7 @@ def test_server_and_folder_go_with_the_block(room: Path) -> None:
 
 def test_server_and_folder_go_when_we_are_killed() -> None:
     words = [sys.executable, "-c", HERE]
-    with subprocess.Popen(words, stdout=subprocess.PIPE, cwd=Path(__file__).parent) as child:
+    with subprocess.Popen(words, stdout=subprocess.PIPE, cwd=SUPPORT) as child:
         assert child.stdout is not None
         folder = Path(child.stdout.readline().decode().strip())
         pid = int((folder / "pid").read_text())
@@ -98,7 +70,7 @@ def test_server_and_folder_go_when_we_are_killed() -> None:
 
 def test_a_later_run_removes_what_was_killed_with_its_guard_and_nothing_alive(room: Path) -> None:
     words, later = ["env", f"TMPDIR={room}", sys.executable, "-c", HERE], context(TMPDIR=str(room))
-    with subprocess.Popen(words, stdout=subprocess.PIPE, cwd=Path(__file__).parent) as child:
+    with subprocess.Popen(words, stdout=subprocess.PIPE, cwd=SUPPORT) as child:
         assert child.stdout is not None
         folder = Path(child.stdout.readline().decode().strip())
         pid = int((folder / "pid").read_text())

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from hasteward.domain.errors import DependencyError, HastewardError, Untried
+from hasteward.domain.errors import DependencyError, HastewardError, Refused, Untried
 from hasteward.domain.events import Warned
 from hasteward.domain.prefix import command_line, is_this_machine, stays_here
 from hasteward.domain.units import size
@@ -70,7 +70,7 @@ def scratch_folder(
     `as_root` is set because the server runs only as root.
 
     For a recovery, the folder is on the host `beside`, by default in /var/tmp, and `keep_scratch` can keep
-    it. There root becomes `user`, if that is given.
+    it. There root becomes `user`, if that is given, and too little space is Refused.
     """
     if beside is None:
         host = HostRef(_NOBODY if os.getuid() == 0 and not as_root else ())
@@ -96,11 +96,10 @@ def scratch_folder(
             prefix = command_line(host.prefix, [*with_path, "env", f"TMPDIR={folder}"])
             place = HostRef(tuple(prefix), "the scratch server", scratch=local)
             if (free := _free(context, place, folder)) < room:
-                work = "recovery" if beside else "drill"
-                raise Untried(
-                    f"{folder} has {size(free)} free, but the {work} needs {size(room)}",
-                    hint=f"set TMPDIR to a folder with more space{how}",
-                )
+                has, hint = f"{folder} has {size(free)} free", f"set TMPDIR to a folder with more space{how}"
+                if beside is None:
+                    raise Untried(f"{has}, but the drill needs {size(room)}", hint=hint)
+                raise Refused(f"{has}, but the recovery needs {size(room)}", hint=hint, code="recovery.space")
             yield ScratchLocation(place, folder, host)
         finally:
             _end(context, guard, folder)

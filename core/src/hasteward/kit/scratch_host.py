@@ -22,9 +22,15 @@ RECOVERY = "hasteward-scratch.at-"
 KEPT = ".kept"
 #: Stops the server of the folder $d and all else that was started there, and deletes it. KILL comes last: a
 #: live server that is process 1 of a container restarts if an orphan dies of a signal.
-REMOVE = f"""
+REMOVE = rf"""
 [ ! -f "$d/{KEPT}" ] || printf ' leftover' >>"$d/{KEPT}"
-started() {{ grep -lsF "TMPDIR=$d" /proc/[0-9]*/environ | cut -d / -f 3; }}
+has() {{ tr '\0' '\n' <"$2" | grep -qF "$1"; }}
+started() {{
+  set -- /proc/[0-9]*/environ
+  # much faster, but the grep of BusyBox stops at a NUL
+  if printf 'a\0b' | grep -qF b; then set -- $(grep -lF "TMPDIR=$d" "$@"); fi
+  for f do [ -r "$f" ] && has "TMPDIR=$d" "$f" && basename "${{f%/*}}"; done
+}}
 stop() {{
   s=$1 i=$2; shift 2
   kill "-$s" "$@"
@@ -36,7 +42,7 @@ stop() {{
 {{
   for f in "$d/pid" "$d"/*/*.pid; do
     # by now the id may be that of another process
-    [ -f "$f" ] && read -r p <"$f" && grep -qF "${{d##*/}}" "/proc/$p/cmdline" || continue
+    [ -f "$f" ] && read -r p <"$f" && has "${{d##*/}}" "/proc/$p/cmdline" || continue
     stop QUIT 80 "$p"; stop KILL 50 "$p"
   done
   h=$(started); [ -z "$h" ] || {{ stop TERM 20 $h; stop KILL 50 $(started); }}
