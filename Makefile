@@ -78,6 +78,7 @@ bench: setup  ## ratios against the raw tools, and time to healthy; no test (BEN
 	@python bench/copies.py $(BENCH_ARGS)
 	@python bench/files.py $(BENCH_ARGS)
 	@python bench/verify.py $(BENCH_ARGS)
+	@python bench/recovery.py $(BENCH_ARGS)
 	@python bench/serve.py $(BENCH_ARGS)
 	@python bench/console.py $(BENCH_ARGS)
 
