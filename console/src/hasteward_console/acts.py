@@ -25,6 +25,10 @@ def acts(site: Site, plans: Plans, declarations: Declarations) -> APIRouter:
         fields = {"fromCluster": source, "snapshot": snapshot, "repository": repository, "entry": entry}
         return await restore_form(request, site, declarations, fields)
 
+    @routes.get("/restore/time")
+    async def restore_to_a_time(request: Request, source: str) -> Response:
+        return await restore_form(request, site, declarations, {"fromCluster": source, "zone": "UTC"})
+
     @routes.post("/plans")
     async def make(request: Request) -> Response:
         fields = await form_fields(request)

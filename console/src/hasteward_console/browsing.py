@@ -50,6 +50,7 @@ def router(site: Site, declarations: Declarations) -> APIRouter:
 
 
 def _neighbours(series: list[Backup], snapshot: str) -> dict[str, Any]:
+    series = [backup for backup in series if not backup.expires or backup.id.startswith(snapshot)]
     for later, backup, earlier in zip([None, *series], series, [*series[1:], None], strict=False):
         if backup.id.startswith(snapshot):
             return {"later": later, "backup": backup, "earlier": earlier}

@@ -79,6 +79,7 @@ def chart(backups: Sequence[Backup]) -> Chart | None:
 
 def comparable(backups: Sequence[Backup]) -> list[Backup]:
     """Those that are like the newest one that is proven: in the same repository, with the same selection."""
+    backups = [backup for backup in backups if not backup.expires]
     good = [one for one in backups if one.size is not None and one.state in {"proven", "verified"}]
     whole = [one for one in good if not one.note] or good
     return [one for one in whole if (one.repository, one.note) == (whole[0].repository, whole[0].note)]

@@ -267,7 +267,9 @@ class Local(Site):
             protection = replace(protection, state=promised.state, reason=promised.reason)
         times = (task.next for task in self._jobs.get(name, ()) if task.command in {"backup", "verify"})
         due = min(filter(None, times), default=None)
-        return replace(protection, due=due or (promised and promised.due) or protection.due)
+        due = due or (promised and promised.due) or protection.due
+        native = promised.last_native_verified if promised else None
+        return replace(protection, due=due, last_native_verified=native)
 
     def _unprotected(self, key: str) -> Protection:
         if "repositories" not in self._readings:
@@ -283,7 +285,7 @@ class Local(Site):
     def words(self, command: str, cluster: Cluster | None = None, repository: str = "") -> Words:
         """Without a repository, a cluster's backups are meant where they are."""
         # the command finds the repository of a table by itself, from the jobs
-        if "repository" in (ACTS | READS)[command] and not (cluster and cluster.key in self._named):
+        if "repository" in (ACTS | READS).get(command, ()) and not (cluster and cluster.key in self._named):
             repository = repository or self._first_repository(cluster)
         words = super().words(command, cluster) + _repository(repository)
         # without it, `stats` starts a restic for each cluster
@@ -330,11 +332,11 @@ class Local(Site):
         return answer
 
     def backups(self, cluster: Cluster) -> Listing:
-        """List them in the repositories that have any."""
-        answers = {
-            name: self.peek(self.words("get backups", cluster, name))
-            for name in cluster.protection.repositories[:_LISTED]
-        }
+        """List them in the repositories that have any. Without a backup, it may have recovered snapshots."""
+        names = cluster.protection.repositories
+        if not names and self.recovers(cluster):
+            names = tuple(repository.name for repository in self._repositories)
+        answers = {name: self.peek(self.words("get backups", cluster, name)) for name in names[:_LISTED]}
         found = (
             backup
             for name, answer in answers.items()
@@ -373,7 +375,7 @@ class Local(Site):
         if data["plan"] is None:
             message = f"there is nothing to {order.command}"
             raise refused("console.nothing_to_do", message, answer.command)
-        if "snapshot" in settings:
+        if "snapshot" in settings and not data.get("recovery"):
             # `latest` may be another one by the time of the confirmation
             order = replace(order, values={**order.values, "snapshot": data["snapshot"][:16]})
         token = flag("confirm", data["plan"]["token"]) if "confirm" in settings else ()

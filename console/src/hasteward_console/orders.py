@@ -13,12 +13,13 @@ from pydantic.alias_generators import to_camel
 import hasteward as hw
 from hasteward_console.overview import Cluster
 
+_SOURCES = ("snapshot", "from_cluster", "at", "zone", "before")
 #: The commands that change something, and all that a request can set of each. None of these is a path, a URL,
 #: a prefix or a program, and none overrides a safety check. `entry` is only looked up in the snapshot.
 ACTS: dict[str, tuple[str, ...]] = {
     "backup": ("cluster", "repository"),
     "verify": ("cluster", "repository", "snapshot"),
-    "restore": ("cluster", "repository", "snapshot", "from_cluster", "database", "table", "as", "entry"),
+    "restore": ("cluster", "repository", *_SOURCES, "database", "table", "as", "entry"),
     "undo": ("cluster", "run"),
     "repair": ("cluster", "repository"),
     "accept": ("cluster", "repository", "gap"),
@@ -40,6 +41,8 @@ _OWN = {
     "cluster": "The key of a cluster, from `/api/v1/overview`.",
     "repository": "The name of a repository, from `/api/v1/overview`. Default: the cluster's first.",
     "from_cluster": "Restore a backup of the cluster with this key.",
+    "zone": "The time zone of an `at` that names none, such as Europe/Berlin. Default: UTC.",
+    "before": "Restore the moment just before this transaction of `hasteward get changes`.",
     "name": "A name or a run, from `/api/v1/kept`. Default: all that is kept.",
     "entry": "A database, table, directory or file of the snapshot: the words of its `place` in `/api/v1/ls`,"
     " each percent-encoded, joined by commas. For example `shop,public.orders` or `/srv/www/a%2Cb.txt`.",

@@ -61,7 +61,7 @@ class Health(hw.Result):
 @dataclass(frozen=True, slots=True)
 class Backup(hw.Result):
     """A backup. `state` is verified, proven, unproven, differs or damaged. `note` says what is special
-    about it, and `gaps` are those of ``get backups``.
+    about it, and `gaps` are those of ``get backups``. Only a recovered snapshot `expires`.
     """
 
     id: str
@@ -71,6 +71,7 @@ class Backup(hw.Result):
     repository: str
     note: str = ""
     gaps: tuple[hw.Json, ...] = ()
+    expires: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -89,6 +90,7 @@ class Protection(hw.Result):
     days: tuple[str, ...] = ("unknown",) * DAYS
     due: datetime | None = None
     repositories: tuple[str, ...] = ()
+    last_native_verified: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -293,6 +295,7 @@ def listed(data: hw.Json, repository: str) -> list[Backup]:
             repository,
             note(one),
             tuple(one["gaps"]),
+            when(one["expires"]),
         )
         for one in data["backups"]
     ]

@@ -148,6 +148,7 @@ def _cluster(site: Site, cluster: Cluster) -> dict[str, Any]:
         "outdated": cluster.key in site.outdated,
         "unjudged": site.overview.time is None or site.behind,
         "acts": site.acts,
+        "recovers": site.recovers(cluster),
         "hint": site.hint,
         "commands": {
             one: site.processes.line(site.words(one, cluster)) for one in ("triage", "repair", "discard")

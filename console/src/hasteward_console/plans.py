@@ -8,6 +8,7 @@ from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 from http import HTTPStatus
+from zoneinfo import ZoneInfo
 
 from pydantic import BaseModel
 
@@ -15,6 +16,7 @@ import hasteward as hw
 from hasteward_console.contents import Contents
 from hasteward_console.logins import User
 from hasteward_console.orders import Order
+from hasteward_console.overview import when
 from hasteward_console.problem import Denied, Problem, busy, refused
 from hasteward_console.site import Draft, Site, require_reachable
 
@@ -39,7 +41,7 @@ class Plan(hw.Result):
     """What a run would do. Its author can confirm it once, until it `expires`.
 
     `givesUp` will no longer be live afterwards. If `nameToType` is not empty, the confirmation has to repeat
-    it. `commandLine` does the same in a shell.
+    it. `commandLine` does the same in a shell. `at` is the point in time that is restored, if one was given.
     """
 
     id: str
@@ -53,6 +55,7 @@ class Plan(hw.Result):
     name_to_type: str
     command_line: str
     expires: datetime
+    at: datetime | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -99,6 +102,7 @@ class Plans:
             name_to_type=order.cluster.title if replaces else "",
             command_line=draft.command_line,
             expires=datetime.now(UTC) + _VALID,
+            at=when(order.values.get("at")),
         )
         self._open[plan.id] = _Open(plan, order, draft, user, asyncio.create_task(self._expire(plan.id)))
         return plan
@@ -120,6 +124,12 @@ class Plans:
         if source.key != cluster.key:
             values["from_cluster"] = source.full_name
             repository = repository or next(iter(source.protection.repositories), "")
+        zone = values.pop("zone", "")
+        if "at" in values:
+            # once: `10 minutes ago` is another moment by the time of the confirmation
+            values["at"] = hw.parse_moment(values["at"], datetime.now(UTC), _zone(zone), "--at").isoformat()
+        elif zone and "before" not in values:  # an empty form must not restore the latest backup
+            raise refused("setting.missing", "no point in time was given")
         if entry := values.pop("entry", ""):
             if values.keys() & {"database", "table"}:
                 raise refused("setting.conflict", "give either an entry, or a database and a table")
@@ -189,6 +199,13 @@ class Plans:
             if ended and not lines:
                 return
             await asyncio.sleep(0 if ended else _POLL_SECONDS)
+
+
+def _zone(name: str) -> ZoneInfo:
+    try:
+        return ZoneInfo(name.strip() or "UTC")
+    except (KeyError, ValueError, OSError):
+        raise refused("time.invalid", f"{name!r} is no time zone", "write UTC or Europe/Berlin") from None
 
 
 def _who(user: User) -> str:

@@ -106,8 +106,12 @@ class Published(Site):
             steps = [f"create the DatabaseBackup {name}", "the operator backs up what the policy selects"]
             plan = _plan({"title": f"back up {namespace}/{order.cluster.name}", "steps": steps})
             return Draft(plan, f"echo {shlex.quote(json.dumps(body))} | kubectl create -f -", (run, ""))
-        await asyncio.to_thread(self._api.create, resource, namespace, body)
+        created = await asyncio.to_thread(self._api.create, resource, namespace, body)
         try:
+            # Kubernetes drops a field that it does not know, and the plan would be for the latest backup
+            if dropped := body["spec"].keys() - created["spec"].keys():
+                message = f"the installed DatabaseRestore has no field {min(dropped)}"
+                raise refused("console.old_crd", message, "kubectl apply --server-side -k deploy/crds")
             status = await self._planned(run)
         except BaseException:
             await self._withdraw(run)
@@ -263,6 +267,8 @@ def _lines(record: hw.RunRecord, body: hw.Json) -> list[hw.Json]:
     message = status.get("message", "")
     errors = [{"code": "console.failed", "message": message, "hint": ""}] if record.state == "failed" else []
     data = {name: status[name] for name in ("snapshot", "size", "restored", "kept") if name in status}
+    if "lastCommit" in status:
+        data["recovery"] = {key: status.get(key) for key in ("lastCommit", "lastCommitPosition", "expires")}
     data["undo"] = record.state == "done" and bool(status.get("run"))
     return [*lines, {"type": "result", "runId": status.get("run", ""), "errors": errors, "data": data}]
 

@@ -14,7 +14,7 @@ from hasteward_console.browsing import asked_for
 from hasteward_console.contents import Contents, entry_name
 from hasteward_console.orders import Declarations
 from hasteward_console.overview import Cluster
-from hasteward_console.problem import Denied
+from hasteward_console.problem import Denied, refused
 from hasteward_console.rendering import page
 from hasteward_console.site import Site
 
@@ -30,8 +30,10 @@ async def restore_form(
     fields: dict[str, str],
     denied: Denied | None = None,
 ) -> Response:
-    """The form, filled with `fields`. `denied` is why they were refused."""
+    """The form, filled with `fields`; with a zone, for a point in time. `denied` is why they were refused."""
     source = site.cluster(fields["fromCluster"])
+    if "zone" in fields and not site.recovers(source):
+        raise refused("engine.unsupported", f"{source.title} cannot be restored to a point in time")
     lists: dict[str, Any] = {"series": [], "listed": None, "tables": []}
     # names can be typed too, and the plan tells what is wrong with them
     with contextlib.suppress(Denied, ValidationError, TimeoutError):
@@ -49,6 +51,8 @@ async def restore_form(
         source=source,
         fields=fields,
         offers=offers,
+        moment=site.recovers(source) if "zone" in fields else [],
+        changes=site.processes.line(site.words("get changes", source)),
         targets=sorted(targets, key=lambda cluster: cluster.title),
         local="ls" in site.reads,
         problem=denied.problem if denied else None,

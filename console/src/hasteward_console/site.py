@@ -104,6 +104,14 @@ class Site(ABC):
             return engine.layout(next(fitting, {}))
         return None
 
+    def recovers(self, cluster: Cluster) -> list[str]:
+        """How a point in time can be named for it: by "time", by "before", or not at all."""
+        if not cluster.reachable or (layout := self.layout(cluster)) is None:
+            return []
+        engine = self._inputs.execution.plugins.engine(cluster.engine)
+        supported = {"time": engine.supports("recover"), "before": engine.supports("changes")}
+        return [target for target in layout.recovers if supported.get(target)]
+
     def require_repository(self, name: str) -> None:
         """Refuse a name that is not that of a configured repository."""
         if name and all(one.name != name for one in self.overview.repositories):

@@ -64,7 +64,8 @@ def promised(policy: hw.Json | None, reasons: Sequence[Reason]) -> Protection | 
     proven = when(policy["lastBackup"] or policy["lastNativeBackup"])
     state, why = ("on-time", "") if proven else ("missing", "no backup has been made yet")
     state, why = ("late", unkept) if unkept else (state, why)
-    return Protection(state, why, proven, when(policy["lastVerified"]), due=when(policy["nextRun"]))
+    verified, native = when(policy["lastVerified"]), when(policy.get("lastNativeVerified"))
+    return Protection(state, why, proven, verified, due=when(policy["nextRun"]), last_native_verified=native)
 
 
 def overview_of(

@@ -272,6 +272,7 @@ if TYPE_CHECKING:
     # Point-in-time recovery
     from hasteward.ports.recovery import RecoveryOptions as RecoveryOptions
     from hasteward.ports.recovery import RecoveryTarget as RecoveryTarget
+    from hasteward.domain.moment import parse_moment as parse_moment
     from hasteward.ports.recovery import PlannedRecovery as PlannedRecovery
     from hasteward.ports.recovery import RecoveredServer as RecoveredServer
     from hasteward.ports.recovery import LastCommit as LastCommit

@@ -58,10 +58,12 @@ function localize(root) {
   for (const time of root.querySelectorAll("[data-form]")) {
     const date = new Date(time.dateTime ?? time.dataset.time);
     const [day, clock] = new Date(date - 60000 * date.getTimezoneOffset()).toISOString().split(/[T.]/);
+    const zone = ZONE.formatToParts(date).find(({ type }) => type === "timeZoneName").value;
     time.textContent = {
       clock: () => clock,
       day: () => date.toLocaleDateString("en", { month: "short", day: "numeric" }),
-      minute: () => `${day} ${clock.slice(0, 5)} ${ZONE.formatToParts(date).find(({ type }) => type === "timeZoneName").value}`,
+      minute: () => `${day} ${clock.slice(0, 5)} ${zone}`,
+      second: () => `${day} ${clock} ${zone}`,
     }[time.dataset.form]() + (time.dataset.rest ?? "");
   }
 }
@@ -112,6 +114,9 @@ document.addEventListener("submit", (event) => {
 // A refused form is the answer to a POST, to which the browser could not go back.
 const refused = document.querySelector("form[data-address]");
 if (refused) history.replaceState(null, "", refused.dataset.address);
+
+// A time is typed in the zone in which the pages show times.
+document.querySelector("[data-zone]")?.setAttribute("value", ZONE.resolvedOptions().timeZone);
 
 addEventListener("hashchange", logIn);
 setInterval(age, 15000);

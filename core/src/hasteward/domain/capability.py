@@ -87,7 +87,8 @@ class DumpLayout:
     MUST always have the same name. Retention counts the backups of each selection separately, and ``latest``
     is the newest backup that holds all that is selected. `excluded` names what the dump leaves out, and is
     part of the selection. `tree_format` is the format if `dump` uses `DumpOptions.trees`. `features` are
-    the options that the engine offers for such dumps.
+    the options that the engine offers for such dumps. `recovers` are the fields of `RecoveryTarget` that the
+    console offers for this kind of data, if the engine has the hooks.
     """
 
     file: str
@@ -96,6 +97,7 @@ class DumpLayout:
     excluded: tuple[str, ...] = ()
     tree_format: str = ""
     features: frozenset[Feature] = frozenset()
+    recovers: tuple[str, ...] = ("time", "before")
 
     def tag(self, selected: Selection) -> str:
         """The tag `selection` of a backup of what is `selected`."""

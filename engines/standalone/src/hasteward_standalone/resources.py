@@ -35,14 +35,20 @@ def db_type(options: Mapping[str, Value]) -> DbType:
 _MYSQL = DumpLayout("mysqldump.sql", "mysql-sections-1", features=frozenset(Feature))
 #: the file of a backup below ``<namespace>/<cluster>/``, and its format
 LAYOUTS = {
-    DbType.POSTGRES: DumpLayout("pgdumpall.sql", "postgresql-sections-2", features=frozenset(Feature)),
+    DbType.POSTGRES: DumpLayout(
+        "pgdumpall.sql", "postgresql-sections-2", features=frozenset(Feature), recovers=("time",)
+    ),
     DbType.MYSQL: _MYSQL,
     DbType.MARIADB: _MYSQL,
     DbType.MONGO: DumpLayout(
-        "mongodump.archive", "mongo-archive-1", features=frozenset(Feature) - {Feature.TABLE}
+        "mongodump.archive", "mongo-archive-1", features=frozenset(Feature) - {Feature.TABLE}, recovers=()
     ),
     DbType.FILES: DumpLayout(
-        "files.tar", "tar-sections-1", tree_format="restic-tree-1", features=frozenset({Feature.FROM_CLUSTER})
+        "files.tar",
+        "tar-sections-1",
+        tree_format="restic-tree-1",
+        features=frozenset({Feature.FROM_CLUSTER}),
+        recovers=(),
     ),
 }
 
