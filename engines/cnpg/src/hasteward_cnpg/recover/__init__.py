@@ -30,7 +30,7 @@ from hasteward_cnpg.collect.clusters import member_pods
 from hasteward_cnpg.collect.login import login_of
 from hasteward_cnpg.facts.objects import mapping
 from hasteward_cnpg.facts.scratch_cluster import PRELOAD, scratch_body, scratch_name, scratch_spec
-from hasteward_cnpg.recover.proof import last_commit, require_isolation
+from hasteward_cnpg.recover.proof import archived_history, last_commit, require_isolation
 from hasteward_cnpg.recover.servers import await_recovery, keep, scratch_cluster
 from hasteward_cnpg.recover.window import require_archive, usable_backups
 from hasteward_cnpg.resources import CLUSTERS, pod_of
@@ -38,7 +38,7 @@ from hasteward_cnpg.restore import verified_primary
 from hasteward_cnpg.restore.related_objects import check_related_objects
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.collect.server import connect
-from hasteward_sql.postgresql.recovery.history import BaseBackup, choose_backup, parse_lsn
+from hasteward_sql.postgresql.recovery.history import BaseBackup, choose_backup, in_utc, parse_lsn
 from hasteward_sql.postgresql.recovery.live import WalState, archive_now, read_wal_state
 from hasteward_sql.postgresql.recovery.plan import with_restore
 from hasteward_sql.postgresql.recovery.recovered import (
@@ -165,11 +165,16 @@ class _Recovery:
         assert time  # noqa: S101  seen by _primary
         return time
 
+    @property
+    def _timeline(self) -> int:
+        if self.live:
+            return self.live.history.timeline
+        return max(int(self.source["status"].get("timelineID", 1)), self.backup.timeline)
+
     def _body(self, target: Json, suffix: str = "") -> Json:
         # given a timeline alone, the operator would only look at the backups that were made on it
         if self.backup.name:
-            timeline = self.live.history.timeline if self.live else self.source["status"].get("timelineID")
-            target = target | {"backupID": self.backup.name, "targetTLI": str(timeline or "latest")}
+            target = target | {"backupID": self.backup.name, "targetTLI": str(self._timeline)}
         run = self.context.run
         name = scratch_name(self.cluster.name, run.id) + suffix
         return scratch_body(self.source, self.spec, target, name=name, run=run.id, job=run.job)
@@ -190,11 +195,15 @@ class _Recovery:
                     hint="give each Cluster a serverName of its own",
                     code="recovery.other_server",
                 )
-            if self.live:
-                reached = require_on_history(context, login, self.live.history)
-            else:
-                reached = read_wal_state(context, login).history
-            commit = last_commit(context, login, reached.forks[-1][1], self.backup, logged)
+            history = self.live.history if self.live else archived_history(context, login, self._timeline)
+            reached = require_on_history(context, login, history)
+            commit = last_commit(context, login, reached, self.backup, logged)
+            if (time := self.options.target.time) and commit.time > time:
+                raise Refused(
+                    f"the replay went past that moment, to a commit of {in_utc(commit.time)}",
+                    hint="--scratch-setting wal_keep_size=8GB   # to find the commit before it",
+                    code="recovery.not_reached",
+                )
             roll_back_prepared(context, login)
             kept, restores = partial(keep, context, scratch, member), self.options.restore is not None
             yield RecoveredPostgres(context, connect(context, login), commit, kept, for_restore=restores)

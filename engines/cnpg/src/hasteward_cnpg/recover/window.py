@@ -13,6 +13,7 @@ from hasteward import (
     Known,
     RecoveryWindow,
     Refused,
+    RunFailed,
     attempt,
     short,
 )
@@ -63,25 +64,16 @@ def usable_backups(
     )
 
 
-def window(context: EngineContext, cluster: ClusterRef) -> RecoveryWindow | None:
-    """Up to now, because a recovery has the newest WAL archived. None for a role that may not know."""
+def window(context: EngineContext, cluster: ClusterRef) -> RecoveryWindow:
+    """Up to now while the archiver works, because a recovery has it save the newest WAL."""
     body = cluster_body(context, cluster)
-    archive, login = (
-        require_archive(cluster, body),
-        login_of(pod_of(cluster, parse_cluster(body).current_primary)),
-    )
-    state = attempt("the primary", lambda: read_wal_state(short(context), login))
+    archive, primary = require_archive(cluster, body), pod_of(cluster, parse_cluster(body).current_primary)
+    state = attempt("the primary", lambda: read_wal_state(short(context), login_of(primary)))
     live = state.value if isinstance(state, Known) else None
-    try:
-        earliest = usable_backups(context, cluster, body, live)[0].earliest
-    except ApiForbidden:
-        return None
+    earliest = usable_backups(context, cluster, body, live)[0].earliest
     if live and not live.failing:
-        return RecoveryWindow(str(archive), earliest, max(earliest, live.now))
-    end = in_utc(live.archived) if live and live.archived else "an unknown time"
-    raise Refused(
-        f"{archive} reaches from {in_utc(earliest)} to {end}:"
-        f" {'archiving fails' if live else 'no primary could be asked'}",
-        hint=f"kubectl describe clusters.postgresql.cnpg.io {cluster.name} -n {cluster.namespace}",
-        code="recovery.archiver",
-    )
+        return RecoveryWindow(str(archive), earliest, live.now)
+    if live and live.archived:
+        return RecoveryWindow(f"{archive} (archiving fails since then)", earliest, live.archived)
+    why = "archiving fails" if live else "no primary tells where it ends"
+    raise RunFailed(f"{archive} begins at {in_utc(earliest)}, but {why}", code="recovery.window")

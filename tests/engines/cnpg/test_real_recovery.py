@@ -1,0 +1,185 @@
+"""Point-in-time recovery through the command line, on real servers with a real archive."""
+
+from __future__ import annotations
+
+import subprocess
+import sys
+from collections.abc import Iterator
+from datetime import datetime
+from pathlib import Path
+from typing import Any
+
+import pytest
+from real_kit import CLUSTER, Tool, kill_at, tool
+
+from hasteward_lab.lab import Lab
+from hasteward_lab.postgres.archived import archive_folder, archived_lab, base_backup, switch_wal
+
+pytestmark = [pytest.mark.servers, pytest.mark.wide]
+
+#: autovacuum would commit in between
+SPEC = {"postgresql": {"parameters": {"track_commit_timestamp": "on", "autovacuum": "off"}}}
+PASSWORDS = "SELECT rolname, rolpassword FROM pg_authid ORDER BY 1"
+
+
+@pytest.fixture
+def lab() -> Iterator[Lab]:
+    with archived_lab(spec=SPEC, volume_size="2Gi") as made:
+        fill(made)
+        yield made
+
+
+@pytest.fixture
+def hasteward(lab: Lab, tmp_path: Path) -> Tool:
+    return tool(lab, tmp_path)
+
+
+def sql(lab: Lab, text: str) -> str:
+    return lab.psql(lab.primary, text, "app")
+
+
+def fill(lab: Lab) -> None:
+    # a backup's end is known only to the second
+    sql(lab, "SELECT pg_sleep(1)")
+    sql(lab, "CREATE TABLE t (n serial PRIMARY KEY); ALTER TABLE t OWNER TO app")
+
+
+def commit(lab: Lab) -> tuple[datetime, str]:
+    """Add a row; the time of its commit, and a moment after it."""
+    sql(lab, "INSERT INTO t SELECT count(*) + 1 FROM t")
+    time, moment = sql(lab, "SELECT timestamp, now() FROM pg_last_committed_xact()").split("|")
+    return datetime.fromisoformat(time), moment
+
+
+def succeeds(hasteward: Tool, *argv: str) -> Any:
+    status, answer = hasteward(*argv, *CLUSTER)
+    assert status == 0, answer
+    return answer["data"]
+
+
+def fails(hasteward: Tool, *argv: str) -> Any:
+    status, answer = hasteward(*argv, *CLUSTER)
+    assert status != 0, answer
+    return answer["errors"][0]
+
+
+def restored(hasteward: Tool, moment: str, *flags: str) -> datetime:
+    data = succeeds(hasteward, "restore", "--at", moment, "--database", "app", *(flags or ["--yes"]))
+    return datetime.fromisoformat(data["recovery"]["lastCommit"])
+
+
+def scratch_objects(lab: Lab) -> list[str]:
+    kinds = ("Cluster ", "Pod ", "PersistentVolumeClaim ", "Lease ")
+    return [key for key in lab.objects() if "-recovery-" in key and key.startswith(kinds)]
+
+
+def kept(hasteward: Tool) -> dict[str, str]:
+    return {row["name"]: row["kind"] for row in succeeds(hasteward, "get", "kept")["kept"]}
+
+
+def test_a_moment_is_restored_exactly_or_refused(lab: Lab, hasteward: Tool) -> None:
+    time, moment = commit(lab)
+    commit(lab)
+    plan = succeeds(hasteward, "restore", "--at", moment, "--database", "app", "--dry-run")["plan"]
+
+    assert restored(hasteward, moment, "--confirm", plan["token"]) == time
+    assert sql(lab, "TABLE t") == "1"
+    assert not list(archive_folder(lab).glob("wals/00000002*"))
+
+    switch_wal(lab).unlink()
+    error = fails(hasteward, "restore", "--at", commit(lab)[1], "--yes")
+    assert (error["code"], sql(lab, "TABLE t"), scratch_objects(lab)) == ("recovery.not_reached", "1\n2", [])
+
+
+@pytest.mark.long
+def test_a_dropped_table_and_a_dropped_database_come_back(lab: Lab, hasteward: Tool) -> None:
+    time, moment = commit(lab)
+    sql(lab, "DROP TABLE t")
+    assert restored(hasteward, moment, "--table", "public.t") == time
+
+    time, moment = commit(lab)
+    switch_wal(lab)
+    lab.psql("pg-1", "DROP DATABASE app")
+    assert restored(hasteward, moment) == time
+
+    backup = base_backup(lab)
+    moment = lab.psql("pg-1", "SELECT clock_timestamp() FROM pg_sleep(1)")
+    lab.psql("pg-1", "DROP DATABASE app")
+    assert restored(hasteward, moment) == datetime.fromisoformat(backup["stoppedAt"])
+    assert (sql(lab, "TABLE t"), scratch_objects(lab)) == ("1\n2", [])
+
+
+@pytest.mark.long
+def test_a_kept_server_is_isolated_and_needs_no_primary(lab: Lab, hasteward: Tool) -> None:
+    sql(lab, "CREATE SUBSCRIPTION s CONNECTION 'host=/nowhere' PUBLICATION p WITH (connect = false)")
+    sql(lab, "ALTER SUBSCRIPTION s ENABLE")
+    passwords, moment = sql(lab, PASSWORDS), commit(lab)[1]
+    commit(lab)
+    switch_wal(lab)
+    lab.stop("pg-1")
+
+    name = succeeds(hasteward, "restore", "--at", moment, "--keep-server")["recovery"]["server"]
+
+    workers = "SELECT count(*) FROM pg_stat_activity WHERE backend_type ~ 'logical|archiver'"
+    assert lab.psql(f"{name}-1", f"TABLE t; {workers}; {PASSWORDS}", "app") == f"1\n0\n{passwords}"
+    assert b"rejects connection" in lab.exec(f"{name}-1", ["psql", "-wh", "127.0.0.1", "app", "app"]).stderr
+    assert kept(hasteward) == {name: "recovered"}
+    succeeds(hasteward, "discard", name, "--yes")
+    assert scratch_objects(lab) == []
+
+
+@pytest.mark.long
+def test_a_killed_run_is_cleaned_up_and_a_live_one_spared(lab: Lab, hasteward: Tool) -> None:
+    argv = ("restore", *CLUSTER, "--at", commit(lab)[1], "--keep-server")
+    hold = archive_folder(lab) / "hold"
+    hold.touch()
+    command = [sys.executable, "-m", "hasteward.cli.main", "verify", *CLUSTER, "--method", "native"]
+    with subprocess.Popen(command, env=hasteward.environment) as verify:
+        try:
+            lab.wait(lambda: bool(kept(hasteward)), 90)
+            kill_at(hasteward, argv, lambda line: "is Running" in line)
+            assert list(kept(hasteward).values()) == ["leftover"] * 2
+        finally:
+            hold.unlink()
+    assert verify.returncode == 0
+
+    name = hasteward(*argv)[1]["data"]["recovery"]["server"]
+
+    assert kept(hasteward) == {name: "recovered"}
+    assert all(name in key for key in scratch_objects(lab))
+
+
+@pytest.mark.long
+def test_the_plugin_recovers_either_side_of_a_switchover(tmp_path: Path) -> None:
+    spec = SPEC | {"walStorage": {"size": "2Gi"}}
+    with archived_lab(plugin=True, members=2, spec=spec, volume_size="1Gi") as lab:
+        hasteward = tool(lab, tmp_path)
+        fill(lab)
+        before = commit(lab)
+        lab.promote("pg-2")
+        lab.wait(lambda: lab.primary == "pg-2" and hasteward("triage", *CLUSTER)[0] == 0, 120)
+
+        for (time, moment), rows in ((commit(lab), "1\n2"), (before, "1")):
+            assert (restored(hasteward, moment), sql(lab, "TABLE t")) == (time, rows)
+
+
+@pytest.mark.long
+def test_what_can_be_known_is_refused_in_the_plan(lab: Lab, hasteward: Tool, tmp_path: Path) -> None:
+    argv = ("restore", "--dry-run", "--at", commit(lab)[1])
+    (tmp_path / "repair").mkdir()
+    repairer = tool(lab, tmp_path / "repair", "repair")
+
+    assert fails(repairer, *argv)["code"] == "recovery.forbidden"
+    assert succeeds(repairer, "triage")["recovery"].startswith("point-in-time recovery from ")
+    assert kept(repairer) == {}
+    assert fails(hasteward, *argv[:-1], "1 hour ago")["code"] == "recovery.outside_window"
+    assert fails(hasteward, *argv, "--scratch-setting", "port=1")["code"] == "recovery.not_admitted"
+    lab.exec(
+        "pg-1",
+        [
+            "sh",
+            "-c",
+            'chmod u+w "$PGDATA"/*.auto.conf; echo archive_mode=on >>"$PGDATA/postgresql.auto.conf"',
+        ],
+    )
+    assert fails(hasteward, *argv)["code"] == "recovery.not_isolated"

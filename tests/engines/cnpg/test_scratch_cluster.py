@@ -1,0 +1,194 @@
+"""What a scratch Cluster takes from its source, how it is awaited, and whose it is."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import replace
+from datetime import UTC, datetime
+
+import pytest
+
+from hasteward import PODS, ClusterRef, DrillOptions, EngineContext, HastewardError, InvalidInput, Json, Known
+from hasteward.kit.lease import held, lease_name
+from hasteward.ports.context import Run
+from hasteward.ports.kubernetes import LEASES
+from hasteward.testing.clock import VirtualClock
+from hasteward.testing.kubernetes import FakeKubernetes
+from hasteward.testing.reporter import Approval, RecordingReporter
+from hasteward_cnpg.facts.archive import Archive, archive_of, base_backups, since_first
+from hasteward_cnpg.facts.objects import name_of
+from hasteward_cnpg.facts.recovery_job import failure_of, logged_commit
+from hasteward_cnpg.facts.scratch_cluster import scratch_body, scratch_name, scratch_spec
+from hasteward_cnpg.plugin import plugin
+from hasteward_cnpg.recover.servers import await_recovery, keep, scratch_cluster
+from hasteward_cnpg.resources import BARMAN_PLUGIN, CLUSTERS
+
+CLUSTER = ClusterRef("cnpg", "db", "pg")
+STORE = {"destinationPath": "s3://b/"}
+ARCHIVE = Archive("barmanObjectStore", STORE | {"serverName": "pg"}, "pg")
+
+
+def source(**spec: object) -> Json:
+    metadata = {"name": "pg", "namespace": "db", "uid": "1"}
+    return {"metadata": metadata, "spec": {"backup": {"barmanObjectStore": STORE}} | spec}
+
+
+def body(name: str) -> Json:
+    return scratch_body(source(), {}, {}, name=name, run=name, job="")
+
+
+def job_pod(**status: object) -> Json:
+    labels = {"cnpg.io/cluster": "past", "cnpg.io/jobRole": "full-recovery"}
+    return {"metadata": {"name": "job", "namespace": "db", "labels": labels}, "status": status}
+
+
+def record(severity: str, message: str, detail: str = "") -> str:
+    return json.dumps({"record": {"error_severity": severity, "message": message, "detail": detail}})
+
+
+@pytest.fixture
+def context() -> EngineContext:
+    clock = VirtualClock()
+    return EngineContext(FakeKubernetes(), clock, RecordingReporter(), Run("a", clock.now()), Approval())
+
+
+def test_nothing_is_copied_that_reaches_outside() -> None:
+    given = source(
+        imageName="postgresql:17",
+        storage={"size": "1Gi", "pvcTemplate": {"volumeName": "live", "dataSource": {"name": "pg-1"}}},
+        inheritedMetadata={"labels": {"app": "shop", "azure.workload.identity/use": "true"}},
+        postgresql={
+            "parameters": {"max_connections": "500", "archive_mode": "on", "pg_failover_slots.x": "1"},
+            "shared_preload_libraries": ["pg_cron", "timescaledb"],
+            "pg_hba": ["host all all all trust"],
+            "synchronous": {"number": 1},
+        },
+        **dict.fromkeys(("plugins", "managed", "replica", "monitoring", "certificates", "unknown"), "x"),
+    )
+
+    assert scratch_spec(given, [], ARCHIVE, DrillOptions(storage_class="cheap")) == {
+        "imageName": "postgresql:17",
+        "instances": 1,
+        "enablePDB": False,
+        "storage": {"size": "1Gi", "storageClass": "cheap"},
+        "tablespaces": [],
+        "affinity": {},
+        "inheritedMetadata": {"labels": {"azure.workload.identity/use": "true"}},
+        "postgresql": {
+            "parameters": {
+                "max_connections": "500",
+                "max_logical_replication_workers": "0",
+                "timescaledb.max_background_workers": "0",
+            },
+            "shared_preload_libraries": ["timescaledb"],
+            "pg_hba": ["host all all all reject"],
+        },
+        "externalClusters": [{"name": "origin", "barmanObjectStore": STORE | {"serverName": "pg"}}],
+    }
+    with pytest.raises(InvalidInput, match="isolates"):
+        scratch_spec(given, [], ARCHIVE, DrillOptions(settings=(("MAX_logical_replication_workers", "4"),)))
+
+
+@pytest.mark.parametrize(("version", "key"), [("1.28.3", "Template"), ("1.30.0", "Name")])
+def test_a_service_account_with_a_role_is_shared_if_the_operator_can(version: str, key: str) -> None:
+    pods = [{"metadata": {"annotations": {"cnpg.io/operatorVersion": version}}}]
+    spec = scratch_spec(source(serviceAccountTemplate={"metadata": {}}), pods, ARCHIVE, DrillOptions())
+
+    assert [name for name in spec if name.startswith("serviceAccount")] == [f"serviceAccount{key}"]
+
+
+def test_the_name_of_the_job_fits_into_a_label() -> None:
+    assert len(f"{scratch_name('x' * 50, 'a' * 16)}b-1-full-recovery") == 63
+
+
+def test_the_archive_is_read_under_the_name_of_the_source() -> None:
+    entry = {"name": BARMAN_PLUGIN, "parameters": {"barmanObjectName": "s"}}
+    named = entry | {"parameters": {"barmanObjectName": "s", "serverName": "pg"}}
+
+    assert archive_of(source(plugins=[entry | {"isWALArchiver": True}])) == Archive(
+        "plugin", named, "pg", "s"
+    )
+    assert archive_of(source(plugins=[entry | {"enabled": False}])) == ARCHIVE
+    assert archive_of(source(backup={"volumeSnapshot": {}})) is None
+
+
+def test_only_backups_that_are_in_this_archive_count() -> None:
+    def backup(day: int, **more: object) -> Json:
+        status = {"phase": "completed", "backupId": str(day), "stoppedAt": f"2026-01-0{day}T00:00:00Z"}
+        position = {"endWal": "000000010000000000000002", "beginLSN": "0/1", "endLSN": "0/2"}
+        return {"spec": {"cluster": {"name": "pg"}}, "status": status | position | more}
+
+    def names(first: str | None) -> list[str]:
+        others = [
+            backup(5, phase="failed"),
+            backup(6, serverName="v1"),
+            backup(7, pluginMetadata={"clusterUID": "0"}),
+        ]
+        backups = base_backups(source(), ARCHIVE, [backup(3), backup(1), *others])
+        return [backup.name for backup in since_first(backups, first)]
+
+    assert names(None) == names("2026-01-01T00:00:00Z") == ["1", "3"]
+    assert names("2026-01-02T00:00:00Z") == ["", "3"]
+
+
+LOWER = "max_connections = 100 is a lower setting than on the primary server, where its value was 200."
+
+
+@pytest.mark.parametrize(
+    ("phase", "log", "expected"),
+    [
+        ("Running", record("LOG", "redo starts"), None),
+        ("Running", record("WARNING", "hot standby is not possible", LOWER), "Untried recovery.scratch"),
+        ("Failed", record("FATAL", "could not extend: No space left on device"), "Untried recovery.space"),
+        (
+            "Failed",
+            record("FATAL", "recovery ended before configured target"),
+            "Refused recovery.not_reached",
+        ),
+        ("Failed", "", "Untried recovery.scratch"),
+    ],
+)
+def test_a_fault_of_the_archive_is_told_from_others(phase: str, log: str, expected: str | None) -> None:
+    failure = failure_of(job_pod(phase=phase), log)
+
+    assert (failure and f"{type(failure).__name__} {failure.code}") == expected
+
+
+def test_the_log_names_the_last_commit() -> None:
+    log = record("LOG", "last completed transaction was at log time 2026-01-02 04:04:05.12+01")
+
+    assert logged_commit(log) == datetime(2026, 1, 2, 3, 4, 5, 120000, UTC)
+
+
+def test_a_pod_without_a_node_ends_the_recovery_and_its_cluster(context: EngineContext) -> None:
+    condition = {"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "no memory"}
+    context.kubernetes.create(PODS, "db", job_pod(phase="Pending", conditions=[condition]))
+
+    with (
+        pytest.raises(HastewardError, match=r"pod job is Pending \(no memory\)"),
+        scratch_cluster(context, CLUSTER, body("past")) as scratch,
+    ):
+        await_recovery(context, scratch)
+
+    assert context.kubernetes.list(CLUSTERS, "db") == context.kubernetes.list(LEASES, "db") == []
+
+
+def test_only_the_cluster_of_a_dead_run_is_removed_and_only_users_are_discovered(
+    context: EngineContext,
+) -> None:
+    api, copy = context.kubernetes, body("dead")
+    with scratch_cluster(context, CLUSTER, body("kept")) as scratch:
+        keep(context, scratch, "kept-1")
+    copy["metadata"]["name"] = "copy"
+    for cluster in (source(), copy, body("dead"), body("live")):
+        api.create(CLUSTERS, "db", cluster)
+    just_killed = {"holderIdentity": "host=elsewhere", "renewTime": context.clock.now().isoformat()}
+    metadata = {"name": lease_name(replace(CLUSTER, name="dead")), "namespace": "db"}
+    api.create(LEASES, "db", {"metadata": metadata, "spec": just_killed})
+
+    with held(context, replace(CLUSTER, name="live")), scratch_cluster(context, CLUSTER, body("new")):
+        assert list(map(name_of, api.list(CLUSTERS, "db"))) == ["copy", "kept", "live", "new", "pg"]
+
+    discovered = plugin.discover(context, "db")
+    assert isinstance(discovered, Known)
+    assert [found.cluster.name for found in discovered.value] == ["copy", "pg"]
