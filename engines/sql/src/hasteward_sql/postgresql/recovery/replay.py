@@ -124,10 +124,11 @@ def replay(wal: WalReader, setup: ReplaySetup, last: WalCommit | None) -> Server
     if answer.exit_status:
         raise Untried(f"the scratch server did not start: {one_line(answer.stderr)}")
     _wait(wal, (last.position if last else wal.backup.stop) - wal.backup.start)
-    login = Login(
-        place, setup.superuser, f"{folder}/run", variables=("PGPORT=5432",), algorithm=answer.algorithm
-    )
+    variables = ("PGPORT=5432", "PGHOSTADDR=")
+    login = Login(place, setup.superuser, f"{folder}/run", variables=variables, algorithm=answer.algorithm)
     server = connect(context, login)
+    if server.directory != f"{folder}/data":
+        raise Untried("psql has reached another server than the scratch server", hint="unset PGSERVICE")
     reason = require_on_history(context, server.login, history).text.strip().rpartition("\t")[2]
     after = re.fullmatch(r"after LSN (\S+)", reason)
     if not (after and parse_lsn(after[1]) == last.position if last else reason == "reached consistency"):

@@ -58,6 +58,10 @@ read_wal "$3" Transaction | awk -F 'lsn: |, prev |, desc: ' -v until="$4" '
   }
   END { if (last) print "last", last; if (later) print "later", later }' >"$d/commits" || exit
 e=$(exec awk '$1 == "later" { print $2 }' "$d/commits")
+# with the header of that record: pg_waldump misreads an end right behind the header of a page
+[ -z "$e" ] || {
+  n=$(((0x${e%/*} << 32) + 0x${e#*/} + 24)); e=$(printf %X/%X $((n >> 32)) $((n & 0xFFFFFFFF)))
+}
 cat "$d/commits" && read_wal "${e:-$3}" Tablespace |
   awk -F 'lsn: |, prev |, desc: ' '$0 == "failed"; $4 ~ /^CREATE [0-9]+ "[^"]/ { print "tablespace", $2 }'
 """
