@@ -74,7 +74,7 @@ class ClusterHistory:
     def bases(self, until: datetime | None = None) -> Iterator[StoredSections]:
         """Implements `RecoveryOptions.backups`."""
         for entry in self.backups:
-            if until is None or entry.snapshot.time <= until:
+            if not entry.snapshot.incomplete and (until is None or entry.snapshot.time <= until):
                 manifest = partial(manifest_of, self.repository, entry)
                 yield StoredSections(self.context, self.repository, entry.snapshot, manifest)
 
@@ -129,7 +129,7 @@ def _completed(
 def _plan(history: ClusterHistory, plan: Plan, options: RecoveryOptions, expires: datetime) -> Plan:
     """The engine's plan with the steps that follow the recovery."""
     time, before, wanted = options.target.time, options.target.before, options.restore
-    steps = [Step("leave the server running" if options.keep else "remove the server with its data")]
+    steps = [Step("leave the scratch server running" if options.keep else "remove the scratch server")]
     notes = []
     if wanted:
         what = f"database {', '.join(wanted.databases)}" if wanted.databases else "its databases"

@@ -220,7 +220,7 @@ class _Restore:
         series = (
             other
             for other in entries(self.repository.snapshots())
-            if other.proven and other.position <= entry.position
+            if other.proven and not other.snapshot.is_recovered and other.position <= entry.position
             if (other.snapshot.path, other.snapshot.tags.selection) == (newest.path, newest.tags.selection)
         )
         for newer, older in pairwise(series):

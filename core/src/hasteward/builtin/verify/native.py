@@ -47,7 +47,7 @@ class NativeVerifyRequest:
         context, begun = run.context(self.cluster), run.clock.monotonic()
         options = replace(up_to_now(run, self.cluster, self.repository), scratch=self.options)
         planned = engine.hooks.recover(context=context, cluster=cluster, options=options)
-        steps = (*planned.plan.steps, Step("read all of its data"), Step("remove the server with its data"))
+        steps = (*planned.plan.steps, Step("read all of its data"), Step("remove the scratch server"))
         last_commit, recovered = None, begun
         if context.approve(replace(planned.plan, title=f"verify the archive of {cluster}", steps=steps)):
             with planned.start() as server:
