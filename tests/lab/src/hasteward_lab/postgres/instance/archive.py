@@ -60,8 +60,8 @@ def base_backup() -> int:
     wal = json.loads((target / "backup_manifest").read_bytes())["WAL-Ranges"][0]
     info = {
         "backup_id": target.name,
-        "begin_time": started.isoformat(),
-        "end_time": dt.datetime.now(dt.UTC).isoformat(),
+        "begin_time_iso": started.isoformat(),
+        "end_time_iso": dt.datetime.now(dt.UTC).isoformat(),
         "timeline": wal["Timeline"],
     }
     for side, position in (("begin", wal["Start-LSN"]), ("end", wal["End-LSN"])):

@@ -70,10 +70,14 @@ def _restore(settings: Settings) -> None:
     server = Server(settings)
     server.start()
     _until_promoted(server)
+    # The second start matters: its checkpoints remove replayed WAL and overwrite pg_control.
+    _stop(server)
+    server.start()
+    _until_promoted(server)
     _make_application(server, recovery)
     for statement in door.initial_sql():
         server.sql(statement, 60.0)
-    server.stop(fast(60.0))
+    _stop(server)
     commands.mark_initialized(settings)
 
 
@@ -87,7 +91,7 @@ def choose(catalog: list[Object], target: Object) -> Object:
     for backup in reversed(catalog):
         if target.get("targetTLI", "") not in {"", "latest", str(backup["timeline"])}:
             continue
-        if target.get("targetTime") and _time(backup["end_time"]) > _time(target["targetTime"]):
+        if target.get("targetTime") and _time(backup["end_time_iso"]) > _time(target["targetTime"]):
             continue
         if not target.get("targetLSN") or archive.lsn(backup["end_xlog"]) < archive.lsn(target["targetLSN"]):
             return backup
@@ -139,6 +143,11 @@ def _configure(settings: Settings, told: Object, target: Object) -> None:
     logs.info("Generated recovery configuration", configuration=text)
     (settings.pgdata / "override.conf").write_text(text, encoding="utf-8")
     (settings.pgdata / "recovery.signal").touch(mode=0o600)
+
+
+def _stop(server: Server) -> None:
+    server.checkpoint()
+    server.stop(fast(60.0))
 
 
 def _until_promoted(server: Server) -> None:

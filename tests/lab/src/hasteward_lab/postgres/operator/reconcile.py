@@ -69,6 +69,8 @@ class Pass:
         return self._judge(view, rows, reports)
 
     def _recover(self, view: View) -> float | None:
+        if view.pods:
+            view = self._parts.desk.phase(view, "Waiting for the instances to become active")
         if view.status.get("targetPrimary"):
             return self._parts.instances.jobs(view)
         self._parts.make_secrets(view.cluster)

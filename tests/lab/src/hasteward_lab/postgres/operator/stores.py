@@ -68,8 +68,8 @@ def backup_status(cluster: Object, method: str, info: Object) -> Object:
     status = {
         "backupId": info["backup_id"],
         "backupName": f"backup-{info['backup_id'].replace('T', '')}",
-        "startedAt": _seconds(info["begin_time"]),
-        "stoppedAt": _seconds(info["end_time"]),
+        "startedAt": _seconds(info["begin_time_iso"]),
+        "stoppedAt": _seconds(info["end_time_iso"]),
         "beginWal": info["begin_wal"],
         "endWal": info["end_wal"],
         "beginLSN": info["begin_xlog"],
@@ -85,7 +85,7 @@ def backup_status(cluster: Object, method: str, info: Object) -> Object:
 
 def publish_window(store: Store, cluster: Object, method: str, catalog: list[Object]) -> None:
     """Write when the first and last base backup ended. The plugin writes only to its ObjectStore."""
-    first, last = _seconds(catalog[0]["end_time"]), _seconds(catalog[-1]["end_time"])
+    first, last = _seconds(catalog[0]["end_time_iso"]), _seconds(catalog[-1]["end_time_iso"])
     namespace, plugin = cluster["metadata"]["namespace"], parameters(cluster)
 
     def in_store(item: Object) -> None:
