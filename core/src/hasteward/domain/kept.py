@@ -94,6 +94,9 @@ class Unwanted:
                 )
             if not (name and any(name in _names_of(data) for data in ours)):
                 raise _unknown(f"no kept data has the name or the run {name!r}")
+        if self.older_than is not None and not self.names:
+            # it may be in service by now, and a routine clean-up has nobody who reads its plan
+            ours = [data for data in ours if data.kind is not KeptKind.RECOVERED]
         named = (data for data in ours if not self.names or _names_of(data) & set(self.names))
         return tuple(data for data in named if self._old_enough(data.age(now)))
 

@@ -13,6 +13,7 @@ from toy_cli import CLUSTER, STORE, Cli, Done
 
 from hasteward import RecoveryWindow, Refused, Restores, RunFailed, hookimpl
 from hasteward.builtin.prune.rules import decide
+from hasteward.domain.kept import KeptData, KeptKind, Unwanted
 from hasteward.domain.retention_policy import Policy
 from hasteward.domain.snapshot import entries
 from hasteward.testing import VirtualClock
@@ -116,6 +117,13 @@ def test_a_kept_server_alone_replaces_and_stores_nothing(cli: Cli) -> None:
 
     assert last_suggested(done.out)[0] == "discard"
     assert cli.machine.picture() == before
+
+
+def test_no_routine_discards_a_kept_server() -> None:
+    server = KeptData("server", "box", "run", "20200101T000000Z", KeptKind.RECOVERED)
+
+    assert Unwanted(older_than=1).choose([server], NOW) == ()
+    assert Unwanted(("server",), 1).choose([server], NOW) == Unwanted().choose([server], NOW) == (server,)
 
 
 def test_a_named_database_is_restored_from_a_kept_server_too(cli: Cli) -> None:

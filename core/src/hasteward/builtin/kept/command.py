@@ -15,7 +15,10 @@ if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
 
 _OLDER_THAN = per_run(
-    "older_than", Kind.INTEGER, "Only what has been kept for more days than this.", metavar="DAYS"
+    "older_than",
+    Kind.INTEGER,
+    "Only what has been kept for more days than this; a recovered server only if it is named.",
+    metavar="DAYS",
 )
 _MARK = per_run(
     "mark",
