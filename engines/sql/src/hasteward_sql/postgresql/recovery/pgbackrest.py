@@ -91,7 +91,9 @@ def recover(
         Step("if the archive ends too early, commit empty transactions and switch to a new WAL segment"),
         Step("replay the WAL in an isolated server, up to the last commit of that moment"),
     )
-    plan = with_restore(context, destination_of(cluster, server), Plan(f"recover {cluster}", steps), options)
+    failing = f"the archiver fails, so recent moments are out of reach: {live.stanza.hint('check')}"
+    plan = Plan(f"recover {cluster}", steps, notes=(failing,) if live.state.failing else ())
+    plan = with_restore(context, destination_of(cluster, server), plan, options)
     return PlannedRecovery(plan, partial(_start, context, cluster, live, options, backup=backup, setup=setup))
 
 
@@ -127,9 +129,7 @@ def _start(
 ) -> Iterator[RecoveredPostgres]:
     stanza, history, asked = live.stanza, live.state.history, options.target.time
     archive = partial(archive_now, context, live.server.login, stanza.hint("check"))
-    # a failing archiver is refused before the long work, unless older WAL may do
-    recent = not asked or (live.state.archived and live.state.archived < asked)
-    now = archive() if recent else live.state.now
+    moment = asked or archive()
     room = backup.size + OVERLAP + 2 * BATCH * history.segment_size + SPARE
     with scratch_folder(context, setup.programs, room, beside=live.host, user=stanza.owner) as location:
         wal = WalReader(context, location, stanza, history, backup)
@@ -138,7 +138,7 @@ def _start(
         if not asked and backup.timeline != history.timeline:
             _require_history_file(wal, live.server.directory)
         context.reporter.emit(PhaseStarted("recover", "reading and replaying the WAL"))
-        last = wal.last_commit(asked or now, None if recent else archive)
+        last = wal.last_commit(moment, archive if asked else None)
         server = replay(wal, setup, last)
         time, position = (last.time, last.position) if last else (backup.ended, backup.stop)
         keep = partial(_keep, context, cluster, location, server.login)

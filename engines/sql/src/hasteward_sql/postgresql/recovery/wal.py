@@ -18,7 +18,6 @@ from hasteward import (
     Question,
     Refused,
     ScratchLocation,
-    Untried,
     Warned,
     capture,
     capture_each,
@@ -75,11 +74,11 @@ class WalCommit:
     time: datetime
 
 
-def unreadable(what: str, why: str, hint: str) -> HastewardError:
+def unreadable(what: str, why: str, hint: str) -> Refused:
     """The failure to get something from the archive, for which a full disk is no verdict."""
     if "No space left" in why or "quota exceeded" in why:
         hint = "set TMPDIR on the server's host to a folder with more space"
-        return Untried(f"the scratch server has no space left for {what}", hint=hint, code="recovery.space")
+        return Refused(f"the scratch server has no space left for {what}", hint=hint, code="recovery.space")
     return Refused(f"{what} cannot be used: {first_error(why)}", hint=hint, code="recovery.archive")
 
 
