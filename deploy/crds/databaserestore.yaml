@@ -117,7 +117,7 @@ spec:
                   maxLength: 600
                   pattern: ^([^\x00-\x1f\x7f]+)?$
                 as:
-                  description: Restore the database, or the table, under this new name. Nothing is replaced.
+                  description: Restore the database or table under this new name. Nothing is replaced.
                   type: string
                   maxLength: 600
                   pattern: ^([^\x00-\x1f\x7f]+)?$

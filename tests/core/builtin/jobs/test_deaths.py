@@ -92,6 +92,7 @@ def test_the_cause_is_kept_without_secrets(
 
 
 @pytest.mark.parametrize("code", sorted(SAVED_WITH_GAP))
+@pytest.mark.usefixtures("clean_environment")
 def test_a_backup_that_is_saved_with_a_gap_is_not_retried(code: str) -> None:
     JobHistory(code).add("backup", ExitCode.PARTIAL, code, begun=NOON, ended=NOON)
 

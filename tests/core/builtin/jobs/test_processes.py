@@ -74,11 +74,36 @@ def test_after_backup_runs_once_whichever_process_is_killed(victim: str, office:
     assert office.logged()[1:] == ["closed"]
 
 
+def free_port() -> int:
+    with socket.create_server(("127.0.0.1", 0)) as free:
+        return int(free.getsockname()[1])
+
+
+def metrics(port: int) -> str:
+    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    with direct.open(f"http://127.0.0.1:{port}/metrics") as answer:
+        return str(answer.read().decode())
+
+
+def test_serve_counts_a_native_verify_apart(office: Office) -> None:
+    """It fails, because a directory has no logs."""
+    port = free_port()
+    office.configured(office.directory("site") + '[jobs.verify]\nverify_method = "native"\n')
+
+    with office.start("serve", "--local", f"--metrics-port={port}") as serve:
+        try:
+            until(office.ended, serve)
+            for sample in ('needs_attention{about="native-verify"', "native_verify_total{"):
+                until(lambda sample=sample: sample in metrics(port), serve)
+            assert "hasteward_verify_total{" not in metrics(port)
+        finally:
+            serve.terminate()
+
+
 def test_serve_runs_what_is_due_with_metrics_and_a_message_and_stops_cleanly(
     office: Office, mailbox: Mailbox
 ) -> None:
-    with socket.create_server(("127.0.0.1", 0)) as free:
-        port = free.getsockname()[1]
+    port = free_port()
     stuck = (
         f"before_backup = {office.hook('stopped', 'exec sleep 600')}\nafter_backup = {office.hook('started')}"
     )
@@ -87,16 +112,11 @@ def test_serve_runs_what_is_due_with_metrics_and_a_message_and_stops_cleanly(
         f'{office.directory("stuck", more=stuck)}[jobs.backup]\nschedule = "0 0 1 1 *"\n'
     )
 
-    def metrics() -> str:
-        direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-        with direct.open(f"http://127.0.0.1:{port}/metrics") as answer:
-            return str(answer.read().decode())
-
     with office.start("serve", "--local", f"--metrics-port={port}") as serve:
         try:
             until(lambda: office.ended() == 2 and office.logged(), serve)
-            until(lambda: 'hasteward_tasks_running{kind="backup"} 1.0' in metrics(), serve)
-            shown = metrics().splitlines()
+            until(lambda: 'hasteward_tasks_running{kind="backup"} 1.0' in metrics(port), serve)
+            shown = metrics(port).splitlines()
         finally:
             serve.terminate()
 
