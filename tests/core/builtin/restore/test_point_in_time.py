@@ -12,10 +12,11 @@ import pytest
 from toy_cli import CLUSTER, STORE, Cli, Done
 
 from hasteward import RecoveryWindow, Refused, Restores, RunFailed, hookimpl
+from hasteward.builtin.copy.rules import lacking
 from hasteward.builtin.prune.rules import decide
 from hasteward.domain.kept import KeptData, KeptKind, Unwanted
 from hasteward.domain.retention_policy import Policy
-from hasteward.domain.snapshot import entries
+from hasteward.domain.snapshot import SnapshotFilter, entries
 from hasteward.testing import VirtualClock
 from hasteward.testing.toy.servers import END
 
@@ -148,6 +149,13 @@ def test_the_snapshot_is_never_latest_and_only_expires(cli: Cli) -> None:
     assert (kept(6), kept(7)) == ({backup, recovered}, {backup})
     cli.clock = lambda: VirtualClock(NOW + timedelta(days=8))
     assert [row["id"] for row in cli("prune", *STORE, "--dry-run", *JSON).data["removed"]] == [recovered]
+
+
+def test_it_is_copied_only_by_its_type(cli: Cli) -> None:
+    restore(cli, *AT, "--yes")
+    stored = cli.repository.snapshots()
+
+    assert [len(lacking(stored, [], SnapshotFilter(type=kind))[0]) for kind in ("", "recovered")] == [0, 1]
 
 
 def test_a_smaller_moment_has_not_shrunk(cli: Cli) -> None:

@@ -33,7 +33,8 @@ def lacking(
     since: datetime | None = None,
 ) -> tuple[list[MissingBackup], int]:
     """The backups of `source` that match `wanted`, are not older than `since` and are not complete in
-    `target`, newest first; and the number of those that are complete.
+    `target`, newest first; and the number of those that are complete. Recovered snapshots count only if
+    their type is asked for.
     """
     present = {_content(one) for one in target}
     by_id = {one.id: one for one in source}
@@ -51,7 +52,7 @@ def lacking(
         news = [record for record in own if _is_about(record, entry) and _content(record) not in present]
         # a record may be much newer than its backup
         is_old = since is not None and backup.time < since and not (news and _content(backup) in present)
-        if not wanted.matches(backup) or is_old:
+        if not wanted.matches(backup) or is_old or (backup.is_recovered and not wanted.type):
             continue
         about = subject(backup.tree, entry.manifest_tree)
         beside = [by_id[entry.manifest_id], *verdicts[about]] if entry.proven else []
