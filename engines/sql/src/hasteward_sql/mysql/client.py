@@ -176,6 +176,8 @@ class Server:
     option_files: tuple[str, ...] = ()
     #: the other servers of its cluster, where a run may ask them
     peers: tuple[Server, ...] = ()
+    #: the time that our sessions take for the present, in seconds; 0 for the real one
+    timestamp: int = 0
 
     @property
     def where(self) -> str:
@@ -245,6 +247,8 @@ class Server:
     def asking(self, purpose: For = For.ASKING) -> list[str]:
         """The options that give the client the behaviour and the session variables for `purpose`."""
         begin = statement(self.found, purpose, galera=self.galera) if self.found else FIRST
+        if self.timestamp:
+            begin += f"{',' if begin else 'SET'} timestamp = {self.timestamp}"
         return [*_UNSET, f"--init-command={begin}"] if begin else [*_UNSET]
 
     def dump_words(self, options: Sequence[str]) -> list[str]:

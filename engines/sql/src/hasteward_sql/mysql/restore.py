@@ -116,7 +116,8 @@ class _Restore:
         """Load, and make live."""
         context, server, target = self.context, self.server, self.target
         self.recorder.begun()
-        context.reporter.emit(PhaseStarted("restore", "loading beside the live schemas"))
+        if not server.scratch:
+            context.reporter.emit(PhaseStarted("restore", "loading beside the live schemas"))
         with self.recorder.attempt():
             try:
                 with contextlib.ExitStack() as stack:
@@ -129,7 +130,7 @@ class _Restore:
             except BaseException:
                 self._clean_up()
                 raise
-        for item in target.items:
+        for item in () if server.scratch else target.items:
             context.reporter.emit(StepDone("restore", f"schema {item.names.live} is live"))
         self._grant(loading)
         found = _count(context, server, target)

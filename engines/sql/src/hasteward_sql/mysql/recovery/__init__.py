@@ -40,16 +40,14 @@ from hasteward_sql.mysql.catalog import is_ours
 from hasteward_sql.mysql.client import Flavour, Server
 from hasteward_sql.mysql.gates import variables
 from hasteward_sql.mysql.manifest import catalog_of
-from hasteward_sql.mysql.quoting import identifier
 from hasteward_sql.mysql.recovery.accidents import changes
 from hasteward_sql.mysql.recovery.bases import earliest, usable_dumps
 from hasteward_sql.mysql.recovery.log_events import LogEvent
 from hasteward_sql.mysql.recovery.logs import BinaryLogs, find_logs
 from hasteward_sql.mysql.recovery.replay import replay, store
 from hasteward_sql.mysql.recovery.route import ReplayRoute, find_route, no_such_change, utc
-from hasteward_sql.mysql.recovery.server import RecoveredMariadb, check_settled, start_like
+from hasteward_sql.mysql.recovery.server import RecoveredMariadb, check_settled, load_base, start_like
 from hasteward_sql.mysql.scratch import MYSQL
-from hasteward_sql.mysql.state import mark_table
 from hasteward_sql.mysql.target import preview
 
 __all__ = ["changes", "recover", "window"]
@@ -171,14 +169,9 @@ def _recovered(
         if route.gtid:
             with closing(_events(logs, base)) as events:
                 store(context, scratch.server, events, route)
-        scratch.restore(base)
+        load_base(scratch, base)
         last = LastCommit(datetime.fromisoformat(manifest.started), catalog["binlog"]["gtid"])
         if route.gtid:
-            # Empty in the place of what restores had kept: a discard then replays, and an undo fails.
-            for name in catalog["excluded"]:
-                scratch.server.run(
-                    context, f"CREATE DATABASE {identifier(name)}", mark_table(name), what=name
-                )
             context.reporter.emit(PhaseStarted("replay", f"replaying the binary logs up to {route.gtid}"))
             replay(context, scratch.server, route)
             check_settled(scratch, options.selection)

@@ -18,7 +18,9 @@ from hasteward import (
     KeptServer,
     LastCommit,
     Manifest,
+    PhaseStarted,
     Refused,
+    RestoreSource,
     ScratchLocation,
     Selection,
     Untried,
@@ -30,10 +32,11 @@ from hasteward_sql.mysql.catalog import RECOVERING, account_name, read_names
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.dump import dump
 from hasteward_sql.mysql.gates import variables
-from hasteward_sql.mysql.quoting import account
+from hasteward_sql.mysql.manifest import catalog_of
+from hasteward_sql.mysql.quoting import account, identifier
 from hasteward_sql.mysql.record import read_survey
 from hasteward_sql.mysql.scratch import MysqlScratch, start
-from hasteward_sql.mysql.state import incomplete, interrupted_run
+from hasteward_sql.mysql.state import incomplete, interrupted_run, mark_table
 
 #: they change what a statement does, and neither the log nor the manifest has them
 _UNLOGGED = (
@@ -98,6 +101,16 @@ def _zone_with(offsets: Sequence[Sequence[str]]) -> str:
         ):
             return zone.key
     return ""
+
+
+def load_base(scratch: MysqlScratch, base: RestoreSource) -> None:
+    """Load it by the clock of its day: the server would drop the events that have ended since."""
+    context, then = scratch.context, int(datetime.fromisoformat(base.manifest.started).timestamp())
+    context.reporter.emit(PhaseStarted("restore", f"loading {base.snapshot_id[:8]} into the scratch server"))
+    replace(scratch, server=replace(scratch.server, timestamp=then)).restore(base)
+    # Empty, in the place of what restores had kept: a discard then replays, and an undo fails.
+    for name in catalog_of(base.manifest)["excluded"]:
+        scratch.server.run(context, f"CREATE DATABASE {identifier(name)}", mark_table(name), what=name)
 
 
 def check_settled(scratch: MysqlScratch, selection: Selection) -> None:
