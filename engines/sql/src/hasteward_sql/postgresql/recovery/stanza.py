@@ -86,7 +86,7 @@ def command_of(archive_command: str) -> list[str]:
 def switched_off(why: str, hint: str = "") -> Refused:
     """The refusal for a server that is not set up for a recovery."""
     usual = "set up pgBackRest: archive_mode=on, archive_command='pgbackrest --stanza=NAME archive-push %p'"
-    return Refused(f"no point-in-time recovery: {why}", hint=hint or usual, code="recovery.off")
+    return Refused(why, hint=hint or usual, code="recovery.off")
 
 
 def find_stanza(context: EngineContext, host: HostRef, server: Server, archive_command: str) -> Stanza:
