@@ -373,7 +373,7 @@ def test_a_small_disk_is_not_filled(site: Site) -> None:
     late = site.commit(
         "CREATE TABLE big WITH (fillfactor=10) AS SELECT repeat('x', 900) FROM generate_series(1, 60000)"
     )
-    for size, moment, status in (("99m", early, REFUSED), ("450m", late, REFUSED), ("450m", early, 0)):
+    for size, moment, status in (("99m", early, REFUSED), ("600m", late, REFUSED), ("600m", early, 0)):
         mount = f'mount -t tmpfs -o size={size} none {site.db.folder}/tmp && exec hasteward "$@"'
         done = site.tool.shell(
             shlex.join(["unshare", "--mount", "sh", "-c", mount, "sh", *site.argv(moment, "--yes")])
