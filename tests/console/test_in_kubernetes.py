@@ -15,6 +15,7 @@ from local_servers import free_port
 from running_console import OPERATE, Console, kubectl, started, tokens, without_settings
 
 from hasteward_lab.lab import Lab
+from hasteward_lab.postgres.archived import archived_lab
 
 pytestmark = [
     pytest.mark.wide,
@@ -105,7 +106,7 @@ def test_a_restore_that_has_not_started_is_pending_and_kubectl_cancels_it(tmp_pa
 
 @pytest.fixture(scope="module")
 def lab() -> Iterator[Lab]:
-    with Lab.up(members=2) as running:
+    with archived_lab(members=2, volume_size="2Gi") as running:
         yield running
 
 
@@ -119,6 +120,7 @@ def console(lab: Lab) -> Iterator[Console]:
         lab, "create", "secret", "generic", "tokens", *own, f"--from-literal=tokens=olga operate {OPERATE}"
     )
     values = f"{ENABLED},console.args={{--refresh=5}},replicas=1,repository.passwordSecret=password"
+    values += ",recoverNamespaces={db}"
     schedule = "policy.spec.triageSchedule=* * * * *"
     kubectl(lab, "apply", "--server-side", "-f", "-", stdin=chart("--set", values, "--set", schedule).stdout)
     kubectl(lab, "annotate", "clusters.postgresql.cnpg.io", "pg", "-n", "db", f"{GROUP}/policy=default")
@@ -133,6 +135,31 @@ def console(lab: Lab) -> Iterator[Console]:
         finally:
             forward.terminate()
     assert "Traceback" not in kubectl(lab, "logs", *own, pod)
+
+
+@pytest.mark.long
+@pytest.mark.servers
+@pytest.mark.timeout(1800)
+def test_it_restores_a_point_in_time_by_an_object(lab: Lab, console: Console) -> None:
+    key, crd = "cnpg/db/pg", f"crd/databaserestores.{GROUP}"
+    lab.psql("pg-1", "CREATE TABLE t AS SELECT 7 AS n", "app")
+    at = lab.psql("pg-1", "SELECT now()")
+    lab.psql("pg-1", "DROP TABLE t", "app")
+    console.clusters(lambda found: found[key]["health"]["state"] == "healthy")
+    assert 'name="at"' in console.page(f"/restore/time?source={key}")
+
+    run = console.carry_out(console.plan("restore", cluster=key, at=at, database=["app"], table="public.t"))
+
+    assert lab.psql("pg-1", "TABLE t", "app") == "7"
+    shown = ("Last commit", run["data"]["recovery"]["lastCommitPosition"], "recovered, expires")
+    assert [text for text in shown if text not in console.page(f"/runs/{run['run']['id']}")] == []
+    kubectl(lab, "delete", "databaserestores", "--all", "-n", "db")
+
+    # as in an earlier release
+    field = "/spec/versions/0/schema/openAPIV3Schema/properties/spec/properties/at"
+    kubectl(lab, "patch", crd, "--type=json", "-p", json.dumps([{"op": "remove", "path": field}]))
+    refusal = console.call("POST", "/api/v1/plans/restore", json={"cluster": key, "at": at}).json()["error"]
+    assert (refusal["code"], kubectl(lab, "get", "databaserestores", "-A")) == ("console.old_crd", "")
 
 
 @pytest.mark.long

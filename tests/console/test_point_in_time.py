@@ -40,6 +40,10 @@ def console(wiki: LoggedSite) -> Iterator[Console]:
         db_type = "mariadb"
         via = {json.dumps(" ".join(wiki.server.prefix))}
         secret_file = "{folder}/word"
+        [clusters.pod]
+        engine = "standalone"
+        namespace = "db"
+        db_type = "postgres"
         [clusters.files]
         engine = "standalone"
         db_type = "files"
@@ -53,9 +57,10 @@ def console(wiki: LoggedSite) -> Iterator[Console]:
         yield running
 
 
-def test_it_is_not_offered_for_a_directory(console: Console) -> None:
-    assert "/restore/time" not in console.page("/cluster?name=files")
-    assert console.call("GET", "/restore/time?source=files").status_code == 409
+@pytest.mark.parametrize("name", ["files", "pod"])
+def test_it_is_not_offered_where_the_engine_cannot_recover(console: Console, name: str) -> None:
+    assert "/restore/time" not in console.page(f"/cluster?name={name}")
+    assert console.call("GET", f"/restore/time?source={name}").status_code == 409
 
 
 @pytest.mark.parametrize(
@@ -100,11 +105,19 @@ def test_a_table_comes_back_from_before_its_drop(console: Console, wiki: LoggedS
     wiki.sql("CREATE TABLE b.gone SELECT 7 n; DROP TABLE b.gone")
     drop = wiki.json("get", "changes")["changes"][-1]["id"]
 
-    console.carry_out(console.plan("restore", cluster="wiki", before=drop, database=["b"], table="gone"))
+    run = console.carry_out(
+        console.plan("restore", cluster="wiki", before=drop, database=["b"], table="gone")
+    )
 
     assert wiki.numbers("b.gone") == "7"
+    # the three buttons of its snapshot
+    snapshot = run["data"]["snapshot"]
+    assert "recovered ·" in console.page(f"/browse?source=wiki&snapshot={snapshot}")
+    for command in ("verify", "restore"):
+        assert snapshot[:8] in console.plan(command, cluster="wiki", snapshot=snapshot)["commandLine"]
 
 
+@pytest.mark.long
 @pytest.mark.skipif(not shutil.which("chromium"), reason="needs Chromium, which tools/setup installs")
 def test_a_time_is_typed_and_shown_in_the_zone_of_the_browser(console: Console, wiki: LoggedSite) -> None:
     last_backup = console.clusters()["wiki"]["protection"]["lastProven"]
@@ -130,7 +143,7 @@ def test_a_time_is_typed_and_shown_in_the_zone_of_the_browser(console: Console, 
         expect(page.locator(".result")).to_contain_text(re.compile(rf"Last commit.*GMT\+9 .*{gtid}"))
         page.get_by_role("link", name="Show the cluster").click()
         expect(page.locator("[data-waiting]")).to_have_count(0)
-        assert re.search(r"Recovered\s+no backup; expires", page.locator(".backups").inner_text())
+        assert re.search(r"Recovered\s+not a backup; expires", page.locator(".backups").inner_text())
         assert page.locator(".chart").count() == 0
         browser.close()
 
@@ -155,5 +168,6 @@ def test_a_cluster_without_a_dump_is_restored_from_its_archive(tmp_path: Path) -
 
             assert lab.psql("pg-1", "TABLE t", "app") == "7"
             page = console.page(f"/cluster?name={key}")
-            assert ("no backup; expires" in page, "No backup of this cluster" in page) == (True, True)
+            assert ("not a backup; expires" in page, "No backup of this cluster" in page) == (True, True)
+            assert "Point-in-time recovery from " in page
             assert console.clusters()[key]["protection"]["lastProven"] is None

@@ -311,6 +311,9 @@ class Local(Site):
                 return self._inputs.execution.plugins.engine(cluster.engine).layout(named.options)
         return super().layout(cluster)
 
+    def _is_on_a_host(self, cluster: Cluster) -> bool:
+        return cluster.key in self._named and self._named[cluster.key].via is not None
+
     def _first_repository(self, cluster: Cluster | None) -> str:
         own = cluster.protection.repositories if cluster else ()
         return next(iter((*own, *(one.name for one in self._repositories))), "")

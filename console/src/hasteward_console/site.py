@@ -106,11 +106,16 @@ class Site(ABC):
 
     def recovers(self, cluster: Cluster) -> list[str]:
         """How a point in time can be named for it: by "time", by "before", or not at all."""
-        if not cluster.reachable or (layout := self.layout(cluster)) is None:
+        layout = self.layout(cluster)
+        if not (cluster.reachable and layout and (layout.recovers_in_pods or self._is_on_a_host(cluster))):
             return []
         engine = self._inputs.execution.plugins.engine(cluster.engine)
-        supported = {"time": engine.supports("recover"), "before": engine.supports("changes")}
+        supported = {"time": engine.supports(hw.Capability.RECOVER), "before": engine.supports("changes")}
         return [target for target in layout.recovers if supported.get(target)]
+
+    def _is_on_a_host(self, cluster: Cluster) -> bool:
+        del cluster
+        return False
 
     def require_repository(self, name: str) -> None:
         """Refuse a name that is not that of a configured repository."""

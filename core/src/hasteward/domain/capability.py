@@ -88,7 +88,7 @@ class DumpLayout:
     is the newest backup that holds all that is selected. `excluded` names what the dump leaves out, and is
     part of the selection. `tree_format` is the format if `dump` uses `DumpOptions.trees`. `features` are
     the options that the engine offers for such dumps. `recovers` are the fields of `RecoveryTarget` that the
-    console offers for this kind of data, if the engine has the hooks.
+    console offers for this data if the engine has the hooks; in a pod only if it `recovers_in_pods`.
     """
 
     file: str
@@ -98,6 +98,7 @@ class DumpLayout:
     tree_format: str = ""
     features: frozenset[Feature] = frozenset()
     recovers: tuple[str, ...] = ("time", "before")
+    recovers_in_pods: bool = True
 
     def tag(self, selected: Selection) -> str:
         """The tag `selection` of a backup of what is `selected`."""

@@ -32,11 +32,15 @@ def db_type(options: Mapping[str, Value]) -> DbType:
     return DbType(str(given))
 
 
-_MYSQL = DumpLayout("mysqldump.sql", "mysql-sections-1", features=frozenset(Feature))
+_MYSQL = DumpLayout("mysqldump.sql", "mysql-sections-1", features=frozenset(Feature), recovers_in_pods=False)
 #: the file of a backup below ``<namespace>/<cluster>/``, and its format
 LAYOUTS = {
     DbType.POSTGRES: DumpLayout(
-        "pgdumpall.sql", "postgresql-sections-2", features=frozenset(Feature), recovers=("time",)
+        "pgdumpall.sql",
+        "postgresql-sections-2",
+        features=frozenset(Feature),
+        recovers=("time",),
+        recovers_in_pods=False,
     ),
     DbType.MYSQL: _MYSQL,
     DbType.MARIADB: _MYSQL,
