@@ -41,6 +41,7 @@ GROUPS = {
     "object": "the DatabaseRestore does not allow this run",
     "plan": "no repair can work in this state of the cluster, or the plan is outdated",
     "pod": "the name does not match exactly one running pod",
+    "recovery": "the database's logs do not lead to that moment, or it cannot be recovered safely",
     "repository": "it is not the expected repository",
     "restore": "the restore would fail, lose data, or be undone",
     "scratch": "there is no isolated scratch server",
@@ -127,7 +128,20 @@ class Reader:
 
     def either(self, node: ast.expr | None) -> str:
         """All texts that the expression can have, joined by slashes."""
-        return "" if node is None else " / ".join(dict.fromkeys(self.texts(node)))
+        found = [] if node is None else self.texts(node)
+        if found == [FILLED] and isinstance(node, ast.Name):
+            found = list(self._passed(node.id)) or found
+        return " / ".join(dict.fromkeys(found))
+
+    def _passed(self, parameter: str) -> Iterator[str]:
+        """What callers give for a positional parameter of the function, also through `partial`."""
+        assert self.function is not None
+        names = [argument.arg for argument in self.function.args.args]
+        for source in self.source.everything.sources:
+            for call in _calls(source.tree) if source.where == self.source.where else ():
+                callee, *given = call.args if _is(call.func, "partial") else (call.func, *call.args)
+                if _is(callee, self.function.name) and parameter in names[: len(given)]:
+                    yield from Reader(source, None).texts(given[names.index(parameter)])
 
     def texts(self, node: ast.expr) -> list[str]:
         """Each text that the expression may be."""
@@ -145,6 +159,8 @@ class Reader:
                 found = [text for value in values for text in self.texts(value) if text != FILLED]
             case ast.Name(id=name) if name not in self.met:
                 found = self._named(name)
+            case ast.Call(func=ast.Attribute(attr="hint"), args=[ast.Constant(value=str() as word), *_]):
+                found = [f"{FILLED} {word}"]  # a command of another program
             case ast.Call(func=ast.Name(id=name) | ast.Attribute(attr=name)) if name not in self.met:
                 found = self._returned(name)
             case ast.Attribute(attr=name) if name not in self.met:
