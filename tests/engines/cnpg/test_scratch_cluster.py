@@ -18,7 +18,7 @@ from hasteward.testing.reporter import Approval, RecordingReporter
 from hasteward_cnpg.facts.archive import Archive, archive_of, base_backups, since_first
 from hasteward_cnpg.facts.objects import name_of
 from hasteward_cnpg.facts.recovery_job import failure_of, logged_commit
-from hasteward_cnpg.facts.scratch_cluster import scratch_body, scratch_name, scratch_spec
+from hasteward_cnpg.facts.scratch_cluster import as_kept, scratch_body, scratch_name, scratch_spec
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.recover.servers import await_recovery, keep, scratch_cluster
 from hasteward_cnpg.resources import BARMAN_PLUGIN, CLUSTERS
@@ -34,7 +34,8 @@ def source(**spec: object) -> Json:
 
 
 def body(name: str) -> Json:
-    return scratch_body(source(), {}, {}, name=name, run=name, job="")
+    spec = scratch_spec(source(), [], ARCHIVE, DrillOptions())
+    return scratch_body(source(), spec, {}, name=name, run=name, job="")
 
 
 def job_pod(**status: object) -> Json:
@@ -97,6 +98,16 @@ def test_a_service_account_with_a_role_is_shared_if_the_operator_can(version: st
     assert [name for name in spec if name.startswith("serviceAccount")] == [f"serviceAccount{key}"]
 
 
+def test_a_kept_cluster_that_admits_clients_is_the_users() -> None:
+    cluster = body("past")
+    cluster["metadata"]["labels"]["hasteward.prplanit.com/kept"] = "true"
+    assert as_kept(cluster)
+
+    cluster["spec"]["postgresql"]["pg_hba"].insert(0, "host app app all scram-sha-256")
+
+    assert as_kept(cluster) is None
+
+
 def test_the_name_of_the_job_fits_into_a_label() -> None:
     assert len(f"{scratch_name('x' * 50, 'a' * 16)}b-1-full-recovery") == 63
 
@@ -144,6 +155,11 @@ LOWER = "max_connections = 100 is a lower setting than on the primary server, wh
             "Failed",
             record("FATAL", "recovery ended before configured target"),
             "Refused recovery.not_reached",
+        ),
+        (
+            "Failed",
+            f"{record('FATAL', 'recovery ended before')}\nERROR: Can't connect to",
+            "Untried recovery.scratch",
         ),
         ("Failed", "", "Untried recovery.scratch"),
     ],

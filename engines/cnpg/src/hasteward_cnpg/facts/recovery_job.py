@@ -8,12 +8,14 @@ from datetime import datetime
 from hasteward import HastewardError, Json, Refused, Untried
 from hasteward_cnpg.facts.logs import last_error
 from hasteward_cnpg.facts.objects import mapping, name_of, parse_pod
+from hasteward_cnpg.facts.redaction import without_secrets
 
 #: the faults of an archive, in the words of PostgreSQL, the operator and barman
 _BROKEN = re.compile(
     "recovery ended before|WAL ends before|stop point is before|could not locate|timeline|has wrong size"
     "|no target backup found|no backup found|WAL not found|different database system|incorrect checksum"
 )
+_BARMAN = re.compile(r"ERROR: ((?:Barman cloud|Can't connect|Bucket) [^\"\\]+)")
 
 
 def logged_commit(log: str) -> datetime | None:
@@ -49,7 +51,10 @@ def failure_of(pod: Json, log: str) -> HastewardError | None:
             code="recovery.space",
         )
     why = last_error(log.splitlines()) or state_of(pod)
-    if not _BROKEN.search(why):
+    # the operator reports only barman's exit status, and PostgreSQL takes its failure for the end of the WAL
+    if errors := _BARMAN.findall(log):
+        why += f" ({without_secrets(errors[-1])})"
+    if not _BROKEN.search(why) or "Can't connect" in why:
         return Untried(
             f"the recovery Job failed: {why}",
             hint="check that a new Cluster in this namespace can reach and read the object store",

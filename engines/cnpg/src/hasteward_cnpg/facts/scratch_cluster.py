@@ -29,6 +29,7 @@ PRELOAD: Final = "shared_preload_libraries"
 NO_WORKERS: Final = {"max_logical_replication_workers": "0", "timescaledb.max_background_workers": "0"}
 #: Other parameters stay: replay needs the limits, and by some the operator creates or drops extensions.
 _OMITTED: Final = ("archive_", "pg_failover_slots.", "sync_replication_slots", "log_", "lc_messages", PRELOAD)
+_NO_LOGINS: Final = "host all all all reject"
 _RUN, _JOB, _NAME = (f"hasteward.prplanit.com/{key}" for key in ("run", "job", "name"))
 
 
@@ -38,9 +39,11 @@ def scratch_name(source: str, run: str) -> str:
 
 
 def as_kept(cluster: Json) -> KeptData | None:
-    """None for a user's Cluster, also one that was made from the manifest of ours."""
+    """None for a user's Cluster, also a copy of our manifest, or a kept one that was opened to clients."""
     labels, annotations = (mapping(cluster["metadata"].get(key)) for key in ("labels", "annotations"))
     if LABEL_RECOVERY_OF not in labels or annotations.get(_NAME) != _full_name(cluster, name_of(cluster)):
+        return None
+    if LABEL_KEPT in labels and mapping(cluster["spec"].get("postgresql")).get("pg_hba") != [_NO_LOGINS]:
         return None
     kind = KeptKind.RECOVERED if LABEL_KEPT in labels else KeptKind.LEFTOVER
     run, job = annotations.get(_RUN, ""), annotations.get(_JOB, "")
@@ -132,5 +135,5 @@ def _postgresql(given: Mapping[str, Any], options: DrillOptions) -> Json:
     return _only(given, ("extensions",)) | {
         "parameters": parameters | settings | NO_WORKERS,
         PRELOAD: libraries,
-        "pg_hba": ["host all all all reject"],
+        "pg_hba": [_NO_LOGINS],
     }

@@ -102,7 +102,10 @@ def await_recovery(context: EngineContext, scratch: ClusterRef) -> tuple[str, da
         try:
             phase = parse_cluster(api.get(CLUSTERS, namespace, scratch.name)).phase
             pods = api.list(PODS, namespace, labels=all_pods_selector(scratch.name))
-            state = ", ".join(map(state_of, pods)) or f"it has no pod ({phase or 'no status yet'})"
+            state = (
+                ", ".join(map(state_of, pods))
+                or f"it has no pod ({phase or 'the operator has not begun, or a quota is used up'})"
+            )
         except HastewardError as error:
             if not error.retryable:
                 raise

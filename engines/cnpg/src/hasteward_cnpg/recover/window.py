@@ -71,9 +71,14 @@ def window(context: EngineContext, cluster: ClusterRef) -> RecoveryWindow:
     state = attempt("the primary", lambda: read_wal_state(short(context), login_of(primary)))
     live = state.value if isinstance(state, Known) else None
     earliest = usable_backups(context, cluster, body, live)[0].earliest
-    if live and not live.failing:
-        return RecoveryWindow(str(archive), earliest, live.now)
-    if live and live.archived:
-        return RecoveryWindow(f"{archive} (archiving fails since then)", earliest, live.archived)
-    why = "archiving fails" if live else "no primary tells where it ends"
-    raise RunFailed(f"{archive} begins at {in_utc(earliest)}, but {why}", code="recovery.window")
+    begins = f"{archive} begins at {in_utc(earliest)}"
+    if not live:
+        raise RunFailed(f"{begins}, but no primary tells where it ends", code="recovery.window")
+    if live.failing:
+        end = f", and has nothing after {in_utc(live.archived)}" if live.archived else ""
+        raise Refused(
+            f"archiving fails, so recent moments are missing; {begins}{end}",
+            hint=f"kubectl logs {primary.name} -n {cluster.namespace} --all-containers",
+            code="recovery.archiver",
+        )
+    return RecoveryWindow(str(archive), earliest, live.now)
