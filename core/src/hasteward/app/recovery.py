@@ -52,7 +52,7 @@ def check_window(
         window = engine.hooks.recovery_window(context=context, cluster=request.cluster, options=options)
     except Refused as refusal:
         is_off = refusal.code == "recovery.off"
-        state, verdict = ("is off", Verdict.OK) if is_off else ("is not possible", Verdict.WARNING)
+        state, verdict = ("is off", Verdict.OK) if is_off else ("needs attention", Verdict.WARNING)
         return Check("recovery", f"point-in-time recovery {state}: {refusal.message}", verdict, refusal.hint)
     except Exception as failure:  # noqa: BLE001  it must not cost the rest of a triage
         error = known(failure)

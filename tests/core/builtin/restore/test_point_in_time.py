@@ -233,7 +233,7 @@ def test_the_method_of_backups_is_not_that_of_verify(cli: Cli, monkeypatch: pyte
     [
         (RecoveryWindow("the log", FIRST - timedelta(seconds=0.5), SECOND), f"from {FIRST:%F %T} UTC to"),
         (Refused("no log", hint="switch it on", code="recovery.off"), "is off: no log; switch it on"),
-        (Refused("a gap", code="recovery.gap"), "is not possible: a gap"),
+        (Refused("a gap", code="recovery.gap"), "needs attention: a gap"),
         (RunFailed("no answer"), "is not known: no answer"),
     ],
 )
