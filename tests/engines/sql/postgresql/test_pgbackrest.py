@@ -253,7 +253,7 @@ def test_wal_that_is_missing_or_cut_or_creates_a_tablespace_is_refused(site: Sit
     os.truncate(segment, segment.stat().st_size // 2)
     assert f"WAL segment {name} cannot be used" in site.refusal(late)["message"]
     segment.unlink()
-    assert f"{name} cannot be used: it is not in the archive" in site.refusal(late)["message"]
+    assert f"{name} cannot be used for a recovery: it is not in the archive" in site.refusal(late)["message"]
     assert site.orders_at(early) == "1,2"
 
 

@@ -79,7 +79,9 @@ def unreadable(what: str, why: str, hint: str) -> Refused:
     if "No space left" in why or "quota exceeded" in why:
         hint = "set TMPDIR on the server's host to a folder with more space"
         return Refused(f"the scratch server has no space left for {what}", hint=hint, code="recovery.space")
-    return Refused(f"{what} cannot be used: {first_error(why)}", hint=hint, code="recovery.archive")
+    return Refused(
+        f"{what} cannot be used for a recovery: {first_error(why)}", hint=hint, code="recovery.archive"
+    )
 
 
 @dataclass(frozen=True, slots=True)
