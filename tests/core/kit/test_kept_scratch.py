@@ -6,6 +6,7 @@ import os
 import secrets
 import shutil
 import signal
+import socket
 import subprocess
 import sys
 import tempfile
@@ -178,6 +179,27 @@ def test_after_a_reboot_the_new_holder_of_its_process_id_lives(cluster: ClusterR
         (folder / "pid").write_text(f"{other.pid}\n")
         discard_scratch(context(), cluster, HERE, kept_scratch(context(), cluster, HERE))
         assert (folder.exists(), other.poll()) == (False, None)
+
+
+def test_a_folder_in_use_is_not_discarded(host: HostRef, cluster: ClusterRef) -> None:
+    with running(host) as location:
+        folder = Path(keep_scratch(context(), cluster, location))
+    listed = kept_scratch(context(), cluster, host)
+    (data := folder / "data").mkdir()
+
+    with (
+        subprocess.Popen(["cat"], stdin=subprocess.PIPE, cwd=data) as live,
+        pytest.raises(Refused, match=f"in use by process {live.pid}"),
+    ):
+        discard_scratch(context(), cluster, host, listed)
+    with socket.socket(socket.AF_UNIX) as server, socket.socket(socket.AF_UNIX) as client:
+        server.bind(f"{folder}/s")
+        server.listen()
+        client.connect(f"{folder}/s")
+        with server.accept()[0], pytest.raises(Refused, match="in use by a client session"):
+            discard_scratch(context(), cluster, host, listed)
+
+    assert kept_scratch(context(), cluster, host) == listed
 
 
 def test_a_link_to_another_folder_is_not_followed(room: Path) -> None:

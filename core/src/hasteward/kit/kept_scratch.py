@@ -7,12 +7,12 @@ import shlex
 from collections.abc import Sequence
 
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import RunFailed
+from hasteward.domain.errors import Refused, RunFailed
 from hasteward.domain.events import Warned
 from hasteward.domain.kept import KeptData, KeptKind, require_listed
 from hasteward.domain.prefix import command_line
 from hasteward.kit.scratch import ScratchLocation
-from hasteward.kit.scratch_host import KEPT, RECOVERY, find_folders, remove_folder
+from hasteward.kit.scratch_host import KEPT, RECOVERY, as_user, find_folders, remove_folder
 from hasteward.kit.streaming import capture
 from hasteward.ports.context import EngineContext
 from hasteward.ports.host import HostRef
@@ -22,6 +22,14 @@ _KEEP = f"""cd "$1" && printf %s "$2" >{KEPT}.new || exit
 sync -f . || sync
 mv {KEPT}.new {KEPT} || exit
 sync .; stat -f -c %T .; exit 0"""
+#: Prints who uses the folder $1: a client of its socket (03 is connected), or a process that works in it and
+#: is not of our server, such as a live server that was pointed there.
+_USERS = r"""cd /; n=${1##*/} s=none
+[ ! -f "$1/pid" ] || read -r s <"$1/pid"
+! grep -qs " 03 .*/$n/" /proc/net/unix "/proc/$s/net/unix" || exec echo a client session
+for p in $(ls -l /proc/[0-9]*/cwd | sed -n "s|.* /proc/\([0-9]*\)/cwd -> .*/$n/.*|\1|p"); do
+  grep -qE "^P?Pid:.$s\$" "/proc/$p/status" || [ ! -d "/proc/$p" ] || exec echo "process $p"
+done"""
 
 
 def keep_scratch(context: EngineContext, cluster: ClusterRef, location: ScratchLocation) -> str:
@@ -52,9 +60,18 @@ def kept_scratch(context: EngineContext, cluster: ClusterRef, host: HostRef) -> 
 def discard_scratch(
     context: EngineContext, cluster: ClusterRef, host: HostRef, chosen: Sequence[KeptData]
 ) -> None:
-    """Stop and remove servers of `kept_scratch`. Raises Refused if one is not listed any more."""
+    """Stop and remove servers of `kept_scratch`. Raises Refused if one is in use, or no longer listed."""
     owners = _owners(context, cluster, host)
     require_listed(chosen, owners)
+    for data in chosen:
+        # root of a container may not look at the processes of others
+        for place in dict.fromkeys((host, as_user(context, host, owners[data]))):
+            if user := capture(context, place, ["sh", "-c", _USERS, "sh", data.name]).stdout.decode().strip():
+                raise Refused(
+                    f"{data.name} in {host} is in use by {user}",
+                    hint="if its data is no longer needed, end that first",
+                    code="discard.in_use",
+                )
     for data in chosen:
         context.check_lease()
         remove_folder(context, host, data.name, owners[data])

@@ -108,7 +108,8 @@ def scratch_folder(
 def like_scratch(context: EngineContext, beside: HostRef, user: str, programs: str) -> HostRef:
     """The user and the programs that `scratch_folder` would have, for a plan, which creates no folder."""
     host = as_user(context, beside, user or str(NOBODY))
-    return HostRef(tuple(command_line(host.prefix, ["sh", "-c", _WITH_PATH, "sh", programs])), host.name)
+    prefix = command_line(host.prefix, ["sh", "-c", _WITH_PATH, "sh", programs])
+    return HostRef(tuple(prefix), host.name) if programs else host
 
 
 def _first_line(guard: ExecStream, how: str) -> str:

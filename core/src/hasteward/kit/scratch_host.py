@@ -20,9 +20,10 @@ from hasteward.ports.host import HostRef
 RECOVERY = "hasteward-scratch.at-"
 #: a folder with this file stays
 KEPT = ".kept"
-#: Stops the server of the folder $d and all else that was started there, and deletes it. KILL comes last: a
-#: live server that is process 1 of a container restarts if an orphan dies of a signal.
+#: Stops the server of the folder $d and all else that was started there, and deletes it. A live server that
+#: is process 1 of a container restarts if an orphan dies of a signal, so there helpers first get time to end.
 REMOVE = rf"""
+case ${{d##*/}} in hasteward-scratch.?*) ;; *) exit 1 ;; esac
 [ ! -f "$d/{KEPT}" ] || printf ' leftover' >>"$d/{KEPT}"
 has() {{ tr '\0' '\n' <"$2" | grep -qF "$1"; }}
 started() {{
@@ -39,13 +40,17 @@ stop() {{
     while grep -q '^State:.[^Z]' "/proc/$p/status" && [ $((i -= 1)) -gt 0 ]; do sleep 0.1; done
   done
 }}
-{{
+server() {{
   for f in "$d/pid" "$d"/*/*.pid; do
     # by now the id may be that of another process
     [ -f "$f" ] && read -r p <"$f" && has "${{d##*/}}" "/proc/$p/cmdline" || continue
     stop QUIT 80 "$p"; stop KILL 50 "$p"
   done
-  h=$(started); [ -z "$h" ] || {{ stop TERM 20 $h; stop KILL 50 $(started); }}
+}}
+{{
+  server; h=$(started)
+  if [ -n "$h" ] && [ -O /proc/1 ]; then stop 0 80 $h; server; h=$(started); fi
+  [ -z "$h" ] || {{ stop TERM 20 $h; stop KILL 50 $(started); }}
 }} >/dev/null 2>&1
 # the mark goes last, so that what a kill leaves is still listed
 rm -rf "$d"/* 2>/dev/null || {{ chmod -R u+rwx "$d"; rm -rf "$d"/*; }} || exit

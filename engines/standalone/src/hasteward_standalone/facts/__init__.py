@@ -21,6 +21,8 @@ _MEMBER = r"(?:\w[\w.-]*|\[[0-9a-fA-F:.]+\])(?::\d{1,5})?"
 _MEMBERS = re.compile(rf"(?:\w[\w.-]*/|(?=.*,)){_MEMBER}(?:,{_MEMBER})*", re.ASCII)
 _PORTS = range(1, 65536)
 _OF_FILES = ("path", "exclude_path", "may_be_empty", "include_path", "into")
+#: these have no point-in-time recovery
+WITHOUT_LOGS = frozenset({DbType.FILES, DbType.MONGO})
 
 
 class Choice(BaseModel):

@@ -19,8 +19,7 @@ from hasteward import (
 )
 from hasteward_standalone.collect import place
 from hasteward_standalone.collect.servers import mongo_client, mysql_server, postgresql_server
-from hasteward_standalone.facts import choice
-from hasteward_standalone.recover import WITHOUT_LOGS
+from hasteward_standalone.facts import WITHOUT_LOGS, choice
 from hasteward_standalone.resources import DbType
 
 
