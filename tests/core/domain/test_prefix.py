@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward.domain.prefix import host_name, place_name, stays_here
+from hasteward.domain.prefix import command_line, host_name, place_name, stays_here
 
 
 @pytest.mark.parametrize(
@@ -52,3 +52,8 @@ def test_only_ssh_and_exec_lead_away_from_this_machine() -> None:
     prefixes = ("", "sudo -u dba", "ssh db1", "docker exec -i db")
 
     assert [stays_here(prefix.split()) for prefix in prefixes] == [True, True, False, False]
+
+
+def test_only_ssh_needs_quoted_words() -> None:
+    assert command_line(["sudo"], ["a b"]) == ["sudo", "a b"]
+    assert command_line(["/bin/ssh", "db"], ["a b"]) == ["/bin/ssh", "db", "'a b'"]

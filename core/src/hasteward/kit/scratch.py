@@ -96,7 +96,8 @@ def scratch_folder(
             prefix = command_line(host.prefix, [*with_path, "env", f"TMPDIR={folder}"])
             place = HostRef(tuple(prefix), "the scratch server", scratch=local)
             if (free := _free(context, place, folder)) < room:
-                has, hint = f"{folder} has {size(free)} free", f"set TMPDIR to a folder with more space{how}"
+                has = f"{folder} has {size(free)} free"
+                hint = f"set TMPDIR to a folder with more space{how}"
                 if beside is None:
                     raise Untried(f"{has}, but the drill needs {size(room)}", hint=hint)
                 raise Refused(f"{has}, but the recovery needs {size(room)}", hint=hint, code="recovery.space")

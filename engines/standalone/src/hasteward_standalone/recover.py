@@ -91,6 +91,8 @@ def _supported(context: EngineContext, *, by_change: bool) -> Choice:
         )
     if wanted.db_type is DbType.POSTGRES and context.via is None:
         raise Refused(
-            "PostgreSQL in a pod has point-in-time recovery only under CloudNativePG", code="recovery.off"
+            "PostgreSQL in a pod has point-in-time recovery only under CloudNativePG",
+            hint="hasteward get backups",
+            code="recovery.off",
         )
     return wanted
