@@ -199,7 +199,7 @@ def test_a_secret_is_never_shown() -> None:
 
 
 def test_the_table_is_consistent() -> None:
-    shorts = [setting.short for setting in SETTINGS if setting.short]
+    shorts = [short for short, _ in {(setting.short, setting.flag) for setting in SETTINGS} if short]
     variables = [name for setting in SETTINGS for name in setting.env]
 
     assert len(shorts) == len(set(shorts))

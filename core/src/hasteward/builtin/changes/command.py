@@ -56,7 +56,7 @@ def _work(inputs: Inputs) -> Work:
 COMMAND = Command(
     _work,
     "Reads the database's logs, and lists the transactions that dropped or truncated something, or changed"
-    " very many rows. It shows no content of a row. `hasteward restore --before` takes their ids.",
+    " very many rows. It shows no content of a row. `hasteward restore --before ID` stops just before one.",
     settings=(_SINCE, _MIN_ROWS, *GET_KEPT.settings, *REPOSITORY),
     exit_codes={**GET_KEPT.exit_codes, ExitCode.REFUSED: "the logs are switched off, or cannot be read"},
     needs_repository=False,

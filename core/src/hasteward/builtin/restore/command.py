@@ -196,6 +196,7 @@ COMMAND = Command(
         "cluster": "The cluster to restore into. Its name is that of its custom resource, or of a"
         " [clusters.NAME] in the configuration file.",
         "snapshot": "An id, `latest`, or `latest-verified` (the newest verified one).",
+        "programs": "With --at or --before: the directory of the scratch server's programs, where it runs.",
         "dry_run": "Check and print the plan, but change nothing.",
         "instance": "Restore the diverged snapshot of this member. Captured files are converted to a dump"
         " first, in a temporary scratch server.",
