@@ -37,7 +37,7 @@ def parse_moment(text: str, now: datetime, zone: tzinfo | None, flag: str) -> da
     if meanings[1:]:
         raise InvalidInput(
             f"{flag}: {text} occurs twice, because the clocks are put back",
-            hint=f"write {meanings[0].isoformat()} for the first, {meanings[1].isoformat()} for the second",
+            hint=f"write '{meanings[0]}' for the first, '{meanings[1]}' for the second",
             code="time.ambiguous",
         )
     if (moment := meanings[0]) > now:

@@ -31,7 +31,7 @@ class RecoveryOptions:
     `restore` is the restore that will follow, if one does, and `selection` what is dumped for it. `keep`
     means that `RecoveredServer.keep` will be called, last. `scratch` sets the server up. `backups` gives the
     cluster's proven backups up to the target, newest first, for logs that are replayed onto a dump; each
-    manifest costs a read of the repository.
+    manifest costs a read of the repository. `force` is ``--force``, also if no restore follows.
     """
 
     target: RecoveryTarget = field(default_factory=RecoveryTarget)
@@ -40,6 +40,7 @@ class RecoveryOptions:
     keep: bool = False
     scratch: DrillOptions = field(default_factory=DrillOptions)
     backups: Callable[[], Iterable[RestoreSource]] = field(default=tuple, compare=False)
+    force: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from dataclasses import replace
 from datetime import datetime
 
 from hasteward import (
@@ -14,18 +13,11 @@ from hasteward import (
     RecoveryOptions,
     RecoveryWindow,
     Refused,
-    capture,
 )
 from hasteward_standalone.collect import place
 from hasteward_standalone.collect.servers import mysql_server, postgresql_server
 from hasteward_standalone.facts import WITHOUT_LOGS, Choice, check_superuser, choice
 from hasteward_standalone.resources import DbType
-
-#: it takes every orphan that fails, such as a worker of pgBackRest, for a crashed session
-_FIRST_PROCESS = (
-    "the live server is process 1 of its container, and may restart if this recovery fails or is interrupted;"
-    " a container with an init process (docker run --init) is safe from that"
-)
 
 
 def recover(context: EngineContext, cluster: ClusterRef, options: RecoveryOptions) -> PlannedRecovery:
@@ -38,10 +30,7 @@ def recover(context: EngineContext, cluster: ClusterRef, options: RecoveryOption
         from hasteward_standalone.restore.postgres import destination_of
 
         server = postgresql_server(context, cluster, wanted, where)
-        planned = pgbackrest.recover(context, cluster, server, options, destination_of)
-        if capture(context, where, ["cat", "/proc/1/comm"]).stdout.strip() in {b"postgres", b"postmaster"}:
-            return replace(planned, plan=replace(planned.plan, notes=(*planned.plan.notes, _FIRST_PROCESS)))
-        return planned
+        return pgbackrest.recover(context, cluster, server, options, destination_of)
     from hasteward_sql.mysql import recovery
 
     if options.keep and context.via is None:

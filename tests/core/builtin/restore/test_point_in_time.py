@@ -93,6 +93,15 @@ def test_a_token_confirms_one_moment_in_any_spelling_once(cli: Cli) -> None:
     assert error(restore(cli, *AT, *confirm))["code"] == "gate.token"
 
 
+def test_the_moment_of_a_dry_run_can_be_pasted(cli: Cli) -> None:
+    asked = ("--at", str(FIRST + timedelta(seconds=0.5)), "--dry-run")
+    token = restore(cli, *asked, *JSON).data["plan"]["token"]
+
+    pasted = shlex.split(restore(cli, *asked).out.rpartition(", give ")[2])
+
+    assert restore(cli, *pasted, "--confirm", token).code == 0
+
+
 def test_a_token_does_not_cover_what_appears_during_the_recovery(cli: Cli) -> None:
     live, token = cli.machine.servers.live, restore(cli, *AT, "--dry-run", *JSON).data["plan"]["token"]
     during_recovery(cli, lambda: setattr(cli.toy, "gives_up", ("a new database",)))

@@ -397,6 +397,34 @@ def test_a_killed_run_leaves_nothing(site: Site) -> None:
     assert (site.orders_at(moment), site.orders()) == ("1,2", "1,2,3")
 
 
+def test_a_live_server_that_is_process_1_is_put_at_risk_only_by_force(site: Site, tmp_path: Path) -> None:
+    (tmp_path / "comm").write_text("postgres\n")
+    site.via = ("bwrap", "--dev-bind", "/", "/", "--ro-bind", str(tmp_path / "comm"), "/proc/1/comm")
+    moment = site.commit()
+
+    assert site.refusal(moment)["code"] == "scratch.process_1"
+    assert site.verify().returncode == REFUSED
+    forced = site.tool("restore", *site.where, "--at", moment, "--keep-server", "--force", "--dry-run")
+    assert (forced.returncode, "is process 1" in forced.stdout + forced.stderr) == (0, True)
+
+
+@long
+def test_a_second_repository_with_a_wrong_passphrase_is_named_and_left_out(site: Site) -> None:
+    file = site.db.folder / "pgbackrest.conf"
+    second = f"{file.read_text()}repo2-path={site.db.folder}/second\nrepo2-cipher-type=aes-256-cbc\n"
+    site.db.run("tee", file, text=f"{second}repo2-cipher-pass=sesame\n")
+    site.db.run(*site.db.pgbackrest, "stanza-create")
+    moment = site.commit()
+    site.commit()
+    site.db.archive()
+    site.db.run("tee", file, text=f"{second}repo2-cipher-pass=sesame2\n")
+
+    done = site.tool(*site.argv(moment, "--as", "past", "--yes"))
+
+    assert "without pgBackRest's repo2" in done.stderr
+    assert (done.returncode, site.orders("past"), "sesame" in done.stdout + done.stderr) == (0, "1,2", False)
+
+
 _ON_A_MACHINE = """
 import pathlib, shlex, subprocess, sys, pgbackrest_server
 with pgbackrest_server.archiving_postgres(pathlib.Path(sys.argv[1]), below="/dev/shm") as db:

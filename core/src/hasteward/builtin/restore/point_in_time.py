@@ -59,7 +59,9 @@ class PointInTimeRequest(RestoreRequest):
         rights.require(
             run, self.cluster, engine, Capability.RECOVER, Capability.RESTORE, repository=repository
         )
-        asked = RecoveryOptions(self.target, keep=self.keep_server, scratch=self.scratch)
+        asked = RecoveryOptions(
+            self.target, keep=self.keep_server, scratch=self.scratch, force=self.options.force
+        )
         with owned_by(self.owner, run, self.cluster) as context:
             history = ClusterHistory(engine, context, self.cluster.cluster, repository)
             result = recover(history, self._parameters(run), asked)

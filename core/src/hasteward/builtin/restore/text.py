@@ -22,7 +22,7 @@ def restore(data: RestoreData, paint: Paint, *, looks: bool = True) -> Iterable[
     if data.dry_run:
         yield from dry_run(data.plan, paint, token=True)
         if data.recovery and data.recovery.at:
-            yield f"For this very moment, give --at {data.recovery.at}"
+            yield f"For this very moment, give --at '{shown(datetime.fromisoformat(data.recovery.at))}'"
         return
     if data.recovery:
         yield from _recovery(data.recovery, data.cluster, paint)

@@ -25,6 +25,7 @@ from hasteward import (
     RunFailed,
     ScratchLocation,
     Step,
+    Warned,
     capture,
     download,
     keep_scratch,
@@ -68,6 +69,9 @@ def window(context: EngineContext, server: Server) -> RecoveryWindow:
             hint=live.stanza.hint("check"),
             code="recovery.archiver",
         )
+    if live.stanza.unread:
+        raise unreadable(f"a part of {live.stanza}", live.stanza.unread[0], live.stanza.hint("info"))
+    _check_process_1(context, live.host, force=False)
     return RecoveryWindow(str(live.stanza), earliest, max(earliest, state.now))
 
 
@@ -91,10 +95,28 @@ def recover(
         Step("if the archive ends too early, commit empty transactions and switch to a new WAL segment"),
         Step("replay the WAL in an isolated server, up to the last commit of that moment"),
     )
-    failing = f"the archiver fails, so recent moments are out of reach: {live.stanza.hint('check')}"
-    plan = Plan(f"recover {cluster}", steps, notes=(failing,) if live.state.failing else ())
+    notes = _check_process_1(context, live.host, force=options.force)
+    if live.state.failing:
+        notes.append(f"the archiver fails, so recent moments are out of reach: {live.stanza.hint('check')}")
+    plan = Plan(f"recover {cluster}", steps, notes=tuple(notes))
     plan = with_restore(context, destination_of(cluster, server), plan, options)
     return PlannedRecovery(plan, partial(_start, context, cluster, live, options, backup=backup, setup=setup))
+
+
+def _check_process_1(context: EngineContext, host: HostRef, *, force: bool) -> list[str]:
+    """Notes for the plan. Process 1 inherits the scratch server and the workers of a pgBackRest that has
+    ended, and PostgreSQL takes a child that fails for a crashed session.
+    """
+    if capture(context, host, ["cat", "/proc/1/comm"]).stdout.strip() not in {b"postgres", b"postmaster"}:
+        return []
+    risk = (
+        "the live server is process 1 of its container, so a recovery that fails or is interrupted can make"
+        " it end all sessions and restart"
+    )
+    if not force:
+        hint = "start the container with --init (Compose: init: true); a restore with --force risks it"
+        raise Refused(risk, hint=hint, code="scratch.process_1")
+    return [risk]
 
 
 def _read(context: EngineContext, server: Server) -> ArchivedServer:
@@ -108,6 +130,8 @@ def _read(context: EngineContext, server: Server) -> ArchivedServer:
         raise switched_off(f"the server in {login} is a standby", "run the command for its primary")
     state = read_wal_state(context, login)
     stanza = find_stanza(context, login.place, server, state.archive_command)
+    for why in stanza.unread:
+        context.reporter.emit(Warned("recovery.repository", f"going on without pgBackRest's {why}"))
     if not (backups := state.history.usable(stanza.backups)):
         raise Refused(
             f"{stanza} has no base backup that leads to the server's timeline {state.history.timeline}",

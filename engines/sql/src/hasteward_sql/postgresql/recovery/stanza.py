@@ -45,6 +45,8 @@ class Stanza:
     place: HostRef
     owner: str
     backups: tuple[BaseBackup, ...]
+    #: why some of several repositories could not be read
+    unread: tuple[str, ...] = ()
 
     def __str__(self) -> str:
         return f"pgBackRest stanza {self.name}"
@@ -100,23 +102,30 @@ def find_stanza(context: EngineContext, host: HostRef, server: Server, archive_c
         raise switched_off(f"the data directory {server.directory} cannot be seen in {host}", as_owner)
     place, command = like_scratch(context, host, owner, ""), command_of(archive_command)
     answer = capture(context, place, [*command, *_QUIET, "--log-level-console=off", "--output=json", "info"])
-    stanzas = [] if answer.exit_status else json.loads(answer.stdout)
+    # with a wrong passphrase, its error quotes random bytes
+    stanzas = [] if answer.exit_status else json.loads(answer.stdout.decode(errors="replace"), strict=False)
+    unread = tuple(
+        f"repo{repository['key']}: {first_error(repository['status']['message'])}"
+        for stanza in stanzas
+        for repository in stanza.get("repo", ())
+        if repository["status"]["code"] == _UNREAD
+    )
     ours = [stanza for stanza in stanzas if _generations(stanza, server)]
     if len(ours) == 1:
         name = ours[0]["name"]
         named = tuple(dict.fromkeys([*command, f"--stanza={name}"]))
-        return Stanza(name, named, place, owner, _backups(ours[0], _generations(ours[0], server)))
+        return Stanza(name, named, place, owner, _backups(ours[0], _generations(ours[0], server)), unread)
     if ours or not _PROGRAM.search(archive_command):
         hint = "if a script calls pgBackRest: --via 'env PGBACKREST_CONFIG=FILE PGBACKREST_STANZA=NAME'"
         raise switched_off("archive_command names no stanza of pgBackRest", hint)
-    statuses = [repository["status"] for stanza in stanzas for repository in stanza.get("repo", ())]
-    unread = [status["message"] for status in statuses if status["code"] == _UNREAD]
+    check = Stanza("", tuple(command), place, owner, ()).hint("check")
     if answer.exit_status or unread:
-        why = first_error(unread[0] if unread else answer.stderr)
-        raise Untried(f"pgBackRest cannot read its repository in {host}: {why}", hint=as_owner)
+        why = unread[0] if unread else first_error(answer.stderr)
+        hint = as_owner if "Permission denied" in why else check
+        raise Untried(f"pgBackRest cannot read its repository in {host}: {why}", hint=hint)
     raise Refused(
         f"pgBackRest has no stanza for this server, whose system identifier is {server.system_id}",
-        hint=Stanza("", tuple(command), place, owner, ()).hint("check"),
+        hint=check,
         code="recovery.other_server",
     )
 
