@@ -162,6 +162,15 @@ def test_the_plugin_recovers_either_side_of_a_switchover(tmp_path: Path) -> None
         for (time, moment), rows in ((commit(lab), "1\n2"), (before, "1")):
             assert (restored(hasteward, moment), sql(lab, "TABLE t")) == (time, rows)
 
+        # as if the archive had been begun after the switchover
+        next(archive_folder(lab).glob("wals/00000002.history*")).unlink()
+        sql(lab, "CHECKPOINT")
+        base_backup(lab)
+        sql(lab, "SELECT pg_sleep(1)")
+        time, moment = commit(lab)
+        commit(lab)
+        assert (restored(hasteward, moment), sql(lab, "TABLE t")) == (time, "1\n2")
+
 
 @pytest.mark.long
 def test_what_can_be_known_is_refused_in_the_plan(lab: Lab, hasteward: Tool, tmp_path: Path) -> None:

@@ -21,7 +21,8 @@ from hasteward_cnpg.facts.recovery_job import failure_of, logged_commit
 from hasteward_cnpg.facts.scratch_cluster import as_kept, scratch_body, scratch_name, scratch_spec
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.recover.servers import await_recovery, keep, scratch_cluster
-from hasteward_cnpg.resources import BARMAN_PLUGIN, CLUSTERS
+from hasteward_cnpg.recover.window import window
+from hasteward_cnpg.resources import BACKUPS, BARMAN_PLUGIN, CLUSTERS
 
 CLUSTER = ClusterRef("cnpg", "db", "pg")
 STORE = {"destinationPath": "s3://b/"}
@@ -123,12 +124,31 @@ def test_the_archive_is_read_under_the_name_of_the_source() -> None:
     assert archive_of(source(backup={"volumeSnapshot": {}})) is None
 
 
-def test_only_backups_that_are_in_this_archive_count() -> None:
-    def backup(day: int, **more: object) -> Json:
-        status = {"phase": "completed", "backupId": str(day), "stoppedAt": f"2026-01-0{day}T00:00:00Z"}
-        position = {"endWal": "000000010000000000000002", "beginLSN": "0/1", "endLSN": "0/2"}
-        return {"spec": {"cluster": {"name": "pg"}}, "status": status | position | more}
+def backup(day: int, **more: object) -> Json:
+    status = {"phase": "completed", "backupId": str(day), "stoppedAt": f"2026-01-0{day}T00:00:00Z"}
+    position = {"endWal": "000000010000000000000002", "beginLSN": "0/1", "endLSN": "0/2"}
+    return {"spec": {"cluster": {"name": "pg"}}, "status": status | position | more}
 
+
+@pytest.mark.parametrize(
+    ("created", "server", "expected"),
+    [(1, "pg", "begins at 2026-01-02"), (3, "pg", "older than this Cluster"), (1, "v1", "has no completed")],
+)
+def test_an_earlier_cluster_or_archive_gives_no_window(
+    context: EngineContext, created: int, server: str, expected: str
+) -> None:
+    cluster, ended = source(), {"barmanObjectStore": "2026-01-02T00:00:00Z"}
+    cluster["metadata"]["creationTimestamp"] = f"2026-01-0{created}T00:00:00Z"
+    cluster["status"] = {"firstRecoverabilityPointByMethod": ended, "lastSuccessfulBackupByMethod": ended}
+    context.kubernetes.create(CLUSTERS, "db", cluster)
+    metadata = {"name": "nightly", "namespace": "db"}
+    context.kubernetes.create(BACKUPS, "db", backup(2, serverName=server) | {"metadata": metadata})
+
+    with pytest.raises(HastewardError, match=expected):
+        window(context, CLUSTER)
+
+
+def test_only_backups_that_are_in_this_archive_count() -> None:
     def names(first: str | None) -> list[str]:
         others = [
             backup(5, phase="failed"),
@@ -160,6 +180,11 @@ LOWER = "max_connections = 100 is a lower setting than on the primary server, wh
             "Failed",
             f"{record('FATAL', 'recovery ended before')}\nERROR: Can't connect to",
             "Untried recovery.scratch",
+        ),
+        (
+            "Failed",
+            record("FATAL", "recovery ended before") + '\n{"msg": "pg_ctl: could not start server"}',
+            "Refused recovery.not_reached",
         ),
         ("Failed", "", "Untried recovery.scratch"),
     ],

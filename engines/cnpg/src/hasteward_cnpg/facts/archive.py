@@ -45,7 +45,7 @@ def archive_of(cluster: Json) -> Archive | None:
 
 
 def base_backups(cluster: Json, archive: Archive, objects: Iterable[Json]) -> Iterator[BaseBackup]:
-    """The completed Backups, but not those of an earlier archive, major version or Cluster of that name."""
+    """The completed Backups, but not those that name another archive, major version or Cluster UID."""
     expected = {
         "serverName": archive.server,
         "destinationPath": archive.access.get("destinationPath"),
@@ -56,8 +56,7 @@ def base_backups(cluster: Json, archive: Archive, objects: Iterable[Json]) -> It
         status = mapping(body.get("status"))
         stated = {**mapping(status.get("pluginMetadata")), **status}
         if (
-            mapping(body["spec"].get("cluster")).get("name") == name_of(cluster)
-            and body["spec"].get("method", "barmanObjectStore") == archive.method
+            _is_of(body, cluster, archive)
             and status.get("phase") == "completed"
             and all(status.get(key) for key in ("backupId", "stoppedAt", "endWal", "beginLSN", "endLSN"))
             and all(stated.get(key, value) == value for key, value in expected.items() if value)
@@ -65,6 +64,27 @@ def base_backups(cluster: Json, archive: Archive, objects: Iterable[Json]) -> It
             ended, timeline = datetime.fromisoformat(status["stoppedAt"]), int(status["endWal"][:8], 16)
             start, stop = parse_lsn(status["beginLSN"]), parse_lsn(status["endLSN"])
             yield BaseBackup(status["backupId"], ended, timeline, start, stop)
+
+
+def first_point(cluster: Json, archive: Archive, objects: Iterable[Json]) -> str | None:
+    """The Cluster's ``firstRecoverabilityPoint``, unless the last Backup went to another archive: only a
+    backup updates it, so it outlasts a change of ``serverName`` or ``destinationPath``.
+    """
+    status = mapping(cluster.get("status"))
+    last = mapping(status.get("lastSuccessfulBackupByMethod")).get(archive.method)
+    newest = [
+        body
+        for body in objects
+        if last and _is_of(body, cluster, archive) and mapping(body.get("status")).get("stoppedAt") == last
+    ]
+    if newest and not any(base_backups(cluster, archive, newest)):
+        return None
+    return mapping(status.get("firstRecoverabilityPointByMethod")).get(archive.method)
+
+
+def _is_of(backup: Json, cluster: Json, archive: Archive) -> bool:
+    name, method = mapping(backup["spec"].get("cluster")).get("name"), backup["spec"].get("method")
+    return (name, method or "barmanObjectStore") == (name_of(cluster), archive.method)
 
 
 def since_first(backups: Iterable[BaseBackup], first: str | None) -> list[BaseBackup]:

@@ -50,7 +50,9 @@ def failure_of(pod: Json, log: str) -> HastewardError | None:
             hint="enlarge spec.storage.size or spec.walStorage.size of the Cluster",
             code="recovery.space",
         )
-    why = last_error(log.splitlines()) or state_of(pod)
+    # if the replay fails early, this line follows the server's own, and would hide it
+    lines = (line for line in log.splitlines() if "pg_ctl: could not start server" not in line)
+    why = last_error(lines) or state_of(pod)
     # the operator reports only barman's exit status, and PostgreSQL takes its failure for the end of the WAL
     if errors := _BARMAN.findall(log):
         why += f" ({without_secrets(errors[-1])})"
@@ -62,8 +64,9 @@ def failure_of(pod: Json, log: str) -> HastewardError | None:
         )
     segments, time = re.findall(r'restored log file \\"(\w{24})', log), logged_commit(log)
     read = f"; the last WAL file that could be read is {segments[-1]}" if segments else ""
+    before = f"before {time}, or " if time else ""
     return Refused(
         f"the archive does not lead to that moment: {why}{read}",
-        hint=f"give an --at before {time}" if time else "give an --at that follows another base backup",
+        hint=f"restore --at needs a time {before}after a later base backup; take one if there is none",
         code="recovery.not_reached",
     )

@@ -139,7 +139,7 @@ class _Recovery:
 
     @contextlib.contextmanager
     def start(self) -> Iterator[RecoveredPostgres]:
-        with self._recovered(self._body(_until(self._archived_moment()))) as server:
+        with self._recovered(_until(self._archived_moment()), suffixes=("", "a")) as server:
             if not (self.options.target.time and self._invalid(server)):
                 yield server
                 return
@@ -150,7 +150,7 @@ class _Recovery:
         target: Json = (
             {"targetLSN": position} if parse_lsn(position) > self.backup.stop else {"targetImmediate": True}
         )
-        with self._recovered(self._body(target, "b")) as server:
+        with self._recovered(target, suffixes=("b", "c")) as server:
             for name in self._invalid(server):
                 text = f"at that moment database {name} was being dropped"
                 self.context.reporter.emit(Warned("recovery.incomplete", text))
@@ -171,22 +171,43 @@ class _Recovery:
             return self.live.history.timeline
         return max(int(self.source["status"].get("timelineID", 1)), self.backup.timeline)
 
-    def _body(self, target: Json, suffix: str = "") -> Json:
+    def _body(self, target: Json, suffix: str = "", *, pinned: bool = True) -> Json:
         # given a timeline alone, the operator would only look at the backups that were made on it
         if self.backup.name:
-            target = target | {"backupID": self.backup.name, "targetTLI": str(self._timeline)}
+            timeline = str(self._timeline) if pinned else "latest"
+            target = target | {"backupID": self.backup.name, "targetTLI": timeline}
         run = self.context.run
         name = scratch_name(self.cluster.name, run.id) + suffix
         return scratch_body(self.source, self.spec, target, name=name, run=run.id, job=run.job)
 
     @contextlib.contextmanager
-    def _recovered(self, body: Json) -> Iterator[RecoveredPostgres]:
+    def _replayed(
+        self, target: Json, suffixes: tuple[str, str]
+    ) -> Iterator[tuple[ClusterRef, str, datetime | None]]:
+        """The scratch Cluster, with the result of `await_recovery`. Each attempt has a suffix of its own."""
+        context, timeline = self.context, self.backup.timeline
+        with scratch_cluster(context, self.cluster, self._body(target, suffixes[0])) as scratch:
+            try:
+                ready = await_recovery(context, scratch)
+            except Refused as error:
+                if f"timeline {timeline} does not exist" not in error.message:
+                    raise
+            else:
+                yield scratch, *ready
+                return
+        # An archive that was begun after a failover lacks that file. Only a timeline by number needs it.
+        text = f"the archive has no {timeline:08X}.history; recovering again, along its latest timeline"
+        context.reporter.emit(Warned("recovery.again", text))
+        with scratch_cluster(context, self.cluster, self._body(target, suffixes[1], pinned=False)) as scratch:
+            yield scratch, *await_recovery(context, scratch)
+
+    @contextlib.contextmanager
+    def _recovered(self, target: Json, suffixes: tuple[str, str]) -> Iterator[RecoveredPostgres]:
         context = self.context
         system = (
             query(context, self.primary, _SYSTEM) if self.primary else self.source["status"].get("systemID")
         )
-        with scratch_cluster(context, self.cluster, body) as scratch:
-            member, logged = await_recovery(context, scratch)
+        with self._replayed(target, suffixes) as (scratch, member, logged):
             login = login_of(pod_of(scratch, member))
             require_isolation(context, login)
             if system and system != query(context, login, _SYSTEM):

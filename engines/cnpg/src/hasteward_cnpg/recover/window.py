@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+from datetime import datetime
 
 from hasteward import (
     ApiForbidden,
@@ -19,7 +20,7 @@ from hasteward import (
 )
 from hasteward_cnpg.collect import cluster_body
 from hasteward_cnpg.collect.login import login_of
-from hasteward_cnpg.facts.archive import Archive, archive_of, base_backups, since_first
+from hasteward_cnpg.facts.archive import Archive, archive_of, base_backups, first_point, since_first
 from hasteward_cnpg.facts.objects import mapping, parse_cluster
 from hasteward_cnpg.resources import BACKUPS, OBJECT_STORES, pod_of
 from hasteward_sql.postgresql.recovery.history import BaseBackup, in_utc
@@ -42,19 +43,19 @@ def usable_backups(
 ) -> list[BaseBackup]:
     """Oldest first, and at least one."""
     api, archive = context.kubernetes, require_archive(cluster, body)
-    status = mapping(body.get("status"))
-    first = mapping(status.get("firstRecoverabilityPointByMethod")).get(archive.method)
+    try:
+        objects, forbidden = api.list(BACKUPS, cluster.namespace), None
+    except ApiForbidden as error:
+        objects, forbidden = [], error
+    first = first_point(body, archive, objects)
     if archive.store:
         with contextlib.suppress(ApiForbidden, ApiNotFound):
             status = mapping(api.get(OBJECT_STORES, cluster.namespace, archive.store).get("status"))
             windows = mapping(status.get("serverRecoveryWindow"))
             first = mapping(windows.get(archive.server)).get("firstRecoverabilityPoint")
-    try:
-        backups = list(base_backups(body, archive, api.list(BACKUPS, cluster.namespace)))
-    except ApiForbidden:
-        if not first:
-            raise
-        backups = []
+    if forbidden and not first:
+        raise forbidden
+    backups = base_backups(body, archive, objects)
     if usable := since_first(live.history.usable(backups) if live else backups, first):
         return usable
     raise Refused(
@@ -70,7 +71,15 @@ def window(context: EngineContext, cluster: ClusterRef) -> RecoveryWindow:
     archive, primary = require_archive(cluster, body), pod_of(cluster, parse_cluster(body).current_primary)
     state = attempt("the primary", lambda: read_wal_state(short(context), login_of(primary)))
     live = state.value if isinstance(state, Known) else None
-    earliest = usable_backups(context, cluster, body, live)[0].earliest
+    backups = usable_backups(context, cluster, body, live)
+    # Backup objects outlive a deleted Cluster. A recovery may still try them, because it proves its result.
+    if backups[-1].ended < datetime.fromisoformat(body["metadata"]["creationTimestamp"]):
+        raise Refused(
+            "the known base backups are older than this Cluster, and may be of an earlier one of that name",
+            hint=f"hasteward backup {cluster.flags} --method native",
+            code="recovery.no_base_backup",
+        )
+    earliest = backups[0].earliest
     begins = f"{archive} begins at {in_utc(earliest)}"
     if not live:
         raise RunFailed(f"{begins}, but no primary tells where it ends", code="recovery.window")

@@ -92,7 +92,7 @@ def choose_backup(usable: list[BaseBackup], time: datetime | None) -> BaseBackup
     if before := [backup for backup in usable if backup.earliest <= time]:
         return before[-1]
     raise Refused(
-        f"{in_utc(time)} is before the end of the oldest base backup, {usable[0].name}",
+        f"{in_utc(time)} is before the end of the oldest base backup, {usable[0].name}".removesuffix(", "),
         hint=f"the earliest moment is --at '{in_utc(usable[0].earliest)}'",
         code="recovery.outside_window",
     )
