@@ -9,7 +9,7 @@ from datetime import UTC, datetime
 from hasteward import EngineContext, LoggedChange, Warned
 from hasteward_sql.mysql.catalog import is_ours
 from hasteward_sql.mysql.client import Server
-from hasteward_sql.mysql.recovery.log_events import ROWS, STATEMENTS, TABLE_MAP, LogEvent
+from hasteward_sql.mysql.recovery.log_events import ROWS, STATEMENTS, TABLE_ID_SIZE, TABLE_MAP, LogEvent
 from hasteward_sql.mysql.recovery.logs import find_logs
 from hasteward_sql.mysql.recovery.route import LogCursor, utc
 from hasteward_sql.mysql.recovery.row_counts import count_rows, mapped_table
@@ -52,9 +52,9 @@ def _logged(
     counts: dict[tuple[int, str, str, str], int | None] = {}
     for event in events:
         if event.kind == TABLE_MAP:
-            maps[event.body[:6]] = event.body
+            maps[event.body[:TABLE_ID_SIZE]] = event.body
         elif ROWS.get(event.kind, "INSERT") != "INSERT":
-            names, widths = mapped_table(maps[event.body[:6]])
+            names, widths = mapped_table(maps[event.body[:TABLE_ID_SIZE]])
             key = (0, ROWS[event.kind], *names)
             before, more = counts.get(key, 0), count_rows(event, widths)
             counts[key] = None if before is None or more is None else before + more
@@ -64,10 +64,8 @@ def _logged(
             for (form, action, schema, table), rows in counts.items():
                 ours = is_ours(schema) or table.startswith("hasteward_")
                 if cursor.time >= start and not ours and (rows is None or rows >= least):
-                    time, subject = (
-                        datetime.fromtimestamp(cursor.time, UTC),
-                        f"{schema}.{table}" if table else schema,
-                    )
+                    time = datetime.fromtimestamp(cursor.time, UTC)
+                    subject = f"{schema}.{table}" if table else schema
                     yield form, LoggedChange(cursor.gtid, time, action, subject, rows)
             counts, maps = {}, {}
 

@@ -10,19 +10,38 @@ from typing import NamedTuple
 MAGIC = b"\xfebin"
 #: time, type, server id, length, end position, flags
 HEADER = struct.Struct("<IBIIIH")
-QUERY, STOP, ROTATE, FORMAT, XID, LOAD, TABLE_MAP, INCIDENT, XA_PREPARE = 2, 3, 4, 15, 16, 18, 19, 26, 38
-GTID, GTID_LIST, ENCRYPTION, COMPRESSED = 162, 163, 164, 165
+QUERY = 2
+STOP = 3
+ROTATE = 4
+FORMAT = 15
+XID = 16
+LOAD = 18
+TABLE_MAP = 19
+INCIDENT = 26
+XA_PREPARE = 38
+GTID = 162
+GTID_LIST = 163
+ENCRYPTION = 164
+#: a compressed QUERY; the row events above this number are compressed too
+COMPRESSED = 165
 STATEMENTS = frozenset({QUERY, LOAD, COMPRESSED})
 ROWS = {23: "INSERT", 24: "UPDATE", 25: "DELETE", 166: "INSERT", 167: "UPDATE", 168: "DELETE"}
+#: a table map and a row event begin with a table's id, and two bytes of flags
+TABLE_ID_SIZE = 6
 #: thread, seconds that it ran, length of the schema, error number, length of the session's variables
-STATEMENT = struct.Struct("<IiBHH")
+_STATEMENT = struct.Struct("<IiBHH")
 _COUNTED = b"(?:%b)" % b"|".join(b"\\x%02x.{%d}" % (length, length) for length in range(256))
 _COLLATIONS = b"(?:%b)" % b"|".join(b"\\x%02x.{%d}" % (length, 4 * length) for length in range(16))
-#: the variables that precede number 11, and its user and host
-_INVOKER = (
-    rb"(?s)(?:[\0\x03\x0a].{4}|[\x01\x09].{8}|\x04.{6}|[\x07\x08]..|[\x05\x06]%b|\x83%b)*\x0b(%b)(%b)"
-    % (_COUNTED, _COLLATIONS, _COUNTED, _COUNTED)
-)
+#: each variable of the session is a number and a value; these may precede the invoker
+_INVOKER = rb"""(?sx)(?:
+      [\0\x03\x0a].{4}  # flags, auto_increment, bytes written
+    | [\x01\x09].{8}    # sql_mode, tables to update
+    | \x04.{6}          # character sets
+    | [\x07\x08].{2}    # locale, collation of the schema
+    | [\x05\x06]%b      # time zone, catalog
+    | \x83%b            # character_set_collations
+    )* \x0b(%b)(%b)     # user and host
+""" % (_COUNTED, _COLLATIONS, _COUNTED, _COUNTED)
 
 
 class LogEvent(NamedTuple):
@@ -48,6 +67,22 @@ class LogEvent(NamedTuple):
         return f"{domain}-{server}-{number}"
 
     @property
+    def standalone(self) -> bool:
+        """Of a `GTID`: whether a single statement follows, without a commit."""
+        _number, _domain, flags = struct.unpack_from("<QIB", self.body)
+        return bool(flags & 1)
+
+    @property
+    def seconds(self) -> int:
+        """Of `STATEMENTS`: how long it ran."""
+        return int(_STATEMENT.unpack_from(self.body)[1])
+
+    @property
+    def error(self) -> int:
+        """Of `STATEMENTS`: the number of the error that it ended with, or 0."""
+        return int(_STATEMENT.unpack_from(self.body)[3])
+
+    @property
     def earlier(self) -> dict[str, str]:
         """Of a `GTID_LIST`: by domain, the last transaction of the files before."""
         listed = self.body[4 : 4 + 16 * int.from_bytes(self.body[:3], "little")]
@@ -55,15 +90,15 @@ class LogEvent(NamedTuple):
 
     def statement(self) -> tuple[bytes, bytes, bytes]:
         """Of `STATEMENTS`: all that precedes the text, the selected schema, and the text."""
-        _, _, named, _, variables = STATEMENT.unpack_from(self.body)
-        end = STATEMENT.size * (1 + (self.kind == LOAD)) + variables + named + 1
+        _, _, named, _, variables = _STATEMENT.unpack_from(self.body)
+        end = _STATEMENT.size * (1 + (self.kind == LOAD)) + variables + named + 1
         head, text = self.body[:end], self.body[end:]
         return head, head[-named - 1 : -1], inflated(text) if self.kind == COMPRESSED else text
 
     @property
     def invoker(self) -> tuple[str, str] | None:
         """Of `STATEMENTS`: who ran it, if that matters to its effect."""
-        found = re.match(_INVOKER, self.body[STATEMENT.size :])
+        found = re.match(_INVOKER, self.body[_STATEMENT.size :])
         return (found[1][1:].decode(), found[2][1:].decode()) if found else None
 
 

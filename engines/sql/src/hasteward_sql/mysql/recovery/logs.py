@@ -45,6 +45,10 @@ s=$({ {
   { dd bs=1 count=1 2>/dev/null; rm -rf "$d"; cat; } >&3; } 4>&1)
 exit "$s"
 """
+#: the CRC-32 of anything that ends with its own
+_CRC_RESIDUE = 0x2144DF1C
+#: the byte of a FORMAT event that is 1 if the file has checksums
+_CHECKSUM_KIND = -5
 _SWITCH_ON = "in the server's option file, restart it, and make a backup"
 
 
@@ -97,11 +101,10 @@ class BinaryLogs:
                 data += stream.read(max(0, length - HEADER.size))
                 if len(data) != length:
                     break
-                summed = data[-5] == 1 if kind == FORMAT else summed
+                summed = data[_CHECKSUM_KIND] == 1 if kind == FORMAT else summed
                 # the opening events are sent for any offset; newer servers may leave positions out
                 at += length if end or kind not in {FORMAT, ENCRYPTION} else 0
-                # this is the CRC-32 of anything that ends with its own
-                if (end and end != at % 2**32) or (summed and zlib.crc32(data) != 0x2144DF1C):  # noqa: PLR2004 - see above
+                if (end and end != at % 2**32) or (summed and zlib.crc32(data) != _CRC_RESIDUE):
                     raise broken(f"{file} is damaged before position {at}")
                 yield LogEvent(kind, time, data, data[HEADER.size : -4 if summed else None], file, at)
         if at != size or summed is None:
@@ -109,12 +112,11 @@ class BinaryLogs:
 
     @contextlib.contextmanager
     def _open(self, file: str, at: int) -> Iterator[BinaryIO]:
-        server, (reading, writing) = self.server, os.pipe()
+        server = self.server
+        reading, writing = os.pipe()
         options = [*server.connection(), "--read-from-remote-server", "--raw", f"--start-position={at}"]
-        argv, feed = (
-            ["sh", "-c", _FETCH, "sh", file, *options],
-            server.password and option_file(server.password),
-        )
+        argv = ["sh", "-c", _FETCH, "sh", file, *options]
+        feed = server.password and option_file(server.password)
 
         def fetch() -> None:
             with contextlib.suppress(BrokenPipeError), os.fdopen(writing, "wb") as pipe:

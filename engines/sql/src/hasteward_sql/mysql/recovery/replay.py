@@ -12,11 +12,21 @@ from collections.abc import Iterable, Iterator
 from hasteward import EngineContext, HastewardError, Progress, Refused, RunFailed, Untried, download, upload
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.quoting import account, encoded
-from hasteward_sql.mysql.recovery.log_events import MAGIC, QUERY, ROWS, STATEMENTS, TABLE_MAP, LogEvent
+from hasteward_sql.mysql.recovery.log_events import (
+    MAGIC,
+    QUERY,
+    ROWS,
+    STATEMENTS,
+    TABLE_ID_SIZE,
+    TABLE_MAP,
+    LogEvent,
+)
 from hasteward_sql.mysql.recovery.logs import broken
 from hasteward_sql.mysql.recovery.route import ReplayRoute
 
 _PIECE = 1024 * 1024
+#: the flag of a statement's last row event
+_STATEMENT_END = 1
 _ALTER_EVENT = re.compile(rb"(?is)(?>(?:\s|/\*.*?\*/|(?:--\s|#)[^\n]*)*)ALTER(?=\s+EVENT\b)")
 #: $1 follows the events, if all could be printed. A second session reports progress while the server answers.
 _REPLAY = r"""cd "$TMPDIR" && exec 5<replay && rm replay || exit
@@ -61,11 +71,13 @@ def _chunks(events: Iterable[LogEvent], route: ReplayRoute) -> Iterator[bytes]:
         length, checksum = length + len(data), zlib.crc32(data, checksum)
         if event.kind == TABLE_MAP:
             maps += data
-        elif event.kind in ROWS and body[6] & 1:
+        elif event.kind in ROWS and body[TABLE_ID_SIZE] & _STATEMENT_END:
             maps = b""
         elif event.kind in ROWS and len(chunk) + len(data) >= _PIECE:
             # All rows up to this flag become one packet, and a huge statement would exceed every limit.
-            data = event.with_body(body[:6] + bytes([body[6] | 1]) + body[7:]) + maps
+            flagged = bytearray(body)
+            flagged[TABLE_ID_SIZE] |= _STATEMENT_END
+            data = event.with_body(bytes(flagged)) + maps
         elif event.kind in STATEMENTS:
             data = _with_definer(event)
         chunk += data

@@ -17,7 +17,6 @@ from hasteward_sql.mysql.recovery.log_events import (
     INCIDENT,
     ROTATE,
     ROWS,
-    STATEMENT,
     STATEMENTS,
     STOP,
     XA_PREPARE,
@@ -29,6 +28,7 @@ from hasteward_sql.mysql.recovery.statements import effects, outline
 
 #: events after the stop that are searched for earlier times
 _AHEAD = 10_000
+_CLOCK_SLACK = 60
 
 
 def utc(seconds: int) -> str:
@@ -58,14 +58,17 @@ class LogCursor:
         kind, time = event.kind, event.time
         ends = kind in {XID, XA_PREPARE}
         if kind == GTID:
-            self.gtid, self.own, self.open, self.single = event.gtid, 0, True, bool(event.body[12] & 1)
+            self.gtid = event.gtid
+            self.own = 0
+            self.open = True
+            self.single = event.standalone
         elif kind in STATEMENTS:
-            time, self.by_rows = time + STATEMENT.unpack_from(event.body)[1], self.by_rows and not self.single
+            time += event.seconds
             ends = self.single or event.statement()[2] in {b"COMMIT", b"ROLLBACK"}
-            self.by_rows &= ends
+            self.by_rows &= ends and not self.single
         elif kind in ROWS:
             self.by_rows = True
-        if self.own < time <= self.now + 60:
+        if self.own < time <= self.now + _CLOCK_SLACK:
             self.own, self.time = time, max(self.time, time)
         self.open &= not ends
         return ends
@@ -99,20 +102,16 @@ def find_route(
             _check_opening(event, previous, cursor, route)
             ends, previous = cursor.take(event), event
             # a new file first has to show that none is missing
-            if (
-                cursor.time >= limit and (cursor.open or ends or event.kind in {ROTATE, STOP})
-            ) or cursor.gtid == (target.before or None):
+            may_stop = cursor.open or ends or event.kind in {ROTATE, STOP}
+            if (may_stop and cursor.time >= limit) or (target.before and cursor.gtid == target.before):
                 break
             _follow(event, cursor, route)
             length, checksum = length + len(event.data), zlib.crc32(event.data, checksum)
             if ends:
-                route.gtid, route.time, route.length, route.checksum = (
-                    cursor.gtid,
-                    cursor.time,
-                    length,
-                    checksum,
-                )
-                route.transactions, by_rows = route.transactions + 1, cursor.by_rows
+                route.gtid, route.time = cursor.gtid, cursor.time
+                route.length, route.checksum = length, checksum
+                route.transactions += 1
+                by_rows = cursor.by_rows
     except Refused as error:
         if route.gtid:
             error.message += f"; they are whole up to transaction {route.gtid} of {utc(route.time)}"
@@ -150,7 +149,7 @@ def _follow(event: LogEvent, cursor: LogCursor, route: ReplayRoute) -> None:
         raise broken(f"the server notes in {event.file} that it could not log a change")
     if event.kind not in STATEMENTS:
         return
-    if error := STATEMENT.unpack_from(event.body)[3]:
+    if error := event.error:
         raise broken(f"{cursor.gtid} failed halfway with error {error}, as in a non-transactional table")
     for action, schema, table in effects(b"", outline(event.statement()[2])) if cursor.single else ():
         if not table:

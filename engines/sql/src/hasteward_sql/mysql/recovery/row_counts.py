@@ -1,4 +1,3 @@
-# ruff: noqa: PLR2004 - numbers of the format
 """Counts the rows of a row event, which has only their values one after the other. Pure."""
 
 from __future__ import annotations
@@ -6,18 +5,24 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from functools import lru_cache
 
-from hasteward_sql.mysql.recovery.log_events import COMPRESSED, ROWS, LogEvent, inflated
+from hasteward_sql.mysql.recovery.log_events import COMPRESSED, ROWS, TABLE_ID_SIZE, LogEvent, inflated
 
 #: bytes by type of column: integers, and dates and times without a fraction
 _FIXED = {1: 1, 2: 2, 3: 4, 6: 0, 7: 4, 8: 8, 9: 3, 10: 3, 11: 3, 12: 8, 13: 1, 14: 3}
 _WITH_FRACTION = {17: 4, 18: 5, 19: 3}
-_FLOATS, _BLOBS, _VARCHARS, _BIT, _DECIMAL = (4, 5), (140, 252, 255), (15, 141, 253), 16, 246
+_FLOATS = (4, 5)
+_BLOBS = (140, 252, 255)
+_VARCHARS = (15, 141, 253)
+_BIT = 16
+_DECIMAL = 246
 _ENUM_OR_SET = (247, 248)
+_AFTER_FLAGS = TABLE_ID_SIZE + 2
+_ONE_BYTE_MAX = 250
 
 
 def _number(data: bytes, at: int) -> tuple[int, int]:
     """With the place after it. No count of columns needs more than two bytes."""
-    return (data[at], at + 1) if data[at] < 251 else (data[at + 1] | data[at + 2] << 8, at + 3)
+    return (data[at], at + 1) if data[at] <= _ONE_BYTE_MAX else (data[at + 1] | data[at + 2] << 8, at + 3)
 
 
 def _width(kind: int, details: Iterator[int]) -> int:
@@ -34,13 +39,15 @@ def _width(kind: int, details: Iterator[int]) -> int:
         return sum(digits // 9 * 4 + (digits % 9 + 1) // 2 for digits in (first - second, second))
     if kind == _BIT or (kind not in _VARCHARS and first in _ENUM_OR_SET):
         return second + (kind == _BIT and first > 0)
-    return -2 if (second if kind in _VARCHARS else ~first & 0x30) else -1
+    # a CHAR has the high bits of its length, inverted, in the byte of its type
+    over_255_bytes = second if kind in _VARCHARS else ~first & 0x30
+    return -2 if over_255_bytes else -1
 
 
 @lru_cache(1024)
 def mapped_table(body: bytes) -> tuple[tuple[str, str], Sequence[int]]:
     """Schema and name in a table map, and the width of each column."""
-    schema, name, rest = body[8:].split(b"\0", 2)
+    schema, name, rest = body[_AFTER_FLAGS:].split(b"\0", 2)
     columns, at = _number(rest, 0)
     details = iter(rest[_number(rest, at + columns)[1] :])
     names = schema[1:].decode(errors="replace"), name[1:].decode(errors="replace")
@@ -49,11 +56,13 @@ def mapped_table(body: bytes) -> tuple[tuple[str, str], Sequence[int]]:
 
 def count_rows(event: LogEvent, widths: Sequence[int]) -> int | None:
     """None if the values do not end with the event, as with the times of MariaDB 5.3."""
-    (columns, at), images = _number(event.body, 8), []
+    columns, at = _number(event.body, _AFTER_FLAGS)
+    images = []
     for _ in range(1 + (ROWS[event.kind] == "UPDATE")):
         present = int.from_bytes(event.body[at : (at := at + (columns + 7) // 8)], "little")
         images.append([width for column, width in enumerate(widths) if present >> column & 1])
-    data, at, rows = inflated(event.body[at:]) if event.kind > COMPRESSED else event.body[at:], 0, 0
+    data = inflated(event.body[at:]) if event.kind > COMPRESSED else event.body[at:]
+    at = rows = 0
     while at < len(data) and any(images):
         for image in images:
             nulls = int.from_bytes(data[at : (at := at + (len(image) + 7) // 8)], "little")

@@ -6,18 +6,23 @@ import re
 
 from hasteward_sql.mysql.scanner import ANY_NAME, NAME, TEXT, unquoted
 
-_NOISE = re.compile(
-    rb'(?s)(%b|"(?:[^"\\]|\\.)*")|(%b|\'.*|\b(?:0x\w+|\d+)\b)|/\*M?!\d*|\*/|/\*.*?\*/|(?:--\s|#)[^\n]*'
-    % (NAME, TEXT)
-)
+_QUOTED_NAME = rb'%b|"(?:[^"\\]|\\.)*"' % NAME
+_LITERAL = rb"%b|'.*|\b(?:0x\w+|\d+)\b" % TEXT
+#: of an executable comment, only the brackets
+_COMMENT = rb"/\*M?!\d*|\*/|/\*.*?\*/|(?:--\s|#)[^\n]*"
+_NOISE = re.compile(rb"(?s)(%b)|(%b)|%b" % (_QUOTED_NAME, _LITERAL, _COMMENT))
 _TABLE = rb"(?:(%b)\s*\.\s*)?(%b)" % (ANY_NAME, ANY_NAME)
-_ACTION = re.compile(
-    rb"(?is)\s*(?:SET\s+STATEMENT\b.*?\bFOR\s+)?(?:ANALYZE\s+)?(UPDATE|DELETE|TRUNCATE|"
-    rb"ALTER(?=(?:\s+(?:ONLINE|IGNORE))*\s+TABLE\b)|"
-    rb"(?:DROP|CREATE(?:\s+OR\s+REPLACE)?)\s+(?:TABLE|DATABASE|SCHEMA|SEQUENCE|VIEW))\b"
-    rb"(?:\s*\b(?:TABLE|FROM|IGNORE|LOW_PRIORITY|IF|NOT|EXISTS|(?:ONLINE|QUICK|HISTORY)(?=\s+(?:FROM|IGNORE|TABLE)\b))\b)*"
-    rb"[\s(]*(%b(?:\s*,\s*%b)*)" % (_TABLE, _TABLE)
+_PREFIX = rb"\s*(?:SET\s+STATEMENT\b.*?\bFOR\s+)?(?:ANALYZE\s+)?"
+_VERB = (
+    rb"UPDATE|DELETE|TRUNCATE|ALTER(?=(?:\s+(?:ONLINE|IGNORE))*\s+TABLE\b)|"
+    rb"(?:DROP|CREATE(?:\s+OR\s+REPLACE)?)\s+(?:TABLE|DATABASE|SCHEMA|SEQUENCE|VIEW)"
 )
+#: ONLINE, QUICK and HISTORY can also be a table's name
+_MODIFIER = (
+    rb"TABLE|FROM|IGNORE|LOW_PRIORITY|IF|NOT|EXISTS|(?:ONLINE|QUICK|HISTORY)(?=\s+(?:FROM|IGNORE|TABLE)\b)"
+)
+_TABLES = rb"%b(?:\s*,\s*%b)*" % (_TABLE, _TABLE)
+_ACTION = re.compile(rb"(?is)%b(%b)\b(?:\s*\b(?:%b)\b)*[\s(]*(%b)" % (_PREFIX, _VERB, _MODIFIER, _TABLES))
 _LOSING = re.compile(
     rb"(?i)\b(?:TRUNCATE(?=\s+PARTITION)|DROP)\b(?!\s+(?:FOREIGN|PRIMARY|INDEX|KEY|CONSTRAINT|CHECK|DEFAULT)\b)"
 )
