@@ -117,18 +117,23 @@ def test_what_cannot_work_is_said_before_the_recovery(site: LoggedSite) -> None:
 
 
 @pytest.mark.long
-def test_a_discard_replays_but_not_an_undo_of_what_the_dump_lacks(site: LoggedSite) -> None:
+def test_a_discard_replays_and_an_undo_needs_a_dump_from_before_its_restore(site: LoggedSite) -> None:
     site.said("restore", "--database", "b", "--yes")
     kept = site.sql(r"SHOW DATABASES LIKE 'hasteward\_old%'")
     swap = re.findall(r"GTID (\S+)\n.*RENAME TABLE `b`", site.sql("SHOW BINLOG EVENTS"))[0]
     assert "in the middle of a restore" in site.refusal("--before", swap)
+    site.sql("INSERT INTO a.t VALUES (2, ''); CREATE VIEW a.v AS SELECT 1")
     site.said("restore", "--database", "a", "--yes")
+    site.sql("FLUSH BINARY LOGS")
     site.said("backup")
     site.said("discard", kept, "--yes")
     site.said("verify", "--method", "native")
     site.said("undo", "--yes")
-    assert re.search(r"error 1146 .*hasteward_old_", site.refusal())
+    site.said("restore", "--at", moment(), "--database", "a", "--as", "undone", "--yes")
+    assert site.numbers("undone.t") == "1,2"
     assert site.json("get", "changes")["changes"] == []
+    site.sql(f"PURGE BINARY LOGS TO '{site.sql('SHOW MASTER STATUS').split()[0]}'")
+    assert re.search(r"error 1146 .*hasteward_old_", site.refusal())
 
 
 @pytest.mark.long

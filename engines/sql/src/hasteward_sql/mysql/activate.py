@@ -27,7 +27,7 @@ from hasteward_sql.mysql.quoting import account, identifier, qualified, script
 from hasteward_sql.mysql.rewrite import Rewrite, definers_in
 from hasteward_sql.mysql.scanner import Kind, scan
 from hasteward_sql.mysql.sections import NO_PROGRAMS, NO_VIEWS, schema_options_sql
-from hasteward_sql.mysql.views import invalid_in, names_in, replacing, statements_in
+from hasteward_sql.mysql.views import OUR_DROP, invalid_in, names_in, replacing, statements_in
 
 #: no such table, column, schema or routine; invalid view; missing definer
 _MISSING_OBJECT = (
@@ -81,7 +81,7 @@ def loadable(server: Server, programs: bytes) -> bytes:
 def _clear_sql(schema: Schema, spared: Collection[Title]) -> list[str]:
     """The statements that drop the views, routines and events of a schema."""
     drops = [
-        (kind, f"DROP {kind} IF EXISTS {qualified(schema.name, name)}")
+        (kind, f"DROP {kind} IF EXISTS {OUR_DROP} {qualified(schema.name, name)}")
         for kind, name in sorted(schema.unmovable)
         if (kind.lower(), name) not in spared
     ]

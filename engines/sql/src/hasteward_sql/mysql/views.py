@@ -20,6 +20,8 @@ from hasteward_sql.mysql.order import needed_first
 from hasteward_sql.mysql.quoting import batches, encoded, identifier, qualified, text_literal, use
 from hasteward_sql.mysql.scanner import NAME_STR, Kind, Unit, scan, unquoted
 
+#: tells the drops of a restore from accidents, in the binary log
+OUR_DROP = "/* hasteward */"
 _DEFINER = re.compile(f" DEFINER=({NAME_STR}@{NAME_STR})")
 _COLUMNS = rf"(?: \((?:{NAME_STR},?)+\))?"
 _NAME = re.compile(rf"\bVIEW ({NAME_STR}){_COLUMNS} AS ".encode())
@@ -190,7 +192,8 @@ def statements_in(text: bytes) -> dict[str, bytes]:
 def replacing(statement: bytes) -> bytes:
     """One of `statements_in` that drops its view first: if it fails, the view is missing, and not another."""
     setting, _, create = statement.partition(b"\n")
-    return b"%b\nDROP VIEW IF EXISTS %b;\n%b" % (setting, _NAME.findall(create)[0], create)
+    drop = b"DROP VIEW IF EXISTS %b %b;" % (OUR_DROP.encode(), _NAME.findall(create)[0])
+    return b"\n".join([setting, drop, create])
 
 
 def invalid_in(text: bytes) -> Mapping[str, str]:

@@ -8,11 +8,11 @@ from __future__ import annotations
 
 import re
 from collections.abc import Generator, Iterator
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
-from itertools import islice
+from itertools import chain, islice
 
 from hasteward import (
     ClusterRef,
@@ -76,9 +76,7 @@ def recover(
     logs, target, restore = find_logs(context, server), options.target, options.restore
     _check_request(logs, options)
     doubts = _check_format(logs, force=restore is None or restore.force)
-    base = next(usable_dumps(logs, options))
-    with closing(_events(logs, base)) as events:
-        route = find_route(events, target, catalog_of(base.manifest)["schemas"], logs.now)
+    base, route = _choose_base(logs, options)
     route.doubts += doubts
     plan = Plan("", ())
     if restore:
@@ -108,6 +106,22 @@ def recover(
         )
     plan = replace(plan, title=f"recover {cluster} from its binary logs", steps=steps, notes=tuple(notes))
     return PlannedRecovery(plan, partial(_recovered, cluster, logs, base, route, options))
+
+
+def _choose_base(logs: BinaryLogs, options: RecoveryOptions) -> tuple[RestoreSource, ReplayRoute]:
+    """No dump has kept data, so an undo replays only onto a dump from before its restore."""
+    routes = ((base, _route(logs, base, options)) for base in usable_dumps(logs, options))
+    newest = next(routes)
+    with suppress(Refused):  # older logs need not be whole
+        for base, route in chain([newest], routes):
+            if route.kept.isdisjoint(catalog_of(base.manifest)["excluded"]):
+                return base, route
+    return newest  # its replay names what is missing
+
+
+def _route(logs: BinaryLogs, base: RestoreSource, options: RecoveryOptions) -> ReplayRoute:
+    with closing(_events(logs, base)) as events:
+        return find_route(events, options.target, catalog_of(base.manifest)["schemas"], logs.now)
 
 
 def _check_request(logs: BinaryLogs, options: RecoveryOptions) -> None:

@@ -14,6 +14,7 @@ from hasteward_sql.mysql.recovery.logs import find_logs
 from hasteward_sql.mysql.recovery.route import LogCursor, utc
 from hasteward_sql.mysql.recovery.row_counts import count_rows, mapped_table
 from hasteward_sql.mysql.recovery.statements import effects, outline
+from hasteward_sql.mysql.views import OUR_DROP
 
 #: a statement whose form is in so many transactions is an application's
 _ROUTINE = 5
@@ -71,7 +72,9 @@ def _logged(
 
 
 def _of_statement(selected: bytes, text: bytes) -> Iterator[tuple[int, str, str, str]]:
-    outlined = b"" if text[:6].upper() == b"INSERT" else outline(text)
+    if text[:6].upper() == b"INSERT" or text.startswith(f"DROP VIEW IF EXISTS {OUR_DROP}".encode()):
+        return
+    outlined = outline(text)
     for effect in effects(selected, outlined):
         if effect[0] == "UPDATE" or (effect[0] == "DELETE" and re.search(rb"(?i)\bWHERE\b", outlined)):
             yield hash((effect, _VALUES.sub(b"", outlined))), *effect

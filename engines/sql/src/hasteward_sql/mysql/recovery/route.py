@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import contextlib
+import re
 import zlib
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
@@ -11,6 +12,7 @@ from itertools import islice
 
 from hasteward import RecoveryTarget, Refused
 from hasteward_sql.formatting import counted
+from hasteward_sql.mysql.catalog import MARK, OLD_PREFIX
 from hasteward_sql.mysql.recovery.log_events import (
     FORMAT,
     GTID,
@@ -29,6 +31,8 @@ from hasteward_sql.mysql.recovery.statements import effects, outline
 #: events after the stop that are searched for earlier times
 _AHEAD = 10_000
 _CLOCK_SLACK = 60
+#: a kept schema, where it qualifies a table of the user
+_KEPT_TABLE = re.compile(rf"({OLD_PREFIX}[^`.]{{1,200}})`?\.(?!`?{MARK})".encode())
 
 
 def utc(seconds: int) -> str:
@@ -78,7 +82,7 @@ class LogCursor:
 class ReplayRoute:
     """The first `length` bytes of the events after a dump, which end with transaction `gtid` of `time`.
 
-    `schemas` exist then. `doubts` say what the log cannot prove.
+    `schemas` exist then. Statements use tables of the schemas `kept`. `doubts` say what the log cannot prove.
     """
 
     schemas: set[str]
@@ -87,6 +91,7 @@ class ReplayRoute:
     transactions: int = 0
     length: int = 0
     checksum: int = 0
+    kept: set[str] = field(default_factory=set)
     doubts: list[str] = field(default_factory=list)
 
 
@@ -151,7 +156,9 @@ def _follow(event: LogEvent, cursor: LogCursor, route: ReplayRoute) -> None:
         return
     if error := event.error:
         raise broken(f"{cursor.gtid} failed halfway with error {error}, as in a non-transactional table")
-    for action, schema, table in effects(b"", outline(event.statement()[2])) if cursor.single else ():
+    _, _, text = event.statement()
+    route.kept.update(name.decode(errors="replace") for name in _KEPT_TABLE.findall(text))
+    for action, schema, table in effects(b"", outline(text)) if cursor.single else ():
         if not table:
             (route.schemas.discard if action.startswith("DROP") else route.schemas.add)(schema)
 
