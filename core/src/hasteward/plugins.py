@@ -56,8 +56,9 @@ OptionalHook = (
         "in_container",
         "kept",
         "discard",
+        "recovery_window",
+        "changes",
     ]
-    | Literal["recovery_window", "changes"]
     | Capability
 )
 
