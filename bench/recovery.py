@@ -61,7 +61,8 @@ MARIADB_BY_HAND = """set -e
 S=$(mktemp -d -p "${TMPDIR:-/var/tmp}"); O="--no-defaults --datadir=$S/data --tmpdir=$S --user=$(id -un)"
 end() { [ ! -d $S ] || { kill -KILL $! || :; rm -rf $S; }; }; trap end EXIT
 mariadb-install-db $O --skip-test-db --auth-root-authentication-method=normal
-/usr/sbin/mariadbd $O --socket=$S/s --skip-networking --innodb-flush-log-at-trx-commit=0 2>$S/log &
+/usr/sbin/mariadbd $O --socket=$S/s --skip-networking --innodb-flush-log-at-trx-commit=0 \
+  --max-allowed-packet=1G 2>$S/log &
 until [ -S $S/s ]; do kill -0 $!; sleep .1; done
 restic dump latest /stdin | $C mariadb -S $S/s
 TZ=UTC mariadb-binlog --no-defaults --stop-datetime="$AT" $H/data/binlog.0* | $C mariadb -S $S/s
