@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 # Like the official image: data in /var/lib/mysql, the default socket, root's password from the environment.
+# A container's `args` are `mariadbd` and its options.
 # Tuned for small size and speed, not durability.
 _MARIADB = r"""
 set -e
@@ -18,7 +19,7 @@ if [ ! -d /var/lib/mysql/mysql ]; then
 fi
 exec mariadbd --no-defaults --user="$who" --datadir=/var/lib/mysql --socket=/run/mysqld/mysqld.sock \
   --innodb-buffer-pool-size=32M --innodb-log-file-size=8M --innodb-flush-log-at-trx-commit=0 \
-  --performance-schema=OFF $first
+  --performance-schema=OFF $first "$@"
 """
 
 #: entry points by image name
