@@ -110,7 +110,7 @@ def test_a_dropped_table_and_a_dropped_database_come_back(lab: Lab, hasteward: T
 
 
 @pytest.mark.long
-def test_a_kept_server_is_isolated_and_needs_no_primary(lab: Lab, hasteward: Tool) -> None:
+def test_a_kept_server_is_isolated_and_needs_no_primary(lab: Lab, hasteward: Tool, tmp_path: Path) -> None:
     sql(lab, "CREATE SUBSCRIPTION s CONNECTION 'host=/nowhere' PUBLICATION p WITH (connect = false)")
     sql(lab, "ALTER SUBSCRIPTION s ENABLE")
     passwords, moment = sql(lab, PASSWORDS), commit(lab)[1]
@@ -123,6 +123,8 @@ def test_a_kept_server_is_isolated_and_needs_no_primary(lab: Lab, hasteward: Too
     workers = "SELECT count(*) FROM pg_stat_activity WHERE backend_type ~ 'logical|archiver'"
     assert lab.psql(f"{name}-1", f"TABLE t; {workers}; {PASSWORDS}", "app") == f"1\n0\n{passwords}"
     assert b"rejects connection" in lab.exec(f"{name}-1", ["psql", "-wh", "127.0.0.1", "app", "app"]).stderr
+    (tmp_path / "repair").mkdir()
+    assert fails(tool(lab, tmp_path / "repair", "repair"), "discard", "--yes")["code"] == "recovery.forbidden"
     assert kept(hasteward) == {name: "recovered"}
     succeeds(hasteward, "discard", name, "--yes")
     assert scratch_objects(lab) == []

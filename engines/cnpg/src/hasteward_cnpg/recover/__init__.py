@@ -15,7 +15,6 @@ from hasteward import (
     EngineContext,
     InvalidInput,
     Json,
-    PermissionDenied,
     Plan,
     PlannedRecovery,
     RecoveryOptions,
@@ -31,7 +30,7 @@ from hasteward_cnpg.collect.login import login_of
 from hasteward_cnpg.facts.objects import mapping
 from hasteward_cnpg.facts.scratch_cluster import PRELOAD, scratch_body, scratch_name, scratch_spec
 from hasteward_cnpg.recover.proof import archived_history, last_commit, require_isolation
-from hasteward_cnpg.recover.servers import await_recovery, keep, scratch_cluster
+from hasteward_cnpg.recover.servers import await_recovery, keep, require_role, scratch_cluster
 from hasteward_cnpg.recover.window import require_archive, usable_backups
 from hasteward_cnpg.resources import CLUSTERS, pod_of
 from hasteward_cnpg.restore import verified_primary
@@ -58,7 +57,7 @@ def recover(context: EngineContext, cluster: ClusterRef, options: RecoveryOption
         raise InvalidInput("PostgreSQL has no ids for --before", hint="--at TIME", code="engine.unsupported")
     source = cluster_body(context, cluster)
     archive = require_archive(cluster, source)
-    _require_role(context, cluster.namespace, keeps=options.keep)
+    require_role(context, cluster.namespace, "list", "create", "delete", *(["patch"] if options.keep else []))
     primary, live = _primary(context, cluster, options), None
     if primary:
         live = read_wal_state(context, primary.login)
@@ -84,17 +83,6 @@ def recover(context: EngineContext, cluster: ClusterRef, options: RecoveryOption
         notes.append(f"the scratch Cluster does not preload {', '.join(omitted)}, so that no job runs")
     plan = Plan(f"recover {cluster.namespace}/{cluster.name}", steps, notes=tuple(notes))
     return PlannedRecovery(with_restore(context, primary, plan, options) if primary else plan, recovery.start)
-
-
-def _require_role(context: EngineContext, namespace: str, *, keeps: bool) -> None:
-    verbs = ("list", "create", "delete", *(["patch"] if keeps else []))
-    if missing := [verb for verb in verbs if not context.kubernetes.may(verb, CLUSTERS, namespace)]:
-        raise PermissionDenied(
-            f"a recovery needs the role hasteward-recover in {namespace}, to {', '.join(missing)} Clusters",
-            hint=f"kubectl create rolebinding hasteward-recover -n {namespace}"
-            " --clusterrole=hasteward-recover --serviceaccount=NAMESPACE:NAME",
-            code="recovery.forbidden",
-        )
 
 
 def _primary(context: EngineContext, cluster: ClusterRef, options: RecoveryOptions) -> Destination | None:

@@ -20,6 +20,7 @@ from hasteward import (
     KeptKind,
     KeptServer,
     Known,
+    PermissionDenied,
     PhaseStarted,
     PodRef,
     RunFailed,
@@ -41,6 +42,17 @@ from hasteward_cnpg.resources import (
     LABEL_RECOVERY_OF,
     all_pods_selector,
 )
+
+
+def require_role(context: EngineContext, namespace: str, *verbs: str) -> None:
+    """Refuses unless the caller may do all of `verbs` with Clusters."""
+    if missing := [verb for verb in verbs if not context.kubernetes.may(verb, CLUSTERS, namespace)]:
+        raise PermissionDenied(
+            f"this needs the role hasteward-recover in {namespace}, to {', '.join(missing)} Clusters",
+            hint=f"kubectl create rolebinding hasteward-recover -n {namespace}"
+            " --clusterrole=hasteward-recover --serviceaccount=NAMESPACE:NAME   # or --user=NAME",
+            code="recovery.forbidden",
+        )
 
 
 @contextlib.contextmanager
@@ -170,6 +182,8 @@ def list_kept(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ..
 def discard(context: EngineContext, cluster: ClusterRef, chosen: Sequence[KeptData]) -> None:
     """Refuses a scratch Cluster whose run is alive."""
     servers = [data for data in _listed(context, cluster) if data in chosen]
+    if servers:
+        require_role(context, cluster.namespace, "delete")
     if others := [data for data in chosen if data not in servers]:
         restore.discard(context, cluster, others)
     for data in servers:
