@@ -164,6 +164,7 @@ def test_no_time_is_predicted_from_the_first_bytes_or_the_first_seconds() -> Non
     assert so_far(Progress("dump", 180, 65 << 20), 10.0) == "180 B of about 65.0 MiB, 0 %, 18 B/s"
     assert so_far(Progress("restore", 180, share=0.0001), 10.0) == "180 B, 0 % of the work"
     assert so_far(Progress("dump", 100, 200), 1.0) == "100 B of about 200 B, 50 %, 100 B/s"
+    assert so_far(Progress("dump", 100, 200), 0.00001) == "100 B of about 200 B, 50 %, ?/s"
 
 
 def test_verbose_shows_the_run_the_settings_and_the_time(cli: Any, there: tuple[str, ...]) -> None:

@@ -37,7 +37,7 @@ def so_far(event: Progress, taken: float) -> str:
     """
     if event.share:
         return f"{size(event.done)}, {int(event.share * 100)} % of the work{_left(event.share, taken)}"
-    rate = event.done / taken if taken > 0 else 0.0
+    rate = event.done / taken if taken >= 1 else 0.0  # the clock starts after the first bytes
     speed = f"{size(int(rate))}/s" if rate else "?/s"
     if event.about is None or not 0 < event.done <= event.about:
         return f"{size(event.done)}, {speed}, {seconds(taken)}"
