@@ -312,7 +312,7 @@ class Database:
             (rf"CREATE TABLE {_TWO} \(n .*\) ENGINE=InnoDB", self._make_witness),
             (rf"REPLACE INTO {_TWO} VALUES ((?:\({_HEX}, {_HEX}\)(?:, )?)+)", self._mark),
             (r"RENAME TABLE (.*)", self._rename),
-            (rf"DROP ({kinds}) IF EXISTS {_TWO}", self._drop),
+            (rf"DROP ({kinds}) IF EXISTS (?:/\* \w+ \*/ )?{_TWO}", self._drop),
             (rf"CREATE TABLE {_NAME} {_HEX}", lambda found: self._make(schema, "tables", found[1], found[2])),
             (
                 rf"CREATE DEFINER=\S+ ({kinds}) {_NAME} {_HEX}",
