@@ -70,6 +70,7 @@ def test_every_refusal_includes_evidence(rows: list[dict[str, str]]) -> None:
         "recovery.log_filtered",
         "recovery.log_format",
         "recovery.no_base",
+        "recovery.no_base_backup",
         "recovery.off",
         "restore.databases",
         "restore.galera",
@@ -77,6 +78,7 @@ def test_every_refusal_includes_evidence(rows: list[dict[str, str]]) -> None:
         "restore.operator",
         "restore.read_only",
         "scratch.no_image",
+        "scratch.process_1",
     }
 
 

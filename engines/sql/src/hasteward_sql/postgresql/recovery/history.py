@@ -91,8 +91,9 @@ def choose_backup(usable: list[BaseBackup], time: datetime | None) -> BaseBackup
         return usable[-1]
     if before := [backup for backup in usable if backup.earliest <= time]:
         return before[-1]
+    named = f", {usable[0].name}" if usable[0].name else ""
     raise Refused(
-        f"{in_utc(time)} is before the end of the oldest base backup, {usable[0].name}".removesuffix(", "),
+        f"{in_utc(time)} is before the end of the oldest base backup{named}",
         hint=f"the earliest moment is --at '{in_utc(usable[0].earliest)}'",
         code="recovery.outside_window",
     )
