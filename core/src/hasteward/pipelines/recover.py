@@ -213,7 +213,8 @@ def _add_nearest(
     snapshots = (entry.snapshot for entry in found)
     holding = [backup for backup in snapshots if all(map(Selection.of(backup.selection).holds, databases))]
     if not holding:
-        error.message += "; the repository has no backup to restore instead"
+        error.message += "; this cluster has no backup to restore instead"
+        _add_hint(error, "`get backups` also lists those from before it was upgraded or created again")
         return
     earlier = [backup for backup in holding if time is None or backup.time <= time]
     nearest = earlier[0] if earlier else holding[-1]

@@ -174,7 +174,7 @@ def test_a_smaller_moment_has_not_shrunk(cli: Cli) -> None:
 
 
 def test_a_refusal_names_the_nearest_backup(cli: Cli) -> None:
-    assert "no backup to restore instead" in restore(cli, "--at", "5 hours ago").err
+    assert "this cluster has no backup to restore instead" in restore(cli, "--at", "5 hours ago").err
     oldest, middle, _ = (back_up(cli, hours)[:8] for hours in (9, 7, 4))
 
     assert middle in last_suggested(restore(cli, "--at", "5 hours ago").err)

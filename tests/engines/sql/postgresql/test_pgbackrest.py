@@ -25,7 +25,7 @@ from hasteward_lab.conformance import Hasteward, cheap_repository
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600)]
 long = pytest.mark.long
-REFUSED, INVALID, UNTRIED = 21, 3, 4
+REFUSED, INVALID, UNTRIED, UNPROVEN = 21, 3, 4, 22
 ADD = "INSERT INTO orders SELECT max(id) + 1 FROM orders;"
 
 
@@ -249,6 +249,7 @@ def test_wal_that_is_missing_or_cut_or_creates_a_tablespace_is_refused(site: Sit
     name = db.archive()
     late, before, segment = db.now(), files(space), db.archived(name)
     assert "a tablespace was created" in site.refusal(late)["message"]
+    assert site.verify().returncode == UNTRIED
     assert files(space) == before
     os.truncate(segment, segment.stat().st_size // 2)
     assert f"WAL segment {name} cannot be used" in site.refusal(late)["message"]
@@ -268,6 +269,23 @@ def test_damage_that_no_compression_notices_is_refused(site: Site) -> None:
         assert site.refusal(moment)["code"] == "recovery.archive"
     next((site.db.folder / "repo").glob("backup/main/2*/bundle/1")).unlink()
     assert site.refusal(moment)["message"].startswith("base backup ")
+
+
+@long
+def test_a_damaged_page_in_the_base_backup_is_a_verdict_and_names_the_nearest_backup(bare: Site) -> None:
+    site, db = bare, bare.db
+    site.tool.said("backup", *site.where)
+    table = db.data / db.psql("SELECT pg_relation_filepath('orders')", "shop")
+    db.stop()
+    table.write_bytes(b"\xff" * 8192)
+    db.start()
+    db.base_backup()
+
+    message = site.refusal(db.now())["message"]
+
+    assert message.startswith("the recovered data is damaged")
+    assert "the nearest backup is" in message
+    assert site.verify().returncode == UNPROVEN
 
 
 def test_unlogged_tables_replace_rows_only_by_force(site: Site) -> None:

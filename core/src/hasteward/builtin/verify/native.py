@@ -21,6 +21,9 @@ from hasteward.ports.request import ClusterRequest, RepositoryRequest
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
 
+#: limits of the scratch server; the archive may be sound
+_NO_VERDICT = {"recovery.space", "recovery.tablespace"}
+
 
 @dataclass(frozen=True, slots=True)
 class NativeVerifyRequest:
@@ -38,7 +41,7 @@ class NativeVerifyRequest:
         except Refused as refusal:
             if refusal.code == "recovery.off" or not refusal.code.startswith("recovery."):
                 raise
-            ending = Untried if refusal.code == "recovery.space" else Unproven
+            ending = Untried if refusal.code in _NO_VERDICT else Unproven
             raise ending(refusal.message, hint=refusal.hint, code=refusal.code) from refusal
 
     def _drill(self, run: Execution) -> VerifyData:

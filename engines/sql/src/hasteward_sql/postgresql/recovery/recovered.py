@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
@@ -14,6 +15,7 @@ from hasteward import (
     KeptServer,
     LastCommit,
     Refused,
+    RunFailed,
     Selection,
     Warned,
 )
@@ -36,6 +38,10 @@ SELECT to_json(array(SELECT datname FROM pg_prepared_xacts JOIN pg_database ON d
 _ROLL_BACK = """
 SELECT format('ROLLBACK PREPARED %L', gid) FROM pg_prepared_xacts WHERE database = current_database() \\gexec
 """
+#: how PostgreSQL reports damaged files; any other failure of a dump says nothing about the archive
+_DAMAGE = re.compile(
+    r"invalid page in block|(missing|unexpected) chunk|data is corrupt|could not access status of transaction"
+)
 
 
 def require_on_history(context: EngineContext, login: Login, live: WalHistory) -> WalHistory:
@@ -85,6 +91,18 @@ class RecoveredPostgres:
 
     def dump(self, sink: DumpSink, options: DumpOptions) -> DumpProof:
         """Like a backup; the catalog also names the unlogged tables, for the gate of a restore."""
+        try:
+            return self._dump(sink, options)
+        except RunFailed as error:
+            if not _DAMAGE.search(error.message):
+                raise
+            raise Refused(
+                f"the recovered data is damaged: {error.message.rstrip(';')}",
+                hint="the base backup may have copied the damage, so check the live server with pg_amcheck",
+                code="recovery.archive",
+            ) from error
+
+    def _dump(self, sink: DumpSink, options: DumpOptions) -> DumpProof:
         context, login, release = self.context, self.server.login, self.server.release
         found = read_globals(context, login)
         if self.for_restore:

@@ -160,7 +160,8 @@ class WalReader:
             raise Refused(
                 f"a tablespace was created at {format_lsn(tablespaces[0])}, after base backup {backup.name}"
                 " began; to replay that would write into the live server's directory",
-                hint=f"give an --at before CREATE TABLESPACE; for the future: {self.stanza.hint('backup')}",
+                hint="only moments before CREATE TABLESPACE, or after a newer base backup, can be recovered:"
+                f" {self.stanza.hint('backup')}",
                 code="recovery.tablespace",
             )
         if timeline_at(end) != timeline_at(later.position):
