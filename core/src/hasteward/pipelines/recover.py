@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from functools import cached_property, partial
 
@@ -58,6 +58,8 @@ class ClusterHistory:
     context: EngineContext
     cluster: ClusterRef
     repository: Repository
+    #: the backups that the engine has found to precede the change of ``--before``
+    earlier: set[str] = field(default_factory=set)
 
     @cached_property
     def identity(self) -> str:
@@ -117,7 +119,12 @@ def _completed(
 ) -> RecoveryOptions:
     """The logs hold the whole server, but a cluster that is defined as some of its databases means those."""
     time = asked.target.time and asked.target.time.astimezone(UTC)
-    options = replace(asked, target=replace(asked.target, time=time), backups=partial(history.bases, time))
+    options = replace(
+        asked,
+        target=replace(asked.target, time=time),
+        backups=partial(history.bases, time),
+        flag_earlier=history.earlier.add,
+    )
     if asked.keep and not request.options.databases:
         return options
     selection = replace(request.selection.only(request.options.databases), exclude_table_data=())
@@ -201,24 +208,32 @@ def _naming_a_backup(history: ClusterHistory, options: RecoveryOptions, command:
         yield
     except (Refused, Untried) as error:
         with suppress(HastewardError):  # the refusal matters more
-            _add_nearest(error, history.backups, options, command)
+            _add_nearest(error, history, options, command)
         raise
 
 
 def _add_nearest(
-    error: HastewardError, found: list[SnapshotEntry], options: RecoveryOptions, command: str
+    error: HastewardError, history: ClusterHistory, options: RecoveryOptions, command: str
 ) -> None:
     """The last one before the moment, because a later one may have the accident in it."""
     time, databases = options.target.time, options.selection.databases
-    snapshots = (entry.snapshot for entry in found)
+    snapshots = (entry.snapshot for entry in history.backups)
     holding = [backup for backup in snapshots if all(map(Selection.of(backup.selection).holds, databases))]
     if not holding:
         error.message += "; this cluster has no backup to restore instead"
         _add_hint(error, "`get backups` also lists those from before it was upgraded or created again")
         return
-    earlier = [backup for backup in holding if time is None or backup.time <= time]
+    earlier = [
+        backup for backup in holding if (backup.time <= time if time else backup.id in history.earlier)
+    ]
+    if not (earlier or time):
+        error.message += f"; the newest backup is {dated(holding[0])}"
+        _add_hint(
+            error, f"no backup is known to precede {options.target.before}; `get backups` lists their times"
+        )
+        return
     nearest = earlier[0] if earlier else holding[-1]
-    error.message += f"; the {'nearest' if time else 'newest'} backup is {dated(nearest)}"
+    error.message += f"; the nearest backup is {dated(nearest)}"
     error.message += "" if earlier else ", which is after that moment"
     _add_hint(error, f"to restore that backup: {command} --snapshot {nearest.short_id}")
 

@@ -32,6 +32,7 @@ class RecoveryOptions:
     means that `RecoveredServer.keep` will be called, last. `scratch` sets the server up. `backups` gives the
     cluster's proven backups up to the target, newest first, for logs that are replayed onto a dump; each
     manifest costs a read of the repository. `force` is ``--force``, also if no restore follows.
+    `flag_earlier` takes the id of a backup that precedes `target.before`, so that a refusal can suggest it.
     """
 
     target: RecoveryTarget = field(default_factory=RecoveryTarget)
@@ -41,6 +42,7 @@ class RecoveryOptions:
     scratch: DrillOptions = field(default_factory=DrillOptions)
     backups: Callable[[], Iterable[RestoreSource]] = field(default=tuple, compare=False)
     force: bool = False
+    flag_earlier: Callable[[str], None] = field(default=lambda _: None, compare=False)
 
 
 @dataclass(frozen=True, slots=True)

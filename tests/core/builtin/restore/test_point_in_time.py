@@ -183,6 +183,24 @@ def test_a_refusal_names_the_nearest_backup(cli: Cli) -> None:
     assert "after that moment" in too_early
 
 
+@pytest.mark.parametrize("known", [True, False])
+def test_only_a_backup_that_precedes_the_change_is_suggested(cli: Cli, known: bool) -> None:
+    earlier, _ = back_up(cli, 4), back_up(cli, 1)
+
+    @hookimpl
+    def recover(context: Any, cluster: Any, options: Any) -> Any:
+        if known:
+            options.flag_earlier(earlier)
+        raise Refused("a log is missing")
+
+    cli.toy.recover = recover
+
+    said = restore(cli, "--before", "1").err
+
+    assert said.partition("--snapshot ")[2][:8] == (earlier[:8] if known else "")
+    assert ("no backup is known to precede 1" in said) != known
+
+
 def test_an_engine_gets_the_own_backups_before_the_moment(cli: Cli) -> None:
     wanted, plan, given = back_up(cli, 4), cli.toy.recover, []
     back_up(cli, 1)

@@ -80,6 +80,23 @@ def test_the_newest_usable_dump_is_taken_until_its_log_is_purged(site: LoggedSit
 
 
 @pytest.mark.long
+def test_the_suggested_backup_does_not_hold_the_accident(site: LoggedSite) -> None:
+    rows = site.numbers()
+    site.sql("FLUSH BINARY LOGS; TRUNCATE a.t")
+    accident = site.gtid
+    site.tool("backup", *site.flags)
+    while "log.000001" in site.sql("PURGE BINARY LOGS TO 'log.000002'; SHOW BINARY LOGS"):
+        moment()
+
+    said = site.refusal("--before", accident)
+    site.said("restore", "--snapshot", said.rpartition("--snapshot ")[2][:8], "--yes")
+
+    assert f"holds {accident} already" in said
+    assert "the window that `doctor` shows" in said
+    assert site.numbers() == rows
+
+
+@pytest.mark.long
 def test_a_log_with_the_same_names_and_positions_is_not_taken_for_the_old_one(site: LoggedSite) -> None:
     anew = f"DROP DATABASE a; DROP DATABASE b; RESET MASTER; {CONTENT}; SHOW MASTER STATUS"
     position = site.sql(anew)

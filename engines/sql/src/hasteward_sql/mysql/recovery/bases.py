@@ -25,7 +25,10 @@ def usable_dumps(logs: BinaryLogs, options: RecoveryOptions) -> Iterator[Restore
     identifier = read_identifiers(logs.context, logs.server).get(ARIA)
     for source in options.backups():
         manifest = source.manifest
-        if reason := _unfit(manifest, options.target) or _foreign(logs, manifest, identifier):
+        if not (reason := _unfit(manifest, options.target)):
+            options.flag_earlier(source.snapshot_id)
+            reason = _foreign(logs, manifest, identifier)
+        if reason:
             reasons.append(f"{source.snapshot_id[:8]} {reason}")
         else:
             found = True
@@ -34,11 +37,10 @@ def usable_dumps(logs: BinaryLogs, options: RecoveryOptions) -> Iterator[Restore
             break
     if not found:
         why = "; ".join(reasons[:1] + reasons[1:][-2:]) or "there is none from before that moment"
-        raise Refused(
-            f"the binary logs continue no backup: {why}",
-            hint="back up the whole server, with all tables in InnoDB; recovery is possible from then on",
-            code="recovery.no_base",
-        )
+        hint = "back up the whole server, with all tables in InnoDB; recovery is possible from then on"
+        if options.target.time or options.target.before:
+            hint = f"choose a moment in the window that `doctor` shows\nif it shows none, {hint}"
+        raise Refused(f"the binary logs continue no backup: {why}", hint=hint, code="recovery.no_base")
 
 
 def _unfit(manifest: Manifest, target: RecoveryTarget) -> str:
