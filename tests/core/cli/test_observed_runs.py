@@ -76,6 +76,7 @@ def test_a_plugin_is_notified_of_the_whole_run(ear: Ear, cli: Any, there: tuple[
     ]  # fmt: skip
 
 
+@pytest.mark.no_cover  # a signal handler that raises inside the tracer leaves its lock held
 @pytest.mark.parametrize(
     ("trouble", "status", "code"),
     [
@@ -119,6 +120,7 @@ def test_observers_can_tell_a_dry_run(ear: Ear, cli: Any, there: tuple[str, ...]
     assert ear.run.dry_run is True
 
 
+@pytest.mark.no_cover  # a signal handler that raises inside the tracer leaves its lock held
 def test_observers_are_notified_of_an_interrupt_during_before_run(
     ear: Ear, cli: Any, there: tuple[str, ...]
 ) -> None:
@@ -128,6 +130,7 @@ def test_observers_are_notified_of_an_interrupt_during_before_run(
     assert ear.heard == ["before_run", "run_finished"]
 
 
+@pytest.mark.no_cover  # a signal handler that raises inside the tracer leaves its lock held
 def test_a_signal_at_the_end_only_stops_waiting_for_observers(
     ear: Ear, cli: Any, there: tuple[str, ...]
 ) -> None:

@@ -33,6 +33,7 @@ def test_the_report_is_the_answer_and_the_events(cli: Any, there: tuple[str, ...
     assert [one.name for one in tmp_path.iterdir() if one.is_file()] == ["report.json"]
 
 
+@pytest.mark.no_cover  # a signal handler that raises inside the tracer leaves its lock held
 @pytest.mark.parametrize(
     ("trouble", "status"),
     [

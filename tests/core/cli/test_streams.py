@@ -351,6 +351,7 @@ def test_a_plugin_is_loaded_only_when_its_command_is_used(cli: Any) -> None:
     assert "toy_commands" not in sys.modules
 
 
+@pytest.mark.no_cover  # a signal handler that raises inside the tracer leaves its lock held
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT, signal.SIGHUP])
 def test_after_a_signal_the_run_cleans_up_and_ends_with_130(
     number: signal.Signals, cli: Any, there: tuple[str, ...]

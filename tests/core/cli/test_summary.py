@@ -77,6 +77,7 @@ def test_every_command_of_a_job_tells_what_it_did(cli: Any, there: tuple[str, ..
     assert read(file).facts["kept"] >= 1
 
 
+@pytest.mark.no_cover  # a signal handler that raises inside the tracer leaves its lock held
 @pytest.mark.parametrize(
     ("trouble", "status", "error", "message"),
     [

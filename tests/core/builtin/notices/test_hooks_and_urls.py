@@ -39,6 +39,7 @@ def ran(seen: Path) -> int:
     return len(seen.read_text().splitlines()) if seen.exists() else 0
 
 
+@pytest.mark.no_cover  # a signal handler that raises inside the tracer leaves its lock held
 @pytest.mark.parametrize(
     ("trouble", "runs"),
     [

@@ -187,6 +187,7 @@ def test_several_are_triaged_at_a_time_and_no_more_than_that(cli: Any) -> None:
     assert max(most) <= 4
 
 
+@pytest.mark.no_cover  # a signal handler that raises inside the tracer leaves its lock held
 def test_an_interrupt_does_not_wait_for_a_server_that_does_not_answer(cli: Any) -> None:
     cli.toy.clusters = clusters("db/box")
     silent = threading.Event()
