@@ -79,7 +79,8 @@ COMMAND = Command(
     _work,
     "Backups are copied with their tags, manifests and verdicts, so a copy is as proven and verified as the"
     " original. Existing copies are skipped, so the next run completes one that was killed. Create the other"
-    " repository with `hasteward init --from`, so that copies and backups in it share their data.",
+    " repository with `hasteward init --from`, so that copies and backups in it share their data."
+    " Recovered snapshots are copied only with `-t recovered`.",
     settings=(TO, WITHIN, TYPE, ENGINE, NAME, NAMESPACE, DRY_RUN, *REPOSITORY),
     exit_codes={
         **STORE_CODES,
