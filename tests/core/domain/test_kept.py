@@ -82,3 +82,11 @@ def test_only_its_size_may_change_until_it_is_removed() -> None:
 
     with pytest.raises(Refused, match="old_shop has changed"):
         require_listed([RECENT, OLD], [RECENT, replace(OLD, run="c3")])
+
+
+def test_a_clean_up_by_age_spares_a_recovered_server_unless_it_is_named() -> None:
+    servers = (replace(OLD, kind=KeptKind.RECOVERED),)
+
+    assert Unwanted(older_than=1).choose(servers, NOW) == ()
+    assert Unwanted((OLD.name,), older_than=1).choose(servers, NOW) == servers
+    assert Unwanted().choose(servers, NOW) == servers

@@ -38,6 +38,8 @@ def berlin(request: pytest.FixtureRequest) -> Iterator[tzinfo | None]:
         ("2026-12-29 14:31:05.123456+01", "12-29 13:31:05.123456"),
         ("2026-12-29 08:31:05,5 -0500", "12-29 13:31:05.5"),
         ("13:31 utc", "12-29 13:31"),
+        ("14:00:00.0005 GMT", "12-29 14:00:00.0005"),
+        ("13:31 Europe/Isle_of_Man", "12-29 13:31"),
         ("08:31 america/new_york", "12-29 13:31"),
         ("02:31 Pacific/Auckland", "12-29 13:31"),
         ("2026-10-25 02:30 CEST", "10-25 00:30"),
@@ -53,37 +55,49 @@ def test_a_time_means_one_moment(berlin: tzinfo | None, text: str, utc: str) -> 
 
 
 @pytest.mark.parametrize(
-    ("text", "cause"),
+    "text",
     [
-        ("2026-10-25 02:30", "occurs twice"),
-        ("2026-03-29 02:30", "did not exist"),
-        ("15:01", "in the future"),
-        *(
-            (text, "is not a time")
-            for text in (
-                *(
-                    "2026-12-29",
-                    "01/02/2026 14:31",
-                    "25:00",
-                    "13:00 pm",
-                    "14:31 CST",
-                    "14:31 CEST",
-                    "14:31 UTC+1",
-                ),
-                *(
-                    "14:31 Europe/Nowhere",
-                    "10 months ago",
-                    "10 minutes",
-                    "99999999999 days ago",
-                    "0001-01-01 00:00",
-                ),
-            )
-        ),
+        "2026-12-29",
+        "01/02/2026 14:31",
+        "25:00",
+        "13:00 pm",
+        "14:31 CST",
+        "14:31 CEST",
+        "14:31 UTC+1",
+        "14:31 Europe/Nowhere",
+        "10 months ago",
+        "10 minutes",
+        "99999999999 days ago",
+        "0001-01-01 00:00",
     ],
 )
-def test_any_other_is_refused(berlin: tzinfo | None, text: str, cause: str) -> None:
-    with pytest.raises(InvalidInput, match=cause):
+def test_any_other_form_is_refused(berlin: tzinfo | None, text: str) -> None:
+    with pytest.raises(InvalidInput, match="is not a time") as caught:
         parse_moment(text, NOW, berlin, "--at")
+
+    assert caught.value.code == "time.invalid"
+    assert "'10 minutes ago'" in caught.value.hint
+
+
+TWICE = "write '2026-10-25 02:30:00+02:00' for the first, '2026-10-25 02:30:00+01:00' for the second"
+FUTURE = "add the day or the zone: 'yesterday 23:50', '14:31 Europe/Berlin'"
+
+
+@pytest.mark.parametrize(
+    ("text", "cause", "code", "hint"),
+    [
+        ("2026-10-25 02:30", "occurs twice", "time.ambiguous", TWICE),
+        ("2026-03-29 02:30", "did not exist", "time.invalid", ""),
+        ("15:01", "in the future", "time.future", FUTURE),
+    ],
+)
+def test_a_time_that_is_not_one_past_moment_is_refused(
+    berlin: tzinfo | None, text: str, cause: str, code: str, hint: str
+) -> None:
+    with pytest.raises(InvalidInput, match=cause) as caught:
+        parse_moment(text, NOW, berlin, "--at")
+
+    assert (caught.value.code, caught.value.hint) == (code, hint)
 
 
 def test_it_is_shown_in_local_time_and_utc(berlin: tzinfo | None) -> None:

@@ -88,3 +88,10 @@ def test_a_backup_has_arrived_only_with_its_data_and_its_manifest() -> None:
         [data],
         [data],
     ]
+
+
+def test_a_recovered_snapshot_is_copied_only_if_its_type_is_asked_for() -> None:
+    source = backup("pg", 1, "recovered")
+
+    assert lacking(source, [], ALL) == ([], 0)
+    assert [list(lack.parts) for lack in lacking(source, [], SnapshotFilter(type="recovered"))[0]] == [source]

@@ -8,6 +8,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from hasteward.builtin.operator.policies.promised import promises
 from hasteward.builtin.operator.policies.rules import (
     PREFIX,
     SETTINGS,
@@ -23,6 +24,7 @@ from hasteward.builtin.operator.policies.rules import (
 )
 from hasteward.domain.retention_policy import Policy as Retention
 from hasteward.domain.selection import Selection
+from hasteward.scheduling.promise import Promise, TaskKind
 from hasteward.scheduling.schedule import Schedule
 
 WHO = "cnpg/shop/pg"
@@ -410,3 +412,14 @@ def test_a_label_reserves_an_object_for_the_operator_of_one_namespace() -> None:
 
     assert [belongs_to(operator, reserved) for operator in ("shop", "other", "")] == [True, False, True]
     assert belongs_to("other", {})
+
+
+def test_the_archive_is_verified_on_a_schedule_of_its_own() -> None:
+    spec = replace(SPEC, native_verify_schedule="H H * * 0", time_zone="Europe/Berlin")
+    policy = read(spec)
+
+    assert policy is not None
+    assert policy.native_verify == Schedule.parse("H H * * 0", "Europe/Berlin", f"{WHO} native-verify")
+    assert dict(promises(policy))[Promise(TaskKind.NATIVE_VERIFY)] == policy.native_verify
+    assert read(native_verify_schedule="@hourly") == replace(PLAIN, native_verify=Schedule("0 * * * *"))
+    assert "spec.nativeVerifySchedule" in told(read(replace(spec, native_verify_schedule="often")))[0]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -297,3 +298,16 @@ def test_orphaned_manifests_and_verdicts_are_leftovers() -> None:
     assert leftovers(found) == {"m2", "v2"}
     assert leftovers([*checks, *found]) == {"c1", "c2", "m2", "v2"}
     assert leftovers(found[1:]) == {"m1", "m2", "v1", "v2"}
+
+
+def test_a_recovered_snapshot_stays_until_it_expires_and_is_not_counted() -> None:
+    def recovered(name: str, expires: datetime) -> SnapshotEntry:
+        snapshot = one(name, DAY, kind="recovered").snapshot
+        return SnapshotEntry(
+            replace(snapshot, tags=replace(snapshot.tags, expires=expires.isoformat())), proven=True
+        )
+
+    found = [recovered("a", NOW + DAY), recovered("b", NOW), one("c", 2 * DAY)]
+
+    assert kept(*found, last=1) == {"a": ("expires 2026-07-01",), "c": ("last", "newest proven")}
+    assert gone(*found, last=1) == {"b": ("expired 2026-06-30",)}
