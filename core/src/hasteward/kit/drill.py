@@ -74,7 +74,7 @@ class ServerKind:
             Step(f"restore everything into it, {compare}"),
             Step("remove it with its data, and store the verdict beside the snapshot"),
         )
-        title = f"verify the backup of {cluster} of {manifest.started}"
+        title = f"verify the backup of {cluster} of {manifest.dated}"
         return Plan(title, steps, notes=("the source is not touched",))
 
 
