@@ -91,7 +91,8 @@ def carry_out(page: Page, name: str = "") -> None:
     if name:
         page.get_by_label(f"Type {name} to confirm").fill(name)
     page.get_by_role("button", name="Start the").click()
-    expect(page.locator("#state")).to_have_text(re.compile("Done|Failed|Killed"))
+    # the state can read "Done" before the page reloads itself, which would abort the next navigation
+    expect(page.locator("#log:not([data-stream])")).to_have_count(1)
     assert page.locator("#state").inner_text() == "Done", page.locator("main").inner_text()
 
 
