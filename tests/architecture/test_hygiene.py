@@ -101,10 +101,10 @@ def test_every_dependency_is_pinned_within_its_range(root: Path) -> None:
         *root.glob("tests/lab/*.toml"),
     ]:
         settings = tomllib.loads(path.read_text(encoding="utf-8"))
-        wanted = [
-            *settings.get("project", {}).get("dependencies", []),
-            *settings.get("dependency-groups", {}).get("dev", []),
-        ]
+        wanted = list(settings.get("project", {}).get("dependencies", []))
+        for group in settings.get("dependency-groups", {}).values():
+            # an entry that is a table includes another group
+            wanted += [entry for entry in group if isinstance(entry, str)]
         for requirement in map(Requirement, wanted):
             name = canonicalize_name(requirement.name)
             if name.startswith("hasteward"):
