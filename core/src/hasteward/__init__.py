@@ -298,7 +298,7 @@ if TYPE_CHECKING:
 # isort: on
 
 #: The version of hasteward, as a string.
-__version__ = "0.2.0"
+__version__ = "0.2.1"
 
 sys.meta_path[:] = [NameFinder(), *sys.meta_path, Finder()]
 
