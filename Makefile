@@ -10,6 +10,8 @@ unexport PYTHONDONTWRITEBYTECODE
 # test on real servers is waiting, so there are more workers than cores.
 WORKERS ?= 4
 ENGINE ?= cnpg
+DEMO_ARGS ?=
+SLICE ?=
 PYTEST_ARGS ?=
 PYTEST = pytest -n $(WORKERS) --dist loadfile --no-loadscope-reorder
 BENCH_ARGS ?=
@@ -32,7 +34,7 @@ setup-%:
 	@tools/setup $*
 
 demo: setup-demo-$(ENGINE)  ## a database on this machine: triage, backup, damage, restore (ENGINE=cnpg, galera, vault, standalone, console)
-	@hasteward lab demo --engine $(ENGINE)
+	@hasteward lab demo --engine $(ENGINE) $(DEMO_ARGS)
 
 test: setup-test  ## the quick tests (PYTEST_ARGS="-k name" chooses, WORKERS=0 runs them in one process, COVERAGE=1 as CI)
 ifeq ($(COVERAGE),1)
@@ -45,8 +47,8 @@ endif
 test-wide: setup  ## more real servers, faults, the packages; CI runs it after `test`
 	@$(PYTEST) -m "wide and not long" $(PYTEST_ARGS)
 
-test-long: setup  ## the lab itself, and a sample of every sweep: kills, faults, walks, mutants (SEED=n repeats it, SWEEP=all takes all)
-	@$(PYTEST) -m long $(PYTEST_ARGS)
+test-long: setup  ## the lab itself, and a sample of every sweep: kills, faults, walks, mutants (SLICE=n runs a part, SEED=n repeats it, SWEEP=all takes all)
+	@$(PYTEST) -m long --durations=20 $(if $(SLICE),--slice=$(SLICE)) $(PYTEST_ARGS)
 
 lint: setup-lint  ## style, imports between the rooms, syntax of the scripts
 	@ruff check $(PYTHON)

@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+import slices
 import sweeps
 from hypothesis import HealthCheck, settings
 
@@ -21,6 +22,16 @@ MARKS_OF_A_FILE = re.compile(r"^pytestmark = (\[\n.*?^\]|.*?$)", re.MULTILINE | 
 # no test depends on the speed of the machine
 settings.register_profile("untimed", settings(), deadline=None, suppress_health_check=[HealthCheck.too_slow])
 settings.load_profile("untimed")
+
+
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption(
+        "--slice",
+        type=int,
+        choices=slices.STARTS,
+        metavar="NUMBER",
+        help="collect only the files of this slice (tests/support/slices.py)",
+    )
 
 
 def pytest_configure() -> None:
@@ -44,13 +55,29 @@ def pytest_collect_directory(path: Path, parent: pytest.Collector) -> Folder:
 
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    """A file that belongs to a later tier as a whole is not imported: what it needs may not be installed."""
-    terms = config.option.markexpr.split(" and ")
-    if collection_path.match("test_*.py") and all(re.fullmatch(r"(not )?\w+", term) for term in terms):
-        marks = "".join(MARKS_OF_A_FILE.findall(collection_path.read_text(encoding="utf-8")))
-        if any(f"not {tier}" in terms and f"pytest.mark.{tier}" in marks for tier in ("wide", "long")):
-            return True
+    """Do not import a file of another slice, or of a later tier: what it needs may not be installed."""
+    if not collection_path.match("test_*.py"):
+        return None
+    if is_of_another_slice(collection_path, config.option.slice):
+        return True
+    if is_of_a_later_tier(collection_path, config.option.markexpr):
+        return True
     return None
+
+
+def is_of_another_slice(file: Path, chosen: int | None) -> bool:
+    if chosen is None:
+        return False
+    return slices.slice_of(str(file.relative_to(ROOT / "tests"))) != chosen
+
+
+def is_of_a_later_tier(file: Path, mark_expression: str) -> bool:
+    """Whether `-m` excludes a tier that the whole file belongs to."""
+    terms = mark_expression.split(" and ")
+    if not all(re.fullmatch(r"(not )?\w+", term) for term in terms):
+        return False
+    marks = "".join(MARKS_OF_A_FILE.findall(file.read_text(encoding="utf-8")))
+    return any(f"not {tier}" in terms and f"pytest.mark.{tier}" in marks for tier in ("wide", "long"))
 
 
 @pytest.hookimpl(wrapper=True)

@@ -34,8 +34,8 @@ def test_everything_has_the_same_version(tracked: list[tuple[str, str]]) -> None
 
 @pytest.mark.wide
 @needs("actionlint")
-def test_actionlint_accepts_the_workflow(root: Path) -> None:
-    done = run(root, "actionlint", ".github/workflows/release.yaml")
+def test_actionlint_accepts_the_workflows(root: Path) -> None:
+    done = run(root, "actionlint", *map(str, root.glob(".github/workflows/*")))
 
     assert (done.returncode, done.stdout) == (0, "")
 
