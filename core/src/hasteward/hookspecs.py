@@ -102,6 +102,9 @@ class CommandSpec:
     #: commands of one name become one if each has a mode: the flag that chooses it, as in ``serve --local``,
     #: or "" for the first
     mode: str | None = None
+    #: whether this observed command deletes something for good. It is then refused while an installed plugin
+    #: cannot be loaded, because that plugin might have vetoed it.
+    deletes: bool = False
 
 
 class PluginSpec:
@@ -266,6 +269,8 @@ class ObserverSpec(PluginSpec):
         This is the only hook that the run waits for, for at most ten seconds. After a timeout or any other
         error core emits a warning and the run continues. In a dry run `run.dry_run` is True, and the hook
         MUST NOT have side effects.
+
+        While the plugin cannot be loaded, commands that delete for good are refused, and others warn.
         """
 
     @hookspec

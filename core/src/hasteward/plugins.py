@@ -89,6 +89,7 @@ class Broken:
     name: str
     origin: str
     reason: str
+    is_engine: bool = False
 
 
 class _Hooks:
@@ -282,8 +283,29 @@ class Plugins:
         """Whether the plugin is switched off, by its own name or by that of its group."""
         return any(entry.name == name for entry in self.off)
 
+    def is_missing(self, name: str) -> bool:
+        """Whether the plugin is switched off, or could not be loaded."""
+        return self.is_off(name) or self._load_failure(name) is not None
+
+    def _load_failure(self, name: str) -> Broken | None:
+        if any(plugin.name == name for plugin in self.loaded):
+            return None  # only a namesake can have failed
+        return next((broken for broken in self.broken if broken.name == name), None)
+
     def require(self, name: str, what: str) -> None:
-        """Raise InvalidInput if the plugin is switched off. `what` is the setting or guard that needs it."""
+        """Raise InvalidInput if the plugin is switched off, or could not be loaded. `what` is the setting or
+        guard that needs it.
+        """
+        self.require_switched_on(name, what)
+        if broken := self._load_failure(name):
+            raise InvalidInput(
+                f"{what} needs the plugin {name}, which cannot be loaded: {broken.reason}",
+                hint="install it again; to see all that is broken: hasteward plugins",
+                code="plugin.broken",
+            )
+
+    def require_switched_on(self, name: str, what: str) -> None:
+        """Like `require`, but a broken plugin passes: a backup or a restore must not wait for its repair."""
         for entry in self.off:
             if entry.name == name:
                 word = min(_names_of(entry) & switched_off(), default=name)
@@ -330,7 +352,7 @@ class Plugins:
         """The engine called `name`; otherwise InvalidInput with the names that are installed."""
         if name in self.engines:
             return self.engines[name]
-        self.require(name.lower(), f"a cluster of engine {name}")
+        self.require_switched_on(name.lower(), f"a cluster of engine {name}")
         broken = next((b for b in self.broken if b.name == name), None)
         if broken is not None:
             raise InvalidInput(
@@ -430,7 +452,8 @@ def _load(
             engine = _engine(entry, implementation, manager, plugin.options) if plugin.is_engine else None
             _reserve_options(plugin, shapes)
         except (Exception, SystemExit) as error:  # noqa: BLE001  code of others can raise anything
-            broken.append(Broken(entry.name, entry.value, f"{type(error).__name__}: {error}"))
+            reason = f"{type(error).__name__}: {error}"
+            broken.append(Broken(entry.name, entry.value, reason, is_engine=entry.group == ENGINE_GROUP))
             continue
         loaded.append(plugin)
         if engine is not None:

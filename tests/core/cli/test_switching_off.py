@@ -13,7 +13,7 @@ import pytest
 from office import Office
 from toy_cli import CLUSTER, STORE, Entry
 
-from hasteward import Message, NamedCluster, OptionSpec, hookimpl
+from hasteward import Message, NamedCluster, OptionSpec, builtin, hookimpl
 from hasteward.hookspecs import ENGINE_GROUP, PLUGIN_GROUP
 
 ALL = "operator,hosts,s3,notices"
@@ -214,3 +214,32 @@ def test_a_foreign_plugin_names_a_cluster_and_sends_a_message(cli: Any, config: 
     assert cli("backup", "-c", "shelf", *STORE).code == 0
     assert cli("notify", "test").code == 0
     assert sent == ["pager://ada test"]
+
+
+def test_a_broken_plugin_stops_deletions_but_no_backup_or_restore(cli: Any, switch_off: Setter) -> None:
+    cli.entries.append(Entry("hold", PLUGIN_GROUP, ImportError("no module named ledger")))
+    prune = ("prune", *STORE, "--dry-run")
+
+    assert [cli(*BACKUP).code, cli("restore", *CLUSTER, *STORE, "--yes").code] == [0, 0]
+    assert [cli(*prune).code, cli("discard", *CLUSTER, "--yes").code] == [21, 21]
+    reasons = cli("get", "status", "-o", "json").data["reasons"]
+    assert [reason["summary"] for reason in reasons] == ["plugin hold cannot be loaded"]
+
+    switch_off("hold")
+    assert cli(*prune).code == 0
+
+
+def test_a_guard_of_our_own_is_not_lost_with_its_plugin(
+    cli: Any, config: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    config.write_text(f"{JOB}[jobs.prune]\nkeep_last = 100")
+    damaged = [module.replace("hosts.jobs", "deleted.jobs") for module in builtin.DEFAULT_PLUGINS]
+    monkeypatch.setattr(builtin, "DEFAULT_PLUGINS", tuple(damaged))
+    # plugins are cached by what is switched off, and no other test must get these
+    monkeypatch.setenv("HASTEWARD_DISABLE_PLUGINS", "mount,diff")
+
+    backup, prune = cli("backup"), cli("prune", "--dry-run")
+
+    assert (backup.code, prune.code) == (0, 3)
+    assert "the plugin jobs cannot be loaded" in backup.err
+    assert "needs the plugin jobs, which cannot be loaded" in prune.err

@@ -196,7 +196,7 @@ def scheme(url: str) -> str:
 def require_sender(plugins: Plugins, what: str) -> None:
     """Raise InvalidInput if every plugin that sends messages is switched off."""
     if not any("send" in plugin.hooks for plugin in plugins.loaded):
-        plugins.require("mail", what)
+        plugins.require_switched_on("mail", what)
 
 
 def send(plugins: Plugins, url: str, message: Message, seconds: float) -> None:

@@ -29,7 +29,7 @@ def observers_of(
     """
     if not run.part_of:
         refuse_unserved(world, plugins)
-    yield from _observing_plugins(world, plugins, recorder)
+    yield from _observing_plugins(run, world, plugins, recorder)
     for plugin in plugins.loaded:
         if "observers" in plugin.hooks and (not plugin.is_engine or plugin.name == run.engine):
             options = {}
@@ -46,31 +46,45 @@ def observers_of(
             except Exception as error:
                 if plugin.is_built_in or isinstance(error, HastewardError):
                     raise
-                yield observer(plugin.name, _Faulty(plugin.name, error))
+                reason = f"observers(): {type(error).__name__}: {error}"
+                yield observer(plugin.name, _Faulty(plugin.name, reason))
 
 
-def _observing_plugins(world: World, plugins: Plugins, recorder: Recorder) -> tuple[Observer, ...]:
-    """Loaded anew, so that runs which overlap do not share the state of an observer."""
+def _observing_plugins(
+    run: RunInfo, world: World, plugins: Plugins, recorder: Recorder
+) -> Iterator[Observer]:
+    """Loaded anew, so that runs which overlap do not share the state of an observer.
+
+    Nobody knows what a broken plugin would have vetoed or kept. A deletion can wait for its repair, and a
+    backup or a restore cannot. The guards of our own plugins are known, and call `Plugins.require`.
+    """
     entries = [entry for entry in world.entry_points() if entry.group == PLUGIN_GROUP]
-    found, names = load(entries), {entry.name for entry in entries}
+    reloaded = load(entries)
+    installed_origins = {entry.value for entry in entries}
+    command = plugins.command(run.verb)
     # only `plugins` knows of options whose names are taken
-    for broken in dict.fromkeys((*found.broken, *plugins.broken)):
-        if broken.name in names:
+    for broken in dict.fromkeys((*reloaded.broken, *plugins.broken)):
+        if broken.is_engine:
+            continue
+        if command and command.deletes and broken.origin in installed_origins:
+            reason = f"it cannot be loaded, and may protect what would be deleted: {broken.reason}"
+            yield observer(broken.name, _Faulty(broken.name, reason))
+        else:
             text = f"the plugin {broken.name} cannot be loaded and is not notified: {broken.reason}"
             recorder.emit(Warned("plugin.broken", text))
-    return found.observers
+    yield from reloaded.observers
 
 
 class _Faulty(ObserverSpec):
-    """Stops the run for a plugin that could not make its observers: by a veto, which the others report."""
+    """Stops the run for a plugin that cannot observe it: by a veto, which the other observers report."""
 
-    def __init__(self, name: str, error: Exception) -> None:
-        self._name, self._reason = name, f"{type(error).__name__}: {error}"
+    def __init__(self, name: str, reason: str) -> None:
+        self._name, self._reason = name, reason
 
     @hookimpl
     def before_run(self, run: RunInfo) -> None:
         raise Refused(
-            f"the plugin {self._name} cannot observe this {run.verb}: observers(): {self._reason}",
+            f"the plugin {self._name} cannot observe this {run.verb}: {self._reason}",
             hint=f"repair it, or add {self._name} to {DISABLE_VARIABLE}",
             code="hook.plugin",
         )

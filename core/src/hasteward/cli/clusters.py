@@ -93,7 +93,7 @@ def has_containers(file: ConfigFile) -> bool:
 def clusters_of_plugins(file: ConfigFile, run: Execution) -> list[NamedCluster]:
     """The clusters that plugins add to those of the file."""
     if has_containers(file):
-        run.plugins.require("containers", "the setting `containers`")
+        run.plugins.require_switched_on("containers", "the setting `containers`")
     inputs = Inputs(resolve_job(plugin_settings(run.plugins), {}, os.environ, file), run)
     return [cluster for found in run.plugins.collect("named_clusters", inputs=inputs) for cluster in found]
 

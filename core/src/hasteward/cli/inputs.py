@@ -301,7 +301,7 @@ class Inputs:
         if not re.match(r"[a-z][a-z0-9+.-]*:", location) or backend_of(location):
             return None
         plugins = self.execution.plugins
-        if location.startswith("kubernetes:") and plugins.is_off("policies"):
+        if location.startswith("kubernetes:") and plugins.is_missing("policies"):
             # refused only when it is looked up, because many commands never open their repository
             return cast("Lookup", lambda *_: plugins.require("policies", f"the repository {location}"))
         return next(filter(None, (plugin.repository(location) for plugin in plugins.loaded)), None)

@@ -14,6 +14,7 @@ def commands() -> tuple[CommandSpec, ...]:
             "Remove the data that restores have kept.",
             f"{__name__}.command:DISCARD",
             observed=True,
+            deletes=True,
             section="Backup and restore",
             suggest_for=("cleanup", "drop"),
         ),

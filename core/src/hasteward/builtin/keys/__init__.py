@@ -27,6 +27,7 @@ def commands() -> tuple[CommandSpec, ...]:
             "Replace a repository's password where it is stored.",
             f"{__name__}.rotate:COMMAND",
             observed=True,
+            deletes=True,
             section="Repositories",
         ),
         CommandSpec(
@@ -34,6 +35,7 @@ def commands() -> tuple[CommandSpec, ...]:
             "Remove a key, so that its password no longer opens the repository.",
             f"{__name__}.remove:COMMAND",
             observed=True,
+            deletes=True,
             section="Repositories",
         ),
     )

@@ -67,8 +67,9 @@ def _observed(names: Iterable[str]) -> list[str]:
     plugins = installed().plugins()
     # the default names commands that may be switched off
     known = [spec.name for spec in (*plugins.commands, *plugins.dormant().commands) if spec.observed]
+    # the commands of a broken plugin are unknown, and their names must not stop a backup or a restore
     for name in names:
-        if name.lower() not in known:
+        if name.lower() not in known and not plugins.broken:
             raise InvalidInput(
                 f"hook_verbs (HASTEWARD_HOOK_VERBS): {name!r} is not one of {', '.join(known)}",
                 code="setting.invalid",

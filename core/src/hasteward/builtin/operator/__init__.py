@@ -42,7 +42,7 @@ def backup_repositories(run: Execution, access: Access) -> tuple[NamedRepository
     from hasteward.domain.errors import HastewardError
     from hasteward.ports.kubernetes import ApiForbidden, ApiNotFound
 
-    if run.plugins.is_off("policies"):
+    if run.plugins.is_missing("policies"):
         return ()
     kubernetes, bodies = run.kubernetes(access), []
     try:
@@ -72,7 +72,7 @@ def cluster_retention(
     run: Execution, access: Access, clusters: Callable[[], Sequence[FoundCluster]], by_policy: bool
 ) -> tuple[ConfiguredRetention, ...]:
     """That of the BackupPolicies, with the clusters' annotations."""
-    if run.plugins.is_off("policies"):
+    if run.plugins.is_missing("policies"):
         return ()
     from hasteward.builtin.operator.policies.retention import retentions
 

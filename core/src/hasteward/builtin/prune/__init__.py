@@ -14,6 +14,7 @@ def commands() -> tuple[CommandSpec, ...]:
             "Remove the backups that a retention policy does not keep.",
             f"{__name__}.command:COMMAND",
             observed=True,
+            deletes=True,
             section="Repositories",
         ),
     )

@@ -11,7 +11,14 @@ from typing import TYPE_CHECKING, TypeVar
 
 from hasteward.app.clusters import Search
 from hasteward.app.rights import connect
-from hasteward.builtin.prune.retentions import Retentions, cluster_key, find_clusters, key_of, widened_by
+from hasteward.builtin.prune.retentions import (
+    POLICY_PLUGINS,
+    Retentions,
+    cluster_key,
+    find_clusters,
+    key_of,
+    widened_by,
+)
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.retention_policy import ConfiguredRetention, Policy
 from hasteward.domain.snapshot import Snapshot
@@ -37,8 +44,9 @@ class ByHand:
 
     def retentions(self, run: Execution, given: Policy, backups: Sequence[Snapshot]) -> Retentions:
         """The policy for each cluster of `backups`."""
-        if run.plugins.is_off("policies") and self._has_policy(run, backups):
-            run.plugins.require("policies", "keeping what the BackupPolicy of these backups keeps")
+        missing = [name for name in POLICY_PLUGINS if run.plugins.is_missing(name)]
+        if missing and self._has_policy(run, backups):
+            run.plugins.require(missing[0], "keeping what the BackupPolicy of these backups keeps")
         policies = dict.fromkeys(map(key_of, backups), given)
         return widened_by(policies, self.configured(run, backups), self.rules, run.begun)
 

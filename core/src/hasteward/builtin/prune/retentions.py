@@ -23,6 +23,8 @@ if TYPE_CHECKING:
 
 #: engine, namespace and name of a cluster, as snapshots are tagged
 Key = tuple[str, str, str]
+#: the retention of a BackupPolicy is unknown unless both plugins are loaded
+POLICY_PLUGINS = ("policies", "operator")
 
 
 def key_of(snapshot: Snapshot) -> Key:
@@ -77,6 +79,8 @@ def widened_by(
 
 def read_retentions(run: Execution, search: Search) -> Retentions:
     """The retentions that are in effect, for ``--by-policy``."""
+    for name in POLICY_PLUGINS:
+        run.plugins.require(name, "--by-policy")
     clusters = cache(partial(find_clusters, run, search, "and are not pruned"))
     answers = run.plugins.collect(
         "cluster_retention", run=run, access=search.access, clusters=clusters, by_policy=True

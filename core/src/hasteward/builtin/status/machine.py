@@ -17,6 +17,7 @@ from hasteward.config.tables import Table
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.tags import text_tag
+from hasteward.plugins import Plugins
 from hasteward.ports.request import ClusterRequest
 from hasteward.scheduling.evidence import Evidence, Obstacle, Scheduled
 
@@ -30,7 +31,7 @@ class LocalMachine:
         self._run, self._fleet = inputs.execution, repositories_of(inputs, configured(inputs))
         self._inputs = inputs
         self._listings = Listings(self._run, stall_seconds(inputs))
-        self._evidence: list[Evidence] = []
+        self._evidence = list(_broken_plugins(self._run.plugins))
         self.named: dict[str, ClusterRequest] = {}
         try:
             self._read_file(inputs)
@@ -119,3 +120,14 @@ def _is_scheduled_here(contents: RepositoryContents, name: str) -> bool:
 def _unusable(what: str, error: HastewardError) -> Evidence:
     said = error.code, f"{what} cannot be used", error.message
     return Evidence("", (Obstacle("configuration", *said, "hasteward doctor", unread=True),))
+
+
+def _broken_plugins(plugins: Plugins) -> Iterator[Evidence]:
+    """The guards, clusters and evidence of such a plugin are missing. An engine shows by its clusters."""
+    for broken in plugins.broken:
+        if not broken.is_engine:
+            summary = f"plugin {broken.name} cannot be loaded"
+            fact = Obstacle(
+                "plugin", "plugin.broken", summary, broken.reason, "hasteward plugins", unread=True
+            )
+            yield Evidence("", (fact,))
