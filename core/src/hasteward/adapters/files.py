@@ -82,7 +82,7 @@ def read_json(path: Path | None) -> dict[str, Any]:
     """The object in a file; empty if it is missing or damaged."""
     try:
         document = json.loads(path.read_bytes()) if path else {}
-    except (OSError, ValueError):
+    except (OSError, ValueError, RecursionError):
         return {}
     return document if isinstance(document, dict) else {}
 

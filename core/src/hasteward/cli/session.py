@@ -75,6 +75,12 @@ class Session(Inputs):
             self.execution.warn(
                 "config.exposed", f"{settings.file.path} holds a secret and others can read it"
             )
+        if settings.file.hidden:
+            self.execution.warn(
+                "config.hidden",
+                f"{settings.file.path} is used, and hides {settings.file.hidden};"
+                " choose the file with --config or HASTEWARD_CONFIG",
+            )
 
     def use(self, settings: Settings) -> None:
         """Go on with these settings: their secrets are hidden, and the names in them are not."""

@@ -23,6 +23,8 @@ from hasteward.kit.xdg import xdg_path
 TABLES = ("clusters", "repositories", "jobs")
 #: read if the user has no file
 SYSTEM_FILE = Path("/etc/hasteward/config.toml")
+#: a valid file has four levels; hundreds would overflow the stack of the code that reads its values
+_DEEPEST = 20
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,6 +34,7 @@ class ConfigFile:
 
     `options` are the options of engines, not converted yet, because this file may also select the engine.
     `tables` are the named tables, not converted yet. `unread` is a default file that this user may not read.
+    `hidden` is the machine's file, if it would have been read but for the user's own file.
     """
 
     path: Path | None = None
@@ -41,6 +44,7 @@ class ConfigFile:
     tables: Mapping[str, object] = field(default_factory=dict)
     text: str = field(default="", repr=False)
     unread: Path | None = None
+    hidden: Path | None = None
 
     def at(self, *keys: str) -> str:
         """The file and line of a key, for messages."""
@@ -54,10 +58,16 @@ def _default(environ: Mapping[str, str]) -> ConfigFile:
         try:
             if stat.S_ISREG(path.stat().st_mode):
                 is_ours = path != SYSTEM_FILE or os.access(path, os.R_OK)
-                return ConfigFile(path) if is_ours else ConfigFile(unread=path)
+                return ConfigFile(path, hidden=_hidden_by(path)) if is_ours else ConfigFile(unread=path)
         except OSError as error:
             unread = path if isinstance(error, PermissionError) else unread
     return ConfigFile(unread=unread)
+
+
+def _hidden_by(path: Path) -> Path | None:
+    if os.access(SYSTEM_FILE, os.R_OK) and not SYSTEM_FILE.samefile(path):
+        return SYSTEM_FILE
+    return None
 
 
 def default_path(environ: Mapping[str, str]) -> Path | None:
@@ -74,7 +84,7 @@ def read(named: str, environ: Mapping[str, str], known: Mapping[str, Setting]) -
     if (path := file.path) is None:
         return file
     try:
-        file = ConfigFile(path, text=_text(path))
+        file = replace(file, text=_text(path))
     except FileNotFoundError:
         raise InvalidInput(f"the configuration file {path} does not exist", code="config.missing") from None
     except OSError as error:
@@ -112,12 +122,37 @@ def _text(path: Path) -> str:
 def _document(file: ConfigFile) -> dict[str, object]:
     """Parse the file. Errors never quote it, because it may contain a password."""
     try:
-        return tomllib.loads(file.text)
+        document = tomllib.loads(file.text)
     except tomllib.TOMLDecodeError as error:
         where, why, cure = explain_toml_error(file.text, str(error))
         raise InvalidInput(
             f"the configuration file {file.path} is not TOML: {where}: {why}", hint=cure, code="config.broken"
         ) from None
+    except RecursionError:
+        raise _too_deep(file) from None
+    except ValueError:  # Python limits the digits of an integer
+        raise InvalidInput(
+            f"the configuration file {file.path} has a number with too many digits", code="config.broken"
+        ) from None
+    if _is_deeper(document, _DEEPEST):
+        raise _too_deep(file)
+    return document
+
+
+def _is_deeper(value: object, levels: int) -> bool:
+    if isinstance(value, dict):
+        value = list(value.values())
+    if not isinstance(value, list):
+        return False
+    return levels == 0 or any(_is_deeper(child, levels - 1) for child in value)
+
+
+def _too_deep(file: ConfigFile) -> InvalidInput:
+    return InvalidInput(
+        f"the configuration file {file.path} has lists or tables that are nested too deeply",
+        hint="a setting is a single value, or one list of values",
+        code="config.broken",
+    )
 
 
 def _named(

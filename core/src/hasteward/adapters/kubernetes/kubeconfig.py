@@ -16,6 +16,7 @@ from typing import Any
 from hasteward.domain.errors import InvalidInput
 
 DEFAULT = "~/.kube/config"
+_DEEPEST = 100
 _TRUE = frozenset({"true", "yes", "on", "y"})
 _MARKS = ((b"\xff\xfe\x00\x00", "utf-32"), (b"\xff\xfe", "utf-16"), (b"\xfe\xff", "utf-16"))
 
@@ -129,7 +130,7 @@ def parsed(file: Path, text: str) -> dict[str, Any]:
         # JSON may be indented with tabs, which YAML does not allow
         try:
             return _mapping(file, json.loads(text))
-        except ValueError:
+        except (ValueError, RecursionError):
             pass
     import yaml
 
@@ -143,9 +144,24 @@ def parsed(file: Path, text: str) -> dict[str, Any]:
         for first, known in base.yaml_implicit_resolvers.items()
     }
     try:
+        _require_shallow(file, yaml.parse(text, Loader=Loader))
         return _mapping(file, yaml.load(text, Loader=Loader))  # noqa: S506 - a safe one
     except yaml.YAMLError as error:
         raise broken(file, _place(text, error)) from None
+
+
+def _require_shallow(file: Path, events: Iterable[object]) -> None:
+    """The library builds a document by recursion in C, so a very deep document would crash the process."""
+    import yaml
+
+    depth = 0
+    for event in events:
+        if isinstance(event, yaml.CollectionStartEvent):
+            depth += 1
+        elif isinstance(event, yaml.CollectionEndEvent):
+            depth -= 1
+        if depth > _DEEPEST:
+            raise broken(file, "it is nested too deeply")
 
 
 def _mapping(file: Path, value: object) -> dict[str, Any]:

@@ -142,7 +142,7 @@ def _alias(environment: Mapping[str, str]) -> Keys | None:
             environment.get("MINIO_ALIAS") or "s3"
         ]
         keys = Keys(alias["accessKey"], alias["secretKey"])
-    except (ValueError, KeyError, TypeError, AttributeError):
+    except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
         return None
     return keys if keys.id and keys.secret else None
 

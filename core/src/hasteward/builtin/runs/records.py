@@ -206,14 +206,17 @@ def _unknown(text: str) -> InvalidInput:
 
 def _documents(text: bytes) -> Iterator[dict[str, Any]]:
     for line in text.splitlines():
-        with contextlib.suppress(ValueError):  # a full disk may have cut it
+        with contextlib.suppress(ValueError, RecursionError):  # a full disk may have cut it
             if isinstance(found := json.loads(line), dict):
                 yield found
 
 
 def _record(path: Path) -> RunRecord | None:
     """None if the file has just been created or removed, or is damaged."""
-    with contextlib.suppress(OSError, ValueError, KeyError, TypeError), path.open("rb") as file:
+    with (
+        contextlib.suppress(OSError, ValueError, KeyError, TypeError, RecursionError),
+        path.open("rb") as file,
+    ):
         head = json.loads(file.readline())
         # the lock first: otherwise a run that ends between the two would seem killed
         running = not try_lock(file, shared=True)
