@@ -15,6 +15,7 @@ from hasteward.builtin.hosts.jobs.history import KILLED, JobHistory, next_time
 from hasteward.builtin.hosts.jobs.locks import JobLocks
 from hasteward.builtin.hosts.jobs.parts import job_parts, remind, standing
 from hasteward.builtin.hosts.jobs.request import JobsRequest, Shared
+from hasteward.builtin.hosts.jobs.scope import FormerClusters
 from hasteward.builtin.hosts.jobs.tables import Jobs, PlannedJob
 from hasteward.builtin.hosts.jobs.text import jobs
 from hasteward.cli.command import Work
@@ -108,6 +109,7 @@ def work_on(
     chosen, run = inputs.settings, inputs.execution
     run.jobs = tuple(dict.fromkeys((entry.job.name, entry.job.command) for entry in planned))
     run.clusters = tuple(dict.fromkeys(name for entry in planned for name in file.full_names(entry)))
+    FormerClusters(file.path, dry_run=run.dry_run).remember(run.clusters)
     try:
         if planned:
             _begin(inputs)

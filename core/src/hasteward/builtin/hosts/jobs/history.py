@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import fcntl
+import hashlib
 import json
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
@@ -45,6 +46,12 @@ class JobAttempt:
     succeeded: datetime | None = None
     message: str = ""
     hint: str = ""
+
+
+def job_key(file: str, job: str, cluster: str, repository: str, *, variant: str = "") -> str:
+    """Return the key under which a job's history is stored. `file` is the real path of its configuration."""
+    text = json.dumps([file, job, cluster, repository]) + variant
+    return hashlib.sha256(text.encode()).hexdigest()[:32]
 
 
 def kind_of(command: str) -> TaskKind:

@@ -43,6 +43,7 @@ OWN = {
     one.name: one
     for one in (
         Setting("schedule", Kind.TEXT, "When it is due."),
+        Setting("all_clusters", Kind.BOOLEAN, "Work on the backups of all machines in the repository."),
         Setting("timeout", Kind.SECONDS, "Seconds after which it is stopped for a cluster."),
         Setting("parallel", Kind.INTEGER, "Maximum number of its clusters at the same time."),
         Setting("pre_hook", Kind.COMMAND, "Program to run before it."),

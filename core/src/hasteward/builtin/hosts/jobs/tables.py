@@ -6,8 +6,6 @@ the file instead of flags.
 
 from __future__ import annotations
 
-import hashlib
-import json
 import os
 import shlex
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -19,7 +17,9 @@ from typing import Any
 from hasteward.adapters.restic.location import canonical
 from hasteward.app.hook_programs import MARK, HookPrograms, Moment
 from hasteward.app.run import Request
+from hasteward.builtin.hosts.jobs.history import job_key
 from hasteward.builtin.hosts.jobs.results import Job, Limits
+from hasteward.builtin.hosts.jobs.scope import FormerClusters
 from hasteward.builtin.hosts.jobs.settings import OWN, TIMING
 from hasteward.builtin.hosts.jobs.text import JobView, explanation
 from hasteward.builtin.hosts.jobs.timing import schedule_of
@@ -71,6 +71,7 @@ class _JobTable:
     programs: Mapping[Moment, tuple[str, ...]]
     hook_seconds: float
     verifies_natively: bool = False
+    all_clusters: bool = False
 
     @property
     def promise(self) -> str:
@@ -136,13 +137,15 @@ class Jobs:
         """The settings and the clusters (none: all) of a job on the repository at `location`; None if it
         works on others. A job that gets its repository from another environment may work on any.
         """
-        _, chosen = self._read(job)
+        parsed, chosen = self._read(job)
         places = {
             resolve_job([_PATH], self._set.get(str(repository), {}), {}, self._file).text(_PATH.name)
             for repository in self._repositories_of(job, chosen)
         }
         if not any(not place or canonical(place) == canonical(location) for place in places):
             return None
+        if parsed.all_clusters:
+            return chosen, ()
         try:
             return chosen, tuple(filter(None, map(self.ref, self._clusters_of(job))))
         except InvalidInput:  # as a container that is gone, or a namespace from another kubeconfig
@@ -161,7 +164,7 @@ class Jobs:
         """
         job, chosen = self._read(table)
         verb = job.verb
-        clusters = self._clusters_of(table) if NAME in verb.settings else []
+        clusters = self._clusters_of(table) if NAME in verb.settings and not job.all_clusters else []
         groups = [[one] for one in clusters] if verb.about_cluster else [clusters]
         repositories = self._repositories_of(table, chosen) if verb.opens_repository(chosen) else [None]
         if job.verifies_natively and (self._repositories or "repositories" in table.values):
@@ -206,6 +209,10 @@ class Jobs:
         )
         # a drill restores the whole cluster, so the space that was enough for one may not be for several
         parallel = own.integer("parallel") or (1 if command == "verify" else None)
+        all_clusters = "all_clusters" in given and own.flag("all_clusters")
+        if all_clusters and (verb.about_cluster or "clusters" in table.values):
+            why = "all_clusters is only for a job on a repository, such as a prune, that names no clusters"
+            raise table.wrong("all_clusters", why, "remove the line", "setting.conflict")
         return _JobTable(
             table.name,
             command,
@@ -216,6 +223,7 @@ class Jobs:
             Limits(own.seconds("timeout") if "timeout" in given else None, parallel),
             {moment: argv for moment in Moment if (argv := own.items(f"{moment}_hook"))},
             (own if "hook_timeout" in given else self._top).seconds("hook_timeout"),
+            all_clusters=all_clusters,
         )
 
     def _clusters_of(self, job: Table) -> Sequence[Table]:
@@ -260,10 +268,12 @@ class Jobs:
         settings.of_repository = resolve_job(REPOSITORY, of_repository, os.environ, self._file)
         names = [one.name or settings.text("cluster") for one in clusters]
         cluster = f"{len(names)} clusters" if len(names) > 1 else "".join(names)
-        key = json.dumps([self.path, job.name, cluster if job.verb.about_cluster else "", place or ""])
-        key += job.promise if job.verifies_natively else ""  # its history is not that of the dumps' drills
-        digest = hashlib.sha256(key.encode()).hexdigest()[:32]
-        return PlannedJob(job, clusters, settings, cluster, place or "", digest)
+        # the history of a native verify is not that of the dumps' drills
+        variant = job.promise if job.verifies_natively else ""
+        key = job_key(
+            self.path, job.name, cluster if job.verb.about_cluster else "", place or "", variant=variant
+        )
+        return PlannedJob(job, clusters, settings, cluster, place or "", key)
 
     def entry(self, planned: PlannedJob, inputs: Inputs, *, by_schedule: bool) -> JobView:
         """Make the request, for the run of `inputs`."""
@@ -276,6 +286,8 @@ class Jobs:
             if job.verb.reaches_cluster and (problem := planned.clusters[0].problem):
                 raise problem
             found = tuple(one for one in map(self.ref, planned.clusters) if one)
+            if NAME in job.verb.settings and not found and not job.all_clusters:
+                FormerClusters(self.path, dry_run=run.dry_run).refuse_widening(planned)
             limits = () if job.verb.about_cluster else found
             zone = self._top.text("time_zone")
             work = job.verb.work(Inputs(settings, run, limits=limits, time_zone=zone, job=job.name))
