@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from hasteward.domain.contents import holds, probes
+from hasteward.domain.contents import databases_in, holds, probes
 from hasteward.domain.manifest import MAX_PARTS, Manifest, Section
 
 SHOP: dict[str, Any] = {"databases": {"shop": {}}}
@@ -24,6 +24,9 @@ SHOP: dict[str, Any] = {"databases": {"shop": {}}}
         ({"databases": {"shop": {"counts": {"tables": 0}}}}, [], "orders", False),
         (SHOP, ["table public.orders"], "orders", True),
         (SHOP, ["table public.Orders"], 'public."Orders"', True),
+        (SHOP, ['table public."Orders"'], "Orders", True),
+        (SHOP, ["table public.old.orders"], "orders", False),
+        ({"databases": ["shop"]}, ["table public.orders"], "orders", True),
         (SHOP, ["view public.orders"], "orders", False),
         (SHOP, [], "orders", None),
         (SHOP, ["table public.other"] * MAX_PARTS, "orders", None),
@@ -50,3 +53,24 @@ def test_the_last_part_has_no_size_if_the_manifest_is_full(others: int, last: di
     manifest = Manifest("", "", "", "", "", "", "", "", 10, (first, second), "", "", "", "", "")
 
     assert (manifest.part_sizes("second"), manifest.part_sizes("third")) == ({"a": 4, **last}, {})
+
+
+def test_only_the_four_largest_losses_of_size_are_read() -> None:
+    sizes = [5] * 33
+    sizes[17:27] = [6, 5, 50, 5, 60, 5, 70, 5, 80, 5]
+
+    assert probes(sizes) == [1, 2, 4, 8, 16, 19, 21, 23, 25, 32]
+
+
+@pytest.mark.parametrize(
+    ("catalog", "expected"),
+    [
+        (SHOP, {"shop"}),
+        ({"schemas": ["api", "shop"]}, {"api", "shop"}),
+        ({"databases": {}}, set()),
+        ({"databases": 2}, None),
+        ({}, None),
+    ],
+)
+def test_a_catalog_names_databases_or_schemas(catalog: dict[str, Any], expected: set[str] | None) -> None:
+    assert databases_in(catalog) == expected

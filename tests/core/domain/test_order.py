@@ -10,7 +10,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from hasteward.builtin.prune.rules import decide
-from hasteward.domain.order import follows_tag
+from hasteward.domain.order import SKEW, follows_tag
 from hasteward.domain.retention_policy import Policy
 from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotTags, entries, manifest_path
 
@@ -59,6 +59,7 @@ def test_a_tag_names_only_later_backups_of_the_cluster_and_not_too_many() -> Non
     assert follows_tag(history(1, 2, 3, 4), TAGS, "p", at(2)) == "run3&run4"
     assert follows_tag(many, TAGS, "other", at(2)) == "none"
     assert follows_tag(many, TAGS, "p", at(2)) == ""
+    assert len(follows_tag(many[:5000], TAGS, "p", at(2)).split("&")) == 5000
 
 
 @pytest.mark.parametrize("now", [-400, 2.5, 365, 900])
@@ -82,3 +83,15 @@ def test_a_jump_of_the_clock_is_believed_after_a_week() -> None:
 
 def test_monthly_backups_are_no_jumps() -> None:
     assert kept(history(0, 28, 59), Policy(1, 0, 0, 0), 59) == [59]
+
+
+def test_a_tag_does_not_name_a_snapshot_without_a_run() -> None:
+    without_run = Snapshot("s", at(9), "p", TAGS, "t")
+
+    assert follows_tag([without_run, *history(3)], replace(TAGS, run="new"), "p", at(2)) == "run3"
+
+
+def test_a_date_within_the_usual_skew_of_clocks_is_believed() -> None:
+    newest, _ = entries(history(1, 2, recorded=False), at(2) - SKEW)
+
+    assert newest.snapshot.id == "2"

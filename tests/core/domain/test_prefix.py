@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward.domain.prefix import command_line, host_name, place_name, stays_here
+from hasteward.domain.prefix import command_line, host_name, is_this_machine, place_name, stays_here
 
 
 @pytest.mark.parametrize(
@@ -57,3 +57,17 @@ def test_only_ssh_and_exec_lead_away_from_this_machine() -> None:
 def test_only_ssh_needs_quoted_words() -> None:
     assert command_line(["sudo"], ["a b"]) == ["sudo", "a b"]
     assert command_line(["/bin/ssh", "db"], ["a b"]) == ["/bin/ssh", "db", "'a b'"]
+
+
+@pytest.mark.parametrize(
+    ("prefix", "expected"),
+    [
+        ("", True),
+        ("sudo -u dba", True),
+        ("sudo docker compose exec -T db", True),
+        ("docker -H ssh://db1 exec -i db", False),
+        ("ssh db1 docker exec -i db", False),
+    ],
+)
+def test_only_sudo_and_local_containers_surely_lead_to_this_machine(prefix: str, expected: bool) -> None:
+    assert is_this_machine(prefix.split()) is expected

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 import pytest
 
+from hasteward.domain.capability import DumpLayout
 from hasteward.domain.selection import WHOLE, Selection
-from hasteward.domain.tags import selection_of, selection_tag, text_tag
+from hasteward.domain.tags import selection_of, selection_tag, tag_text, text_tag
 
 
 def test_any_name_survives_the_tag() -> None:
@@ -46,3 +47,15 @@ def test_databases_that_are_asked_for_replace_those_of_the_selection() -> None:
 
 def test_a_text_becomes_a_tag_without_a_comma_even_if_it_is_not_unicode() -> None:
     assert text_tag(" */5 1,2 \udcff ") == "*/5 1%2C2 %3F"
+
+
+def test_a_text_is_read_back_from_its_tag() -> None:
+    assert tag_text(text_tag("1,2 at 100%")) == "1,2 at 100%"
+
+
+def test_the_tag_of_a_backup_joins_the_selections_of_the_layout_and_of_the_user() -> None:
+    layout = DumpLayout("dump", "toy-1", selection=("/srv",), excluded=("cache",))
+
+    tag = layout.tag(Selection(databases=("shop",), exclude_table_data=("log",)))
+
+    assert selection_of(tag) == ("!cache", "!rows:log", "/srv", "database:shop")

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -53,8 +54,10 @@ def test_growth_is_what_the_next_backups_usually_add(snapshots: list[Snapshot], 
         ),
         (Space(GIB, 0), 0, "0 B of 1.0 GiB free, and the next backups need about 1.0 MiB"),
         (Space(2 * GIB, GIB), 5 * GIB, ""),
+        (Space(2 * GIB + 1, GIB), 5 * GIB, ""),
         (Space(3 * GIB, GIB), 5 * GIB, "1.0 GiB of 3.0 GiB free, and the next backups need about 5.0 GiB"),
         (Space(GIB, GIB, 74), 159 * MIB, ""),
+        (Space(GIB, GIB, 74), 160 * MIB, ""),
         (Space(GIB, GIB, 73), 159 * MIB, "73 inodes free"),
         (Space(GIB, GIB, 0), 0, "0 inodes free"),
     ],
@@ -67,3 +70,10 @@ def test_it_is_full_without_a_byte_or_an_inode() -> None:
     spaces = Space(9, 0, 1), Space(9, 1, 0), Space(9, 1, 1), Space(9, 1)
 
     assert [space.is_full for space in spaces] == [True, True, False, False]
+
+
+def test_of_two_backups_with_the_same_time_the_one_made_earlier_is_the_first() -> None:
+    (first,) = series(900, hours=0)
+    second = replace(first, stored=10, made=NOW + timedelta(seconds=1))
+
+    assert expected_growth([second, first], NOW) == 30

@@ -15,6 +15,7 @@ from hasteward.domain.errors import (
     Refused,
 )
 from hasteward.domain.manifest import Manifest, Section
+from hasteward.domain.plan import outdated
 from hasteward.domain.reading import Absent, Known, Reading, Unread
 from hasteward.domain.report import Assessment, Authority, Health, TriageReport
 from hasteward.domain.snapshot import Snapshot, SnapshotTags
@@ -136,3 +137,14 @@ def test_a_layout_reads_its_stream_and_its_tree() -> None:
 
     assert [layout.reads(one) for one in ("tar", "tree", "sql")] == [True, True, False]
     assert not DumpLayout("dump.sql", "sql").reads("")
+
+
+def test_the_repr_of_an_error_has_its_message() -> None:
+    assert repr(Refused("box-2 is the primary")) == "Refused('box-2 is the primary')"
+
+
+def test_an_outdated_plan_is_refused_with_the_advice_to_plan_again() -> None:
+    error = outdated("shop was restored")
+
+    assert error.message == "shop was restored since this plan was made; this run has changed no data"
+    assert (error.code, error.hint) == ("plan.outdated", "run the same command again, and read its new plan")

@@ -10,6 +10,7 @@ import pytest
 
 from hasteward.builtin.operator.policies.promised import gaps, promises
 from hasteward.builtin.operator.policies.rules import ClusterPolicy, Maintenance, Method, PolicyGap
+from hasteward.domain.gaps import BackupGap
 from hasteward.scheduling.promise import Breach, Promise, PromiseRecord, TaskKind, judge
 from hasteward.scheduling.schedule import Schedule
 
@@ -109,6 +110,17 @@ def test_a_breach_names_the_task_and_where_it_writes(promise: Promise, repositor
     breach = judge(promise, PromiseRecord(DUE, error="e", obstacle="why"), at(12))
 
     assert breach == Breach(promise.kind, repository, DUE, "e", f"no {text} {SINCE}: why")
+
+
+def test_a_success_clears_the_advice_of_a_failure_but_neither_gaps_nor_baseline() -> None:
+    gaps = (BackupGap("a1", "dump.rights", "shop", "shop cannot be read", DUE),)
+    record = PromiseRecord(DUE, gaps=gaps, baseline="shop")
+
+    failed = record.after_failure(at(1), "dump.failed", "no answer", hint="start it")
+    succeeded = failed.after_success(at(2), 5, at(60))
+
+    assert failed.hint == "start it"
+    assert (succeeded.hint, succeeded.gaps, succeeded.baseline) == ("", gaps, "shop")
 
 
 def test_a_task_that_is_not_due_is_never_overdue() -> None:

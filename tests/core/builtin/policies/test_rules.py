@@ -20,6 +20,7 @@ from hasteward.builtin.operator.policies.rules import (
     PolicySpec,
     belongs_to,
     cluster_policy,
+    is_uncovered,
     lost_policy,
 )
 from hasteward.domain.retention_policy import Policy as Retention
@@ -384,6 +385,36 @@ def test_a_cluster_whose_policy_annotation_is_gone_keeps_all_backups_and_has_a_g
     assert lost_policy({f"{PREFIX}suspend": "true"}) == replace(lost, suspended=True)
     assert lost_policy({f"{PREFIX}mode": "disabled"}) == replace(lost, mode=Mode.DISABLED)
     assert lost_policy({f"{PREFIX}exclude": "true"}) is None
+
+
+@pytest.mark.parametrize(
+    ("annotations", "uncovered"),
+    [
+        ({}, True),
+        ({"exclude": "false"}, True),
+        ({"exclude": "true"}, False),
+        ({"policy": "daily"}, False),
+        ({"managed": "true"}, False),
+    ],
+)
+def test_a_cluster_is_uncovered_if_nobody_has_decided_about_it(
+    annotations: dict[str, str], uncovered: bool
+) -> None:
+    assert is_uncovered({PREFIX + name: text for name, text in annotations.items()}) is uncovered
+
+
+def test_an_annotation_accepts_gaps_also_after_the_policy_is_lost() -> None:
+    lost = lost_policy({f"{PREFIX}accept-gaps": "0123abcd"})
+
+    assert read(accept_gaps="0123abcd, 4567cdef,") == replace(PLAIN, accepted=("0123abcd", "4567cdef"))
+    assert lost is not None
+    assert lost.accepted == ("0123abcd",)
+
+
+def test_a_word_that_is_no_id_of_a_gap_is_reported() -> None:
+    assert told(read(accept_gaps="all")) == (
+        "annotation accept-gaps: 'all' is not a list of the ids of gaps; `hasteward get status` prints them",
+    )
 
 
 def test_annotations_select_databases_and_rows() -> None:
