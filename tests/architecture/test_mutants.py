@@ -5,6 +5,8 @@ The few that no test can notice are listed in surviving_mutants.txt, each with t
 nothing that anybody could see. A new survivor fails this test, and so does one that is listed and gone.
 
 The rest of the engines' `analyse` and `plan` has thousands of mutants and slower tests, so it is sampled.
+
+Each module is a test case: ``pytest tests/architecture/test_mutants.py -k domain.gaps``.
 """
 
 from __future__ import annotations
@@ -13,28 +15,34 @@ import re
 import shutil
 import subprocess
 import sys
+from contextlib import chdir
+from dataclasses import dataclass
 from fnmatch import fnmatch
 from pathlib import Path
 
 import pytest
-import sweeps
 from contracts import CORE, ENGINES, PROJECT, ROOT, SOURCES, files_of
 
-pytestmark = [pytest.mark.long, pytest.mark.timeout(3000)]
+pytestmark = pytest.mark.timeout(3000)
 
 LIST = Path(__file__).with_name("surviving_mutants.txt")
 #: files without a function have no mutants
-FILES = [file for file in CORE if "def " in file.read_text(encoding="utf-8")]
-#: in tests/core: quick tests beside the code, and with them builtin/FEATURE/test_NAME.py of a module there
-TESTS = (
-    "domain",
-    "streams/test_argv.py",
-    "streams/test_parts.py",
-    "streams/test_proof.py",
-    "builtin/prune/test_histories.py",
-    *(f"builtin/policies/test_{name}.py" for name in ("promise", "rules", "schedule")),
-    *(f"builtin/{file.parent.name}/test_{file.name}" for file in FILES if file.match("builtin/*/*")),
-)
+MUTATED_CORE = [file for file in CORE if "def " in file.read_text(encoding="utf-8")]
+#: The tests of core's modules, in tests/core. Those of any other module PATH/NAME.py are PATH/test_NAME.py.
+TESTS = {
+    "domain.*": ["domain"],
+    "streams.proof": ["streams/test_proof.py", "streams/test_parts.py", "streams/test_divided.py"],
+    "streams.wrapper": ["streams/test_argv.py"],
+    "builtin.prune.rules": ["builtin/prune/test_rules.py", "builtin/prune/test_histories.py"],
+    "builtin.operator.policies.rules": ["builtin/policies/test_rules.py"],
+    "builtin.operator.policies.promised": [
+        "builtin/policies/test_promise.py",
+        "builtin/policies/test_rules.py",
+    ],
+    "scheduling.promise": ["builtin/policies/test_promise.py"],
+    "scheduling.schedule": ["builtin/policies/test_schedule.py"],
+    "scheduling.verdict": ["builtin/status/test_verdict.py", "builtin/status/test_reasons.py"],
+}
 #: The modules of `analyse` that decide whose data is newest. Their tests are in tests/engines/ENGINE/analyse.
 NEWEST = {
     "cnpg": "authority promotion",
@@ -45,6 +53,9 @@ NEWEST = {
 SAMPLE = "*__mutmut_10"
 #: the share of that sample that may survive; lower it as tests are added
 TOLERATED = 0.3
+#: how many new survivors a failure prints as a diff
+SHOWN = 10
+#: pytest starts once for each mutant, so it loads no plugins and explains no failures
 CONFIG = """
 [tool.mutmut]
 source_paths = ["src"]
@@ -55,20 +66,46 @@ pytest_add_cli_args_test_selection = {tests}
 use_git_change_detection = false
 
 [tool.pytest.ini_options]
-addopts = ["--import-mode=importlib"]
+addopts = ["--import-mode=importlib", "--disable-plugin-autoload", "--assert=plain"]
 pythonpath = {pythonpath}
 """
-#: the same examples for every mutant, however slow the machine is at the moment
+#: The same examples for every mutant, however slow the machine is. A failing example is not shrunk.
 CONFTEST = """
-from hypothesis import HealthCheck, settings
+from hypothesis import HealthCheck, Phase, settings
 
-settings.register_profile("mutants", derandomize=True, deadline=None, suppress_health_check=list(HealthCheck))
+settings.register_profile(
+    "mutants",
+    derandomize=True,
+    deadline=None,
+    suppress_health_check=list(HealthCheck),
+    phases=[Phase.explicit, Phase.generate],
+    report_multiple_bugs=False,
+)
 settings.load_profile("mutants")
 """
 
 
+@dataclass(frozen=True)
+class Outcome:
+    tried: int
+    survivors: set[str]
+
+
 def in_source(file: Path) -> Path:
     return next(file.relative_to(source) for source in SOURCES if file.is_relative_to(source))
+
+
+def module_name(file: Path) -> str:
+    return ".".join(in_source(file).with_suffix("").parts).removesuffix(".__init__")
+
+
+def selected_tests(file: Path) -> list[str]:
+    """Return the paths of the tests that must notice the mutants of a module of core."""
+    for pattern, paths in TESTS.items():
+        if fnmatch(module_name(file), f"hasteward.{pattern}"):
+            return [f"tests/core/{path}" for path in paths]
+    folder = in_source(file).parent.relative_to("hasteward")
+    return [f"tests/core/{folder}/test_{file.name}"]
 
 
 def workshop(folder: Path, files: list[Path], tests: list[str], marks: str = "not long") -> None:
@@ -87,52 +124,89 @@ def workshop(folder: Path, files: list[Path], tests: list[str], marks: str = "no
     (folder / "pyproject.toml").write_text(config)
 
 
-def survivors(folder: Path, *only: str) -> tuple[set[str], int]:
-    """The mutants that no test noticed, and how many were tried. One that runs for ever is noticed."""
+def has_mutants(folder: Path, file: Path) -> bool:
+    """mutmut changes neither properties nor f-strings, and fails if it finds nothing to change."""
+    with chdir(folder):  # mutmut reads its settings from there
+        from mutmut.mutation.file_mutation import create_mutations
 
-    def mutmut(*arguments: str) -> str:
-        command = [sys.executable, "-m", "mutmut", *arguments]
-        ran = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
-        assert ran.returncode == 0, ran.stdout[-3000:] + ran.stderr[-3000:]
-        return ran.stdout
-
-    mutmut("run", "--max-children", "2", *only)
-    ended = re.findall(r"^\s*(hasteward\S+): (.+)$", mutmut("results", "--all", "true"), re.MULTILINE)
-    tried = {name: how for name, how in ended if all(fnmatch(name, pattern) for pattern in only)}
-    return {name for name, how in tried.items() if how not in {"killed", "timeout"}}, len(tried)
+        _, mutations, *_ = create_mutations(str(file), file.read_text(encoding="utf-8"))
+    return any(mutation.contained_by_top_level_function for mutation in mutations)
 
 
-def listed(files: list[Path]) -> set[str]:
-    modules = {".".join(in_source(file).with_suffix("").parts).removesuffix(".__init__") for file in files}
+def mutmut(folder: Path, *arguments: str) -> str:
+    command = [sys.executable, "-m", "mutmut", *arguments]
+    ran = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
+    assert ran.returncode == 0, ran.stdout[-3000:] + ran.stderr[-3000:]
+    return ran.stdout
+
+
+def try_mutants(folder: Path, pattern: str = "*") -> Outcome:
+    """Run the tests on each mutant whose name matches. A mutant that runs for ever counts as noticed."""
+    mutmut(folder, "run", "--max-children", "1", pattern)
+    report = mutmut(folder, "results", "--all", "true")
+    results = re.findall(r"^\s*(hasteward\S+): (.+)$", report, re.MULTILINE)
+    tried = {name: result for name, result in results if fnmatch(name, pattern)}
+    assert tried, report
+    survivors = {name for name, result in tried.items() if result not in {"killed", "timeout"}}
+    return Outcome(len(tried), survivors)
+
+
+def listed_mutants() -> set[str]:
     lines = LIST.read_text(encoding="utf-8").splitlines()
-    names = {line.split()[0] for line in lines if line.strip() and not line.startswith("#")}
-    return {name for name in names if name.rpartition(".")[0] in modules}
+    return {line.split()[0] for line in lines if line.strip() and not line.startswith("#")}
+
+
+def assert_only_listed_mutants_survive(folder: Path, file: Path) -> None:
+    survivors = try_mutants(folder).survivors if has_mutants(folder, file) else set()
+    listed = {name for name in listed_mutants() if name.rpartition(".")[0] == module_name(file)}
+
+    new = sorted(survivors - listed)
+    diffs = "".join(mutmut(folder, "show", name) for name in new[:SHOWN])
+    assert not new, f"{diffs}`mutmut show NAME` in {folder} prints each of {new}"
+    assert not listed - survivors, f"remove from {LIST.name}: {sorted(listed - survivors)}"
 
 
 def deciding(engine: str) -> list[Path]:
     return files_of(*(f"hasteward_{engine}.analyse.{name}" for name in NEWEST.get(engine, "").split()))
 
 
-def test_every_mutant_of_core_is_noticed_or_justified(tmp_path: Path) -> None:
-    files = sweeps.dice().sample(FILES, sweeps.size(4, len(FILES)))
-    workshop(tmp_path, files, [f"tests/core/{name}" for name in TESTS])
+def test_every_pure_module_of_core_has_tests_for_its_mutants() -> None:
+    paths = {path for file in MUTATED_CORE for path in selected_tests(file)}
 
-    assert survivors(tmp_path)[0] == listed(files), files
+    assert [path for path in paths if not (ROOT / path).exists()] == [], "add the file, or a line to TESTS"
 
 
+def test_every_listed_mutant_belongs_to_a_module_that_is_mutated() -> None:
+    files = MUTATED_CORE + [file for engine in NEWEST for file in deciding(engine)]
+    modules = {module_name(file) for file in files}
+
+    assert [name for name in listed_mutants() if name.rpartition(".")[0] not in modules] == []
+
+
+@pytest.mark.long
+@pytest.mark.sweep(8)
+@pytest.mark.parametrize("file", MUTATED_CORE, ids=module_name)
+def test_every_mutant_of_core_is_noticed_or_justified(tmp_path: Path, file: Path) -> None:
+    workshop(tmp_path, [file], selected_tests(file))
+
+    assert_only_listed_mutants_survive(tmp_path, file)
+
+
+@pytest.mark.long
 @pytest.mark.sweep(3)
 @pytest.mark.parametrize(
-    ("engine", "module"), [(one, name) for one in NEWEST for name in NEWEST[one].split()]
+    ("engine", "file"),
+    [pytest.param(engine, file, id=module_name(file)) for engine in NEWEST for file in deciding(engine)],
 )
 def test_every_mutant_that_decides_whose_data_is_newest_is_noticed_or_justified(
-    tmp_path: Path, engine: str, module: str
+    tmp_path: Path, engine: str, file: Path
 ) -> None:
-    files = files_of(f"hasteward_{engine}.analyse.{module}")
-    workshop(tmp_path, files, [f"tests/engines/{engine}/analyse"])
+    workshop(tmp_path, [file], [f"tests/engines/{engine}/analyse"])
 
-    assert survivors(tmp_path)[0] == listed(files)
+    assert_only_listed_mutants_survive(tmp_path, file)
 
 
+@pytest.mark.long
 @pytest.mark.sweep(1)
 @pytest.mark.parametrize("engine", ENGINES)
 def test_most_other_mutants_of_an_engine_are_noticed(tmp_path: Path, engine: str) -> None:
@@ -146,8 +220,8 @@ def test_most_other_mutants_of_an_engine_are_noticed(tmp_path: Path, engine: str
         "not long and not wide and not servers",
     )
 
-    unnoticed, tried = survivors(tmp_path, SAMPLE)
+    outcome = try_mutants(tmp_path, SAMPLE)
 
-    assert len(unnoticed) < TOLERATED * tried, (
-        f"`mutmut show NAME` in {tmp_path} prints each of {sorted(unnoticed)}"
+    assert len(outcome.survivors) < TOLERATED * outcome.tried, (
+        f"`mutmut show NAME` in {tmp_path} prints each of {sorted(outcome.survivors)}"
     )
