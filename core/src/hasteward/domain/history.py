@@ -72,7 +72,7 @@ def _going_on(found: Sequence[SnapshotEntry]) -> Iterator[list[SnapshotEntry]]:
         if entry.proven and entry.snapshot.tags.type == SnapshotType.BACKUP:
             named[entry.snapshot.tags.engine, entry.snapshot.path].append(entry)
     for own in chain.from_iterable(map(_namesakes, named.values())):
-        yield from (series for series in by_selection(own).values() if not _has_ended(series, own))
+        yield from (series for series in by_selection(own).values() if not has_ended(series, own))
 
 
 def _namesakes(backups: Sequence[SnapshotEntry]) -> Iterator[list[SnapshotEntry]]:
@@ -82,7 +82,7 @@ def _namesakes(backups: Sequence[SnapshotEntry]) -> Iterator[list[SnapshotEntry]
         backups = [entry for entry in backups if entry.snapshot.tags.identity not in seen]
 
 
-def _has_ended(series: Sequence[SnapshotEntry], own: Sequence[SnapshotEntry]) -> bool:
+def has_ended(series: Sequence[SnapshotEntry], own: Sequence[SnapshotEntry]) -> bool:
     """Whether jobs made it, and since its last backup all of them have gone on with other selections."""
     jobs = {entry.snapshot.tags.schedule_name for entry in series} - {""}
     return bool(jobs) and jobs <= {entry.snapshot.tags.schedule_name for entry in own[: own.index(series[0])]}

@@ -23,6 +23,7 @@ from hasteward.domain.snapshot import (
 from hasteward.domain.tags import selection_tag
 from hasteward.pipelines.dropped import OLDER, dated, history_of, with_required
 from hasteward.pipelines.manifests import read_manifest
+from hasteward.pipelines.narrowed import holds_databases, no_longer_saved
 from hasteward.ports.repository import Repository
 
 LATEST = "latest"
@@ -94,7 +95,7 @@ def find(
     entry = _instead_of(entry, best, wanted, tell) if entry.damaged else entry
     if wanted[0].required:
         entry = with_required(repository, history_of(entry, whole, wanted), wanted[0], now, tell)
-    _tell_partial(entry.snapshot, whole, wanted, tell)
+    _tell_partial(entry.snapshot, whole, wanted, tell, now)
     matching = [other for other in found if newest_proven([other], *wanted)]
     for warning in _doubts(entry, matching, wanted[0].selected, now):
         tell(warning)
@@ -189,21 +190,22 @@ def _doubts(
 
 
 def _most_complete(found: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter]) -> list[SnapshotEntry]:
-    """Of each cluster, the backups that hold all that is wanted; else those with the wanted databases; else
-    all. A better backup of a namesake does not count.
+    """Of each cluster, the backups that hold all that is wanted and still backed up; else those with the
+    wanted databases; else all. A better backup of a namesake does not count.
     """
+    usable: dict[str, list[SnapshotEntry]] = defaultdict(list)
+    for entry in found:
+        if not entry.damaged and newest_proven([entry], *wanted):
+            usable[entry.snapshot.tags.identity].append(entry)
+    given_up = {identity: no_longer_saved(backups, wanted[0]) for identity, backups in usable.items()}
 
-    def rank(snapshot: Snapshot) -> tuple[bool, bool]:
-        held = Selection.of(snapshot.selection)
-        return not wanted[0].misses(snapshot), all(map(held.holds, wanted[0].selected.databases))
+    def rank(entry: SnapshotEntry) -> tuple[bool, bool]:
+        snapshot = entry.snapshot
+        missing = set(wanted[0].misses(snapshot)) - given_up.get(snapshot.tags.identity, set())
+        return not missing, holds_databases(snapshot, wanted[0])
 
-    ranks = {one.snapshot.id: rank(one.snapshot) for one in found}
-    best: dict[str, tuple[bool, bool]] = defaultdict(lambda: (False, False))
-    for one in found:
-        if not one.damaged and newest_proven([one], *wanted):
-            identity = one.snapshot.tags.identity
-            best[identity] = max(best[identity], ranks[one.snapshot.id])
-    return [one for one in found if ranks[one.snapshot.id] >= best[one.snapshot.tags.identity]]
+    best = {identity: max(map(rank, backups)) for identity, backups in usable.items()}
+    return [entry for entry in found if rank(entry) >= best.get(entry.snapshot.tags.identity, (False, False))]
 
 
 def _tell_partial(
@@ -211,14 +213,19 @@ def _tell_partial(
     found: Sequence[SnapshotEntry],
     wanted: Sequence[SnapshotFilter],
     tell: Callable[[Event], None],
+    now: datetime | None,
 ) -> None:
     """Warn if the newest backup of the cluster leaves out something that is wanted."""
-    own = newest_proven((one for one in found if one.snapshot.tags.identity == taken.tags.identity), *wanted)
-    newest = own.snapshot if own else taken
+    own = [entry for entry in found if entry.snapshot.tags.identity == taken.tags.identity]
+    last = newest_proven(own, *wanted)
+    newest = last.snapshot if last else taken
     if missing := wanted[0].misses(newest):
         text = f"the newest backup, {newest.short_id}, leaves out {', '.join(missing)}"
+        complete = (entry for entry in own if not entry.damaged and not wanted[0].misses(entry.snapshot))
         if newest.id != taken.id:
-            text += f", so an older one is used: {dated(taken)}"
+            text += f", so an older one is used: {dated(taken, now)}"
+        elif older := newest_proven(complete, *wanted):
+            text += f"; for the last one that does not, give --snapshot {dated(older.snapshot, now)}"
         tell(Warned("snapshot.partial", text))
 
 
