@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import subprocess
 from dataclasses import replace
 from pathlib import Path
 
@@ -13,7 +14,9 @@ from standalone_kit import CLUSTER, Steward, engine, of_directory
 from hasteward import InvalidInput, Refused
 from hasteward.pipelines.backup import BackupOptions, backup
 from hasteward_standalone.collect import fstab
-from hasteward_standalone.collect.owners import differences, named
+from hasteward_standalone.collect.new_host import is_system_directory
+from hasteward_standalone.collect.owners import ChangedOwner, changed_owners, named
+from hasteward_standalone.restore.ownership import Ownership
 
 
 def back_up(keeper: Steward, host: str) -> str:
@@ -74,9 +77,44 @@ def test_the_backup_of_a_default_page_is_not_taken_silently(page: Path, tmp_path
 
 def test_only_owners_whose_number_means_somebody_else_are_named() -> None:
     assert named({(0, 3_999_999)}) == {"user": {"root": 0}, "group": {}}
-    assert list(differences({"user": {"root": 0}, "group": {"shop": 0}})) == [
+    changed = changed_owners({"user": {"root": 0}, "group": {"shop": 0}})
+    assert list(Ownership(changed).notes(["/srv"], were_empty=True)) == [
         (
-            "the files of group shop keep the id 0, which is root here: once shop exists, run"
-            " chown -hR --from=:0 :shop DIRECTORY"
+            "the files of group shop keep the id 0, which is root here: to change that, create shop and"
+            " restore with --ownership-by-name"
         )
     ]
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root changes owners")
+def test_the_suggested_chown_keeps_swapped_owners_apart(tmp_path: Path) -> None:
+    swap = [("shop", 5001, 5002), ("wiki", 5002, 5001)]
+    ownership = Ownership([ChangedOwner(kind, *owner) for kind in ("user", "group") for owner in swap])
+    for name, saved_id, _ in swap:
+        (tmp_path / name).touch()
+        os.chown(tmp_path / name, saved_id, saved_id)
+
+    *_, advice = ownership.notes([str(tmp_path)], were_empty=True)
+    subprocess.run(["sh", "-c", advice.partition(": ")[2]], check=True)
+
+    owners = {path.name: (path.stat().st_uid, path.stat().st_gid) for path in tmp_path.iterdir()}
+    assert owners == {"shop": (5002, 5002), "wiki": (5001, 5001)}
+    assert "chown" not in str(list(ownership.notes(["/srv"], were_empty=False)))
+
+
+def test_a_restore_refuses_what_the_snapshot_cannot_give(page: Path, tmp_path: Path) -> None:
+    keeper = of_directory(page.parent, tmp_path / "locks")
+    keeper.backup()
+
+    with pytest.raises(InvalidInput, match="this snapshot has only their ids"):
+        keeper.restore(ownership_by_name=True)
+    with pytest.raises(InvalidInput, match="is not inside"):
+        keeper.restore(exclude_path=("/misspelt/uploads",))
+
+
+def test_system_directories_are_told_from_data(tmp_path: Path) -> None:
+    (tmp_path / "link").symlink_to("/etc")
+    system = ["/etc", "/etc/ssh", "/root", "/home", "/usr/local", "/var", "/var/lib", f"{tmp_path}/link"]
+    data = ["/srv/www", "/etcetera", "/var/lib/gitea", "/usr/share/nginx", "/var/lib/docker/volumes"]
+
+    assert list(filter(is_system_directory, system + data)) == system

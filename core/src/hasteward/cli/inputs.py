@@ -193,7 +193,7 @@ class Inputs:
             self.via,
             chosen.options(),
             Tuning(**seconds, parallel=sessions or 0),
-            self.flags(),
+            self._flags((), for_any_command=True),
             self.time_zone,
             self._own_paths() if self.via else (),
         )
@@ -217,13 +217,18 @@ class Inputs:
 
     def flags(self, *also: str) -> tuple[str, ...]:
         """The flags of this run that lead to the cluster, and those for the settings in `also`."""
-        return tuple(
-            word
-            for one in self.settings.all()
-            if one.setting.engine or one.setting.name in {*_PLACE, *also}
-            if one.origin.is_particular and not one.setting.secret
-            for word in flags(one)
-        )
+        return self._flags(also, for_any_command=False)
+
+    def _flags(self, also: tuple[str, ...], *, for_any_command: bool) -> tuple[str, ...]:
+        words = []
+        for given in self.settings.all():
+            setting = given.setting
+            if for_any_command and len(setting.verbs) == 1:
+                continue  # other commands would reject it
+            is_wanted = setting.engine or setting.name in {*_PLACE, *also}
+            if is_wanted and given.origin.is_particular and not setting.secret:
+                words += flags(given)
+        return tuple(words)
 
     def selection(self) -> Selection:
         """What the settings select of a cluster."""

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import TYPE_CHECKING
@@ -132,7 +132,8 @@ class EngineInfo:
     systemd units of its servers, which the timer waits for at boot. `kind` is what people call its clusters
     (``PostgreSQL``), or a function that tells it from the options, or else from the format of a backup.
     `options_of` reverses the hook `layout`, so that a snapshot's id stands for the options that it was made
-    with.
+    with. `new_host_restores` gets the table and the last backup of a cluster of a lost host. It returns the
+    engine's options for each restore that ``config init`` prints; by default there is one, without options.
     """
 
     name: str
@@ -153,6 +154,7 @@ class EngineInfo:
     kind: str | Callable[[Mapping[str, Value], str], str] = ""
     remote: Callable[[Mapping[str, Value]], bool] | None = None
     options_of: Callable[[DumpLayout], Mapping[str, Value]] | None = None
+    new_host_restores: Callable[[Mapping[str, Value], Manifest], Sequence[Mapping[str, Value]]] | None = None
 
     def capability(self, wanted: Capability) -> Supported | Unsupported:
         """What is declared for `wanted`. When core loads an engine, it adds what follows from the hooks."""

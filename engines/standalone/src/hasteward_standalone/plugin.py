@@ -75,6 +75,12 @@ _NO_OPERATOR = (
 )
 
 
+def _new_host_restores(settings: Mapping[str, Value], manifest: Manifest) -> list[dict[str, Value]]:
+    from hasteward_standalone.collect.new_host import restores
+
+    return restores(settings, manifest)
+
+
 class StandaloneEngine(EngineSpec):
     """The engine for databases and directories without an operator."""
 
@@ -107,6 +113,7 @@ class StandaloneEngine(EngineSpec):
             local=is_local,
             options_of=options_of,
             remote=is_remote,
+            new_host_restores=_new_host_restores,
             selections={LAYOUTS[DbType.FILES].format: saved_folders},
         )
 

@@ -195,6 +195,15 @@ OPTIONS = (
         verbs=("restore", "undo", "get kept", "discard"),
     ),
     OptionSpec(
+        "ownership_by_name",
+        "Give restored files to the users and groups of the same names, instead of the same numeric ids.",
+        Kind.BOOLEAN,
+        default=False,
+        in_file=False,
+        in_environment=False,
+        verbs=("restore",),
+    ),
+    OptionSpec(
         "into",
         "Restore the files into this directory, instead of where they were.",
         metavar="DIR",

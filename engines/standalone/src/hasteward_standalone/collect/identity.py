@@ -25,7 +25,7 @@ SET = "statefulset-uid"
 
 def identify(context: EngineContext, cluster: ClusterRef) -> Identity | None:
     """Read the identifiers. None for directories and MongoDB, which have none."""
-    wanted = choice(context.options)
+    wanted = choice(context.options, some_paths=True)
     if wanted.db_type in {DbType.FILES, DbType.MONGO}:
         return None
     where, context = place(context, cluster, wanted), short(context)

@@ -82,6 +82,7 @@ def local_files(
                     status = entry.stat(follow_symlinks=False)
                 except OSError:
                     continue
+                outline.owners.add((status.st_uid, status.st_gid))
                 if stat.S_ISDIR(status.st_mode):
                     waiting.append(f"{path}/")
                     outline.inodes[entry.path] = f"{status.st_dev}:{status.st_ino}"

@@ -43,6 +43,8 @@ class Outline:
     inodes: dict[str, str] = field(default_factory=dict)
     server_files: set[str] = field(default_factory=set)
     has_empty: bool = False
+    #: the uids and gids of its files, folders and links; only for a directory of this machine
+    owners: set[tuple[int, int]] = field(default_factory=set)
 
 
 def read_outline(

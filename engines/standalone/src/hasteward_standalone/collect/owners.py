@@ -1,37 +1,57 @@
-"""Restored files keep the numbers of their owners, which another machine may have given to other names."""
+"""The names of the owners of files. Another machine may have given their ids to other names."""
 
 from __future__ import annotations
 
 import grp
 import pwd
-from collections.abc import Collection, Iterator, Mapping
+from collections.abc import Collection, Mapping
+from dataclasses import dataclass
 
 #: the key of the catalog for `named`
 OWNERS = "owners"
+#: the kinds of owners
+USER, GROUP = "user", "group"
+
+
+@dataclass(frozen=True, slots=True)
+class ChangedOwner:
+    """A user or group with its id in a backup. `local_id` is None if this machine lacks the name."""
+
+    kind: str
+    name: str
+    saved_id: int
+    local_id: int | None
 
 
 def named(owners: Collection[tuple[int, int]]) -> dict[str, dict[str, int]]:
     """The users and groups of these pairs of numbers, as far as they have names on this machine."""
     return {
-        "user": {name: uid for uid, _ in owners if (name := _name("user", uid))},
-        "group": {name: gid for _, gid in owners if (name := _name("group", gid))},
+        USER: {name: uid for uid, _ in owners if (name := name_of(USER, uid))},
+        GROUP: {name: gid for _, gid in owners if (name := name_of(GROUP, gid))},
     }
 
 
-def differences(saved: Mapping[str, Mapping[str, int]]) -> Iterator[str]:
-    """A line for each of the `named` owners whose number means somebody else on this machine."""
-    for kind, numbers in saved.items():
-        for name, number in sorted(numbers.items()):
-            if (here := _name(kind, number)) != name:
-                mark = ":" if kind == "group" else ""
-                yield (
-                    f"the files of {kind} {name} keep the id {number}, which is {here or 'unused'} here:"
-                    f" once {name} exists, run chown -hR --from={mark}{number} {mark}{name} DIRECTORY"
-                )
+def changed_owners(saved: Mapping[str, Mapping[str, int]]) -> list[ChangedOwner]:
+    """The `named` owners of a backup that have another id on this machine, or do not exist here."""
+    owners = []
+    for kind, ids in saved.items():
+        for name, saved_id in sorted(ids.items()):
+            local_id = _id_of(kind, name)
+            if local_id != saved_id:
+                owners.append(ChangedOwner(kind, name, saved_id, local_id))
+    return owners
 
 
-def _name(kind: str, number: int) -> str:
+def name_of(kind: str, number: int) -> str:
+    """The name of a user or group on this machine; "" if the id is unused."""
     try:
-        return pwd.getpwuid(number).pw_name if kind == "user" else grp.getgrgid(number).gr_name
+        return pwd.getpwuid(number).pw_name if kind == USER else grp.getgrgid(number).gr_name
     except KeyError:
         return ""
+
+
+def _id_of(kind: str, name: str) -> int | None:
+    try:
+        return pwd.getpwnam(name).pw_uid if kind == USER else grp.getgrnam(name).gr_gid
+    except KeyError:
+        return None

@@ -89,7 +89,6 @@ class _Folder:
     #: why its SQLite databases could not be looked for
     unsearched: str = ""
     #: user and group of its files and of itself, if it is on this machine
-    owners: set[tuple[int, int]] = field(default_factory=set)
 
     @property
     def is_empty(self) -> bool:
@@ -169,7 +168,7 @@ def dump(
         found = survey()
         _check_empty(context, where, found, may_be_empty, earlier)
     saving.report(moved)
-    owners = {OWNERS: named({pair for folder in found for pair in folder.owners})} if trees else {}
+    owners = {OWNERS: named({pair for folder in found for pair in folder.outline.owners})} if trees else {}
     return replace(proof, catalog={**proof.catalog, VOLUMES: volumes, **owners})
 
 
@@ -223,12 +222,11 @@ def _nested(context: EngineContext, where: Place, folders: Sequence[_Folder], *,
 
 def _survey_here(context: EngineContext, where: Place, folder: _Folder) -> None:
     candidates, top = [], Path(folder.name).stat()
-    folder.owners.add((top.st_uid, top.st_gid))
+    folder.outline.owners.add((top.st_uid, top.st_gid))
     for path, status in local_files(
         folder.name, folder.exclude, folder.excluded, folder.nested, folder.outline
     ):
         folder.has_files = True
-        folder.owners.add((status.st_uid, status.st_gid))
         folder.size += min(status.st_size, status.st_blocks * _BLOCK) // max(status.st_nlink, 1)
         if sqlite.may_be_database(status.st_size):
             candidates.append(path)

@@ -20,7 +20,7 @@ _HOST = re.compile(r"\w[\w.-]*|(?=.*:.*:)[0-9a-fA-F:.]+|/[^\0\n,]*", re.ASCII)
 _MEMBER = r"(?:\w[\w.-]*|\[[0-9a-fA-F:.]+\])(?::\d{1,5})?"
 _MEMBERS = re.compile(rf"(?:\w[\w.-]*/|(?=.*,)){_MEMBER}(?:,{_MEMBER})*", re.ASCII)
 _PORTS = range(1, 65536)
-_OF_FILES = ("path", "exclude_path", "may_be_empty", "include_path", "into")
+_OF_FILES = ("path", "exclude_path", "may_be_empty", "include_path", "into", "ownership_by_name")
 #: these have no point-in-time recovery
 WITHOUT_LOGS = frozenset({DbType.FILES, DbType.MONGO})
 
@@ -50,6 +50,7 @@ class Choice(BaseModel):
     may_be_empty: tuple[str, ...] = ()
     include_path: tuple[str, ...] = ()
     into: str | None = None
+    ownership_by_name: bool = False
 
     @field_validator("path", "exclude_path", "may_be_empty", "include_path")
     @classmethod
@@ -112,7 +113,6 @@ class Choice(BaseModel):
         for outer, inner in itertools.pairwise(folders):
             if inner.startswith(outer):
                 raise ValueError(f"--path {inner!r} is inside {outer!r}")
-        check_patterns("--exclude-path", self.exclude_path, self.path)
         check_patterns("--include-path", self.include_path, self.path)
 
     @property
@@ -141,12 +141,18 @@ def check_superuser(wanted: Choice, *, as_superuser: bool) -> None:
         )
 
 
-def choice(options: Mapping[str, Value]) -> Choice:
-    """Parse the options. Raises InvalidInput with every error."""
+def choice(options: Mapping[str, Value], *, some_paths: bool = False) -> Choice:
+    """Parse the options. Raises InvalidInput with every error.
+
+    With `some_paths`, ``--path`` may name a part of the cluster, so exclusions are not checked against it.
+    """
     db_type(options)
     given = {name: value for name, value in options.items() if value is not None}
     try:
-        return Choice.model_validate(given)
+        wanted = Choice.model_validate(given)
     except ValidationError as error:
         reasons = "; ".join(str(one["msg"]).removeprefix("Value error, ") for one in error.errors())
         raise InvalidInput(reasons, code="option.invalid") from None
+    if not some_paths:
+        check_patterns("--exclude-path", wanted.exclude_path, wanted.path)
+    return wanted

@@ -14,20 +14,23 @@ from hasteward import (
 from hasteward_standalone.collect import place
 from hasteward_standalone.collect.servers import mongo_client, mysql_server, postgresql_server
 from hasteward_standalone.facts import check_superuser, choice
-from hasteward_standalone.resources import DbType
+from hasteward_standalone.facts.patterns import check_patterns
+from hasteward_standalone.resources import DbType, saved_folders
 
 
 def restore(
     context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: RestoreOptions
 ) -> RestoreOutcome:
     """Find the container, log in, restore beside the live data, and swap."""
-    wanted = choice(context.options)
+    wanted = choice(context.options, some_paths=True)
     check_superuser(wanted, as_superuser=options.as_superuser)
     where = place(context, cluster, wanted)
     match wanted.db_type:
         case DbType.FILES:
             from hasteward_standalone.restore import files
 
+            folders = sorted({*wanted.path, *saved_folders(source.manifest)})
+            check_patterns("--exclude-path", wanted.exclude_path, folders)
             return files.restore(
                 context,
                 cluster,
@@ -37,6 +40,7 @@ def restore(
                 into=wanted.targets,
                 include=wanted.include_path,
                 exclude=wanted.exclude_path,
+                ownership_by_name=wanted.ownership_by_name,
             )
         case DbType.MONGO:
             from hasteward_standalone.restore import mongo

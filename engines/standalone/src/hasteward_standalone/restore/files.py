@@ -37,7 +37,7 @@ from hasteward_sql.formatting import human
 from hasteward_standalone.collect.files import RECORD, ask, change, measure, shown, wiping
 from hasteward_standalone.collect.fstab import unmounted_volume
 from hasteward_standalone.collect.listing import Finder, is_here
-from hasteward_standalone.collect.owners import OWNERS, differences
+from hasteward_standalone.collect.owners import OWNERS
 from hasteward_standalone.collect.saved import EMPTY, Saved
 from hasteward_standalone.collect.search import repository_above
 from hasteward_standalone.collect.tar import GNU, Tar, check_readable, find_tar
@@ -47,6 +47,7 @@ from hasteward_standalone.resources import folder as name_of
 from hasteward_standalone.restore.files_kept import delete, require_unneeded
 from hasteward_standalone.restore.files_site import Site, record_line, store
 from hasteward_standalone.restore.files_swap import Swap, check_rights, recover, swap_all, with_recovery
+from hasteward_standalone.restore.ownership import Ownership
 from hasteward_standalone.restore.stage import Arranged, Stage, Target
 
 _ROOM = 1.1
@@ -70,6 +71,7 @@ def restore(
     into: Mapping[str, str],
     include: Sequence[str] = (),
     exclude: Sequence[str] | None = (),
+    ownership_by_name: bool = False,
 ) -> RestoreOutcome:
     """Check, show the plan, extract beside the live files, compare the digest, move.
 
@@ -78,6 +80,7 @@ def restore(
     """
     saved, tar = Saved(source), find_tar(context, where)
     _check_names(saved, options, list(into))
+    ownership = Ownership.read(saved, where, by_name=ownership_by_name)
     exclude = [] if exclude is None else sorted({*exclude, *source.manifest.excluded})
     site = Site.read(context, where, list(into.values()))
     site.overlap.require_free()
@@ -87,7 +90,7 @@ def restore(
         if wanted.include or not include:
             targets.append(Target(folder, site.folders[path], wanted, site.staying[path]))
     states = {one.path: _check_target(context, where, saved, one, force=options.force) for one in targets}
-    stage, old = Stage(context, where, tar, saved), site.free_name(context.run.job)
+    stage, old = Stage(context, where, tar, saved, ownership), site.free_name(context.run.job)
     work = _Restore(stage, site, targets, states, options, include, exclude, old)
     title = f"restore snapshot {source.snapshot_id[:8]} of {source.manifest.started} into {cluster}, {where}"
     if not context.approve(work.plan(title)):
@@ -126,6 +129,8 @@ class _Restore:
         existing = [target for target in self.targets if target.path not in self.absent]
         steps = [f"extract {path} into {path}/{stage.name}" for path in self.states]
         steps += [f"move the restored files into {path}" for path in self.states]
+        were_empty = set(self.states.values()) <= {"absent", "empty"}
+        were_empty &= not any(traces.kept for traces in site.traces.values())
         notes = (
             *site.notes,
             *(
@@ -134,6 +139,7 @@ class _Restore:
                 if target.path == target.folder and target.path in self.absent
             ),
             *_notes(stage.saved, site.where, stage.tar, self.targets),
+            *stage.ownership.notes(list(self.states), were_empty=were_empty),
             *_notes_on_content(stage.saved, self.targets, self.include, self.exclude),
             *check_rights(
                 stage.context, site.where, [part for target in existing for part in target.parts.parts]
@@ -316,9 +322,7 @@ def _notes(saved: Saved, where: Place, tar: Tar, targets: Sequence[Target]) -> I
         yield from (f"{one} is a separate volume and is restored too" for one in target.parts.volumes)
         for one in target.parts.left:
             yield f"{one} is mounted or closed and cannot be replaced: it is left as it is"
-    if is_here(where) and OWNERS in saved.catalog:
-        yield from differences(saved.catalog[OWNERS])
-    elif is_here(where) and saved.tree:
+    if is_here(where) and saved.tree and OWNERS not in saved.catalog:
         yield "files keep the numeric ids of their owners: on a new host, check them with ls -l"
     if saved.catalog.get("tar") == GNU:
         special = [name_of(one) for one in saved.catalog.get("special") or ()]

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from pathlib import PurePosixPath
+from pathlib import Path, PurePosixPath
 
 from hasteward import EngineContext, InvalidInput, Place, capture, upload
 from hasteward_standalone.collect.files import NEW, NEXT_PATH, PREFIX, WIPE, change, path_lines, wiping
@@ -18,6 +18,7 @@ from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.plan import Wanted, above, parent, replaced, selected, with_sidecar_names
 from hasteward_standalone.resources import folder as name_of
 from hasteward_standalone.restore.files_swap import limit
+from hasteward_standalone.restore.ownership import Ownership
 from hasteward_standalone.restore.spread import spread
 
 #: not with -C, which takes a backslash for an escape
@@ -87,6 +88,7 @@ class Stage:
     where: Place
     tar: Tar
     saved: Saved
+    ownership: Ownership
 
     @property
     def name(self) -> str:
@@ -141,6 +143,8 @@ class Stage:
         self.context.check_lease()
         place, into = self.saved.place(target.folder), f"{target.path}/{self._tree}"
         self.saved.tree.restore_path(place, into, include=target.wanted.extracted.relative)
+        # restic's folder is still closed to other users, so none of them can put a link in the way
+        self.ownership.apply(Path(into, PurePosixPath(place).name))
         self._run(["sh", "-c", _TAKE, "sh", into, PurePosixPath(place).name, f"{target.path}/{self.name}"])
         return f"{target.folder}: every piece of every file verified by restic"
 

@@ -55,14 +55,14 @@ def discard_kept(context: EngineContext, cluster: ClusterRef, chosen: tuple[Kept
 
 
 def _servers(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
-    if context.via is None or choice(context.options).db_type in WITHOUT_LOGS:
+    if context.via is None or choice(context.options, some_paths=True).db_type in WITHOUT_LOGS:
         return ()
     return kept_scratch(context, cluster, context.via)
 
 
 def keeper_of(context: EngineContext, cluster: ClusterRef) -> Keeper:
     """Find the container, and log in."""
-    wanted = choice(context.options)
+    wanted = choice(context.options, some_paths=True)
     where = place(context, cluster, wanted)
     match wanted.db_type:
         case DbType.FILES:

@@ -19,7 +19,8 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.prefix import host_name
 from hasteward.domain.selection import Selection
-from hasteward.domain.tags import tag_text
+from hasteward.domain.snapshot import SnapshotFilter
+from hasteward.domain.tags import EXCLUDED, tag_text
 from hasteward.domain.units import some_of
 from hasteward.pipelines.catalog import with_selection
 from hasteward.pipelines.manifests import read_manifest
@@ -35,10 +36,16 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class LastBackup:
-    """The backup that stands for a cluster."""
+    """The backup that stands for a cluster. `fuller` is an older backup that ``latest`` may prefer to it."""
 
     snapshot: Snapshot
     manifest: Manifest
+    fuller: Snapshot | None = None
+
+    def lacks(self, other: Snapshot) -> tuple[str, ...]:
+        """What this backup leaves out, and the other backup does not."""
+        wanted = SnapshotFilter(excluded=other.excluded, selected=Selection.of(other.selection))
+        return wanted.misses(self.snapshot)
 
     @property
     def cluster(self) -> ClusterRef:
@@ -93,14 +100,17 @@ def former_config(
 ) -> FormerConfig:
     """Starts no program that the repository names."""
     backups = []
-    for entry, *_ in host.clusters:
+    for entry, *others in host.clusters:
         selections = run.plugins.engine(entry.snapshot.tags.engine).info.selections
         snapshot = with_selection(repository, entry, selections).snapshot
         manifest = read_manifest(repository, entry)
         if manifest.configuration and not is_usable(manifest.configuration, known):
             run.warn("config.broken", f"snapshot {snapshot.short_id} holds an invalid configuration")
             manifest = replace(manifest, configuration=None)
-        backups.append(LastBackup(snapshot, manifest))
+        backup = LastBackup(snapshot, manifest)
+        # a backup with gaps is not named by its id, which would skip the checks of ``latest``
+        fuller = None if entry.gaps else _fuller_backup(backup, others)
+        backups.append(replace(backup, fuller=fuller))
     source = next((backup for backup in backups if backup.saved.get("file")), None)
     former = FormerConfig(copy.deepcopy(source.saved["file"]) if source else {})
     if source and ("backups_path" in former.document or "repositories" in former.document):
@@ -128,6 +138,25 @@ def former_config(
         former.document |= {"default_schedule": schedule} if schedule else {}
         former.document["jobs"] = {"backup": {}, "verify": {}, "check": {}}
     return former
+
+
+def _fuller_backup(newest: LastBackup, older: Sequence[SnapshotEntry]) -> Snapshot | None:
+    """The last backup with rows or files that the newest backup excludes.
+
+    None if the newest backup lacks whole databases or directories: then ``latest`` has to choose.
+    """
+    if any(entry.snapshot.time > newest.snapshot.time for entry in older):
+        return None  # a backup by hand has followed the job's
+    if newest.snapshot.incomplete or Selection.of(newest.snapshot.selection).exclude_databases:
+        return None
+    for entry in sorted(older, key=lambda entry: entry.position, reverse=True):
+        if newest.lacks(entry.snapshot):
+            return entry.snapshot if _included(entry.snapshot) == _included(newest.snapshot) else None
+    return None
+
+
+def _included(snapshot: Snapshot) -> set[str]:
+    return {name for name in snapshot.selection if not name.startswith(EXCLUDED)}
 
 
 def is_usable(saved: Mapping[str, Any], known: Mapping[str, Setting]) -> bool:
@@ -212,8 +241,6 @@ def _selected(backup: LastBackup) -> dict[str, Any]:
 
 def _other_selections(backups: Sequence[SnapshotEntry]) -> Iterator[str]:
     """One restore brings back one backup, so the person has to know of the others."""
-    first, *others = (
-        {name for name in entry.snapshot.selection if not name.startswith("!")} for entry in backups
-    )
+    first, *others = (_included(entry.snapshot) for entry in backups)
     if first and (rest := sorted({name for names in others for name in names} - first)):
         yield f"other backups of {backups[0].snapshot.tags.cluster} hold {some_of(rest)}"

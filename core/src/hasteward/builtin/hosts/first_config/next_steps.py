@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import shlex
 import shutil
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -17,21 +17,25 @@ from hasteward.builtin.hosts.first_config.file import sections
 from hasteward.builtin.hosts.first_config.former import LastBackup
 from hasteward.builtin.hosts.first_config.recovery import Recovery, key_in, words_of
 from hasteward.cli.clusters import named_clusters
+from hasteward.cli.flags import flags
 from hasteward.cli.inputs import Inputs
 from hasteward.config.file import TABLES, read
-from hasteward.config.resolve import HIDDEN, Settings
+from hasteward.config.resolve import HIDDEN, Origin, Resolved, Settings
 from hasteward.config.setting import Kind
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.saved import without_passwords
+from hasteward.pipelines.dropped import dated
 
 if TYPE_CHECKING:
+    from hasteward.domain.option import Value
     from hasteward.ports.request import ClusterRequest
 
 
 @dataclass(frozen=True, slots=True)
 class RecoveredCluster(Result):
     """A cluster of the other host. `restore` is the command for it; "" if its data was on a third machine, or
-    is not in this repository. `problem` is what has to be mended first.
+    is not in this repository. `problem` is what has to be mended first. `furtherRestores` are the commands
+    for directories that need other options. `notes` say what the commands do not put into place.
     """
 
     name: str
@@ -39,6 +43,8 @@ class RecoveredCluster(Result):
     restore: str = ""
     problem: str = ""
     hint: str = ""
+    further_restores: tuple[str, ...] = ()
+    notes: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,8 +90,10 @@ def _cluster(
     restore = f"hasteward restore -c {shlex.quote(name)}"
     if recovery.gone and backup and backup.manifest.server_version:  # in a directory, nothing runs
         restore += " --original-is-gone"
+    restores = _options_of_restores(recovery, name, backup)
     if recovery.gone and recovery.former.tables.get(name, {}).get("via", "") is None:
-        hint = f"write it into [clusters.{name}]; then, if its data is lost: {restore}"
+        commands = [restore + _flags(recovery, options) for options in restores]
+        hint = f"write it into [clusters.{name}]; then, if its data is lost: " + "\n".join(commands)
         return RecoveredCluster(name, about, "", "its via may hold a secret, and was not saved", hint)
     if not recovery.is_here(name):
         return RecoveredCluster(name, "may be on another machine: restore it only if that is lost too")
@@ -107,7 +115,42 @@ def _cluster(
         restore += f" --from-cluster {backup.snapshot.cluster}"
     if recovery.repository and without_passwords(recovery.repository) == recovery.repository:
         restore += f" --backups-path {shlex.quote(recovery.repository)}"
-    return RecoveredCluster(name, about, restore + " --yes" * recovery.run.confirmation.agreed, *problem)
+    if backup.fuller:
+        restore += f" --snapshot {backup.snapshot.short_id}"
+    consent = " --yes" if recovery.run.confirmation.agreed else ""
+    first, *further = (restore + _flags(recovery, options) + consent for options in restores)
+    notes = tuple(_notes(backup, restores))
+    return RecoveredCluster(name, about, first, *problem, further_restores=tuple(further), notes=notes)
+
+
+def _options_of_restores(
+    recovery: Recovery, name: str, backup: LastBackup | None
+) -> list[Mapping[str, Value]]:
+    """The engine's options for each restore of a cluster. A container, which has no table, needs none."""
+    former = recovery.former
+    if backup is None or name not in former.tables:
+        return [{}]
+    restores = recovery.run.plugins.engine(backup.cluster.engine).info.new_host_restores
+    if restores is None:
+        return [{}]
+    return list(restores(former.document | former.tables[name], backup.manifest)) or [{}]
+
+
+def _flags(recovery: Recovery, options: Mapping[str, Value]) -> str:
+    """The options as text to append to a command."""
+    words = []
+    for name, value in options.items():
+        words += flags(Resolved(recovery.known[name], value, Origin.FLAG))
+    return f" {shlex.join(words)}" if words else ""
+
+
+def _notes(backup: LastBackup, restores: list[Mapping[str, Value]]) -> Iterator[str]:
+    if backup.fuller:
+        missing = ", ".join(backup.lacks(backup.fuller))
+        yield f"the newest backup leaves out {missing}; the last one with more is {dated(backup.fuller)}"
+    for options in restores:
+        if "into" in options:
+            yield f"this machine keeps its system directory; copy what you need from {options['into']}"
 
 
 def _lacks(recovery: Recovery) -> Iterator[str]:

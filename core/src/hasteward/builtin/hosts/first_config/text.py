@@ -42,9 +42,11 @@ def _recovered(data: RecoveryData, paint: Paint) -> Iterable[str]:
     if data.lacks:
         yield paint.warn("Not in the backups, and yours to put back:")
         yield from indented_hint("\n".join(data.lacks))
-    if restores := [f"next: {cluster.restore}" for cluster in data.clusters if cluster.restore]:
+    if restorable := [cluster for cluster in data.clusters if cluster.restore]:
         yield paint.bold("No data is back yet. Restore it, with the applications stopped:")
-        yield from restores
+    for cluster in restorable:
+        yield from (f"next: {command}" for command in (cluster.restore, *cluster.further_restores))
+        yield from (f"  hint: {note}" for note in cluster.notes)
     if data.gone:
         yield "Only when all data is back, let the backups go on:"
         yield "next: hasteward timer install"
