@@ -38,6 +38,7 @@ from hasteward.domain.option import Value
 from hasteward.domain.plan import Plan
 from hasteward.domain.run import RunInfo, RunOutcome, RunPart
 from hasteward.domain.saved import others_may_read
+from hasteward.domain.share import Share
 from hasteward.pipelines.observing import Observers
 from hasteward.plugins import Engine, Observer, Plugins, built_in
 from hasteward.ports.context import Depth, EngineContext, Run
@@ -269,7 +270,16 @@ class Execution:
         context = self.reading(request.access, request.options)
         run = replace(self.run, zone=zone_tag(self.run.started, request.time_zone), host=os.uname().nodename)
         paths = partial(own_paths, request.own_paths, self._opened)
-        return replace(context, run=run, tuning=request.tuning, depth=depth, via=request.via, own_paths=paths)
+        share = Share(f"{request.cluster.namespace}/{request.cluster.name}", request.selection)
+        return replace(
+            context,
+            run=run,
+            tuning=request.tuning,
+            depth=depth,
+            via=request.via,
+            own_paths=paths,
+            share=share,
+        )
 
     def leased(self, request: ClusterRequest) -> AbstractContextManager[EngineContext]:
         """The context for a command that changes a cluster. Its `approve` also takes the cluster's Lease,

@@ -198,6 +198,25 @@ class Inputs:
             self._own_paths() if self.via else (),
         )
 
+    def selected_cluster(self) -> ClusterRequest:
+        """The cluster with its selection, for a command that must leave its server's other clusters alone."""
+        databases = self.typed("database") or self.settings.items("database")
+        excluded = self.settings.items("exclude_database")
+        if self.typed("exclude_database"):
+            excluded += self._configured("exclude_database")
+        elif self.typed("database"):
+            excluded = ()
+        return replace(self.cluster(), selection=Selection(databases, excluded))
+
+    def configured_selection(self) -> Selection:
+        """The databases that the cluster's table selects, whatever the flags of this run ask for."""
+        return Selection(self._configured("database"), self._configured("exclude_database"))
+
+    def _configured(self, name: str) -> tuple[str, ...]:
+        resolved = self.settings.resolved(name)
+        value = resolved.overridden if resolved.origin is Origin.FLAG else resolved.value
+        return value if isinstance(value, tuple) else ()
+
     def _own_paths(self) -> tuple[str, ...]:
         """Also those of the file's other clusters and repositories."""
         file, resolved = self.settings.file, (*self.settings.all(), *self.settings.of_repository.all())

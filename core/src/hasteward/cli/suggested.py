@@ -12,8 +12,10 @@ from hasteward.cli.catalog import installed
 from hasteward.cli.flags import flags
 from hasteward.cli.render.hints import hint_lines, is_command, verb_of
 from hasteward.cli.shared import BASIC
+from hasteward.cli.shared.selection import SHARE
 from hasteward.config import password
 from hasteward.config.resolve import Origin, Settings
+from hasteward.config.setting import Setting
 
 #: settings that lead to a cluster or repository, in addition to the engine's own options
 _PLACE = {"engine", "cluster", "namespace", "backups_path", "kubeconfig", "context", "via", "config"}
@@ -46,6 +48,7 @@ def completed(settings: Settings, command: str, *, confirm: bool = False) -> str
         place.discard("cluster")  # there it only stands for a repository, which is named already
     if _names_another_repository(settings, words):
         place -= password.SOURCES
+    place |= _share_settings(settings, taken.settings)
     more: list[str] = []
     for one in settings.all():
         setting = one.setting
@@ -65,6 +68,19 @@ def pasteable(settings: Settings, hint: str) -> list[str]:
     the flags that lead to the same cluster as these settings.
     """
     return [completed(settings, line) if mark == "next" else line for mark, line in hint_lines(hint)]
+
+
+def _share_settings(settings: Settings, accepted: Sequence[Setting]) -> set[str]:
+    """Return the settings that keep a suggested undo or discard away from the server's other clusters. The
+    command does not name the cluster's table, which may have another name than the cluster.
+    """
+    names = set()
+    for setting in SHARE:
+        if setting in accepted and setting.name in settings:
+            resolved = settings.resolved(setting.name)
+            if resolved.origin is Origin.TABLE or resolved.setting is setting:
+                names.add(setting.name)
+    return names
 
 
 def _names_another_repository(settings: Settings, words: Sequence[str]) -> bool:

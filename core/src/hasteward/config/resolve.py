@@ -44,6 +44,8 @@ class Resolved:
     table: str = ""
     #: whether a flag has named that table
     by_flag: bool = False
+    #: the value in a table that a flag has overridden
+    overridden: Value = None
 
     @property
     def secrets(self) -> tuple[str, ...]:
@@ -161,7 +163,10 @@ def resolve_job(  # noqa: PLR0917  one argument for each source of values
 
     def value(setting: Setting) -> Resolved:
         typed = given.get(setting.name) not in (None, ())
-        return (not typed and tables.get(setting.name)) or _one(setting, given, environ, file)
+        of_table = tables.get(setting.name)
+        if of_table and typed:
+            return replace(_one(setting, given, environ, file), overridden=of_table.value)
+        return of_table or _one(setting, given, environ, file)
 
     found = {one.name: value(one) for one in settings}
     if chosen := found.get("engine"):

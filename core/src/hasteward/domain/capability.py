@@ -134,6 +134,8 @@ class EngineInfo:
     `options_of` reverses the hook `layout`, so that a snapshot's id stands for the options that it was made
     with. `new_host_restores` gets the table and the last backup of a cluster of a lost host. It returns the
     engine's options for each restore that ``config init`` prints; by default there is one, without options.
+    with. `shares` means that `put_back` and `kept` stay within `EngineContext.share`; for other engines, core
+    goes by `KeptData.database`.
     """
 
     name: str
@@ -155,6 +157,7 @@ class EngineInfo:
     remote: Callable[[Mapping[str, Value]], bool] | None = None
     options_of: Callable[[DumpLayout], Mapping[str, Value]] | None = None
     new_host_restores: Callable[[Mapping[str, Value], Manifest], Sequence[Mapping[str, Value]]] | None = None
+    shares: bool = False
 
     def capability(self, wanted: Capability) -> Supported | Unsupported:
         """What is declared for `wanted`. When core loads an engine, it adds what follows from the hooks."""

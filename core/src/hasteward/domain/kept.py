@@ -45,6 +45,12 @@ class KeptData:
     size: int | None = field(default=None, compare=False)
 
     @property
+    def database(self) -> str:
+        """The database or schema that `of` names; "" if it names something else."""
+        noun, _, name = self.of.partition(" ")
+        return name if noun in {"database", "schema"} else ""
+
+    @property
     def time(self) -> datetime | None:
         """When its run began; None if that is not known."""
         try:

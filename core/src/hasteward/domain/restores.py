@@ -7,11 +7,12 @@ can be wrong. So every restore and undo adds an entry, and their order is that o
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable
-from dataclasses import astuple, dataclass
+from collections.abc import Iterable, Mapping
+from dataclasses import astuple, dataclass, field, replace
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.plan import outdated
+from hasteward.domain.share import RunSubject, Share
 
 #: entries that are remembered although they have no kept data
 _REMEMBERED = 10
@@ -42,10 +43,13 @@ class Restores:
 
     A restore stores `begun` before it loads anything, and `swapped` with or right before its first change of
     live data. An undo stores `swapped` with or after its change, so that a killed one can be repeated.
+
+    Where clusters can share the target, `subjects` tells by run which databases it has worked on.
     """
 
     entries: tuple[_Entry, ...] = ()
     undoable: frozenset[str] = frozenset()
+    subjects: Mapping[str, RunSubject] = field(default_factory=dict, compare=False)
 
     @classmethod
     def read(cls, text: str, kept: Iterable[KeptBy] = ()) -> Restores:
@@ -68,9 +72,50 @@ class Restores:
     @property
     def text(self) -> str:
         """What to store: one line of JSON, in ASCII."""
-        needed = {*self.undoable, self.last, *(entry.run for entry in self.entries[-_REMEMBERED:])}
+        needed = self._needed_runs()
         rows = [astuple(entry) for entry in self.entries if entry.run in needed]
         return json.dumps(rows, separators=(",", ":"))
+
+    @property
+    def subjects_text(self) -> str:
+        """What to store of `subjects`. It is apart from `text`, where earlier releases accept nothing new."""
+        needed = self._needed_runs()
+        rows = {run: astuple(subject) for run, subject in self.subjects.items() if run in needed}
+        return json.dumps(rows, separators=(",", ":"))
+
+    def _needed_runs(self) -> set[str]:
+        needed = {*self.undoable, self.last, *(entry.run for entry in self.entries[-_REMEMBERED:])}
+        # However busy its neighbours are, an undo must still find a cluster's last run.
+        last_of_cluster: dict[str, str] = {}
+        last_of_database: dict[str, str] = {}
+        for entry in self.entries:
+            subject = self.subjects.get(entry.run)
+            if subject is None:
+                continue
+            last_of_cluster[subject.cluster] = entry.run
+            for database in subject.databases:
+                if entry.run in self.undoable or database in last_of_database:
+                    last_of_database[database] = entry.run
+        return needed.union(last_of_cluster.values(), last_of_database.values())
+
+    def with_subjects(self, text: str) -> Restores:
+        """With a stored `subjects_text`. If that is missing or damaged, nothing is added."""
+        subjects = dict(self.subjects)
+        try:
+            for run, (databases, cluster, claimed) in json.loads(text).items():
+                subjects[run] = RunSubject(tuple(map(str, databases)), str(cluster), bool(claimed))
+        except (ValueError, TypeError, AttributeError):
+            return self
+        return replace(self, subjects=subjects)
+
+    def about(self, run: str, subject: RunSubject) -> Restores:
+        """With the subject of `run`."""
+        return replace(self, subjects={**self.subjects, run: subject})
+
+    def within(self, share: Share) -> Restores:
+        """Only the runs that concern one cluster, for `to_undo`. Never store the result."""
+        entries = (entry for entry in self.entries if share.concerns(self.subjects.get(entry.run)))
+        return replace(self, entries=tuple(entries))
 
     @property
     def last(self) -> str:
@@ -86,7 +131,7 @@ class Restores:
         return self._with(_Entry(job, run, undo, live=True))
 
     def _with(self, new: _Entry) -> Restores:
-        return Restores((*(entry for entry in self.entries if entry.run != new.run), new), self.undoable)
+        return replace(self, entries=(*(entry for entry in self.entries if entry.run != new.run), new))
 
     def after(self, run: str) -> tuple[str, ...]:
         """The runs that came after `run`; all if it is not recorded."""
@@ -94,12 +139,14 @@ class Restores:
         return tuple(runs[runs.index(run) + 1 :] if run in runs else runs)
 
     def to_undo(self) -> str:
-        """The run that ``hasteward undo`` means: the last one. "" if no restore at all can be taken back.
+        """The run that ``hasteward undo`` means: the last one. "" if there is none, or it is undone.
 
-        Raises Refused if only an older one can: an undo must never go back further by accident.
+        Raises Refused if its kept data is gone, or if only an older restore can be taken back: an undo must
+        never go back further by accident.
         """
         possible = [entry for entry in self.entries if not entry.undo and entry.run in self.undoable]
         if not possible:
+            self._require_undone()
             return ""
         older, last = possible[-1], self.entries[-1]
         if older == last:
@@ -116,6 +163,12 @@ class Restores:
             code="undo.older",
         )
 
+    def _require_undone(self) -> None:
+        """A script must not take "nothing to undo" for success while the restored data is still live."""
+        changes = [entry for entry in self.entries if entry.live]
+        if changes and not changes[-1].undo:
+            raise nothing_kept(changes[-1].run)
+
     def require_unchanged(self, planned: Restores) -> None:
         """Raise Refused if another run has worked on the target since the plan was made from `planned`.
 
@@ -124,6 +177,15 @@ class Restores:
         if self.entries[-1:] != planned.entries[-1:]:
             other = "".join(f" ({entry.run})" for entry in self.entries[-1:])
             raise outdated(f"another restore or undo has run{other}")
+
+
+def nothing_kept(run: str) -> Refused:
+    """Return the refusal to undo a run that has no kept data."""
+    return Refused(
+        f"run {run} cannot be undone: it has kept nothing, or its kept data was discarded",
+        hint="hasteward get backups   # restore from a backup instead",
+        code="undo.nothing_kept",
+    )
 
 
 def last_restore(kept: Iterable[KeptBy]) -> str:

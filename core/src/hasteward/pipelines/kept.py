@@ -13,9 +13,12 @@ from hasteward.ports.context import EngineContext
 
 
 def list_kept(engine: Engine, context: EngineContext, cluster: ClusterRef) -> list[KeptData]:
-    """Oldest first."""
+    """Return the kept data within the cluster's selection, oldest first."""
     _require(engine, "kept")
-    return sorted(engine.hooks.kept(context=context, cluster=cluster), key=lambda data: (data.job, data.name))
+    listed = engine.hooks.kept(context=context, cluster=cluster)
+    if not engine.info.shares:
+        listed = tuple(data for data in listed if context.share.owns(data.database, None))
+    return sorted(listed, key=lambda data: (data.job, data.name))
 
 
 def discard(

@@ -82,7 +82,9 @@ def restore(
     repository.open()
     context = sharing_host(engine, context, cluster)
     named = (*request.options.databases, request.options.rename)
-    context = replace(context, databases=tuple(filter(None, named)))
+    copies_database = bool(request.options.rename) and not request.options.table
+    share = replace(context.share, claims=copies_database)
+    context = replace(context, databases=tuple(filter(None, named)), share=share)
     run = _Restore(engine, context, cluster, repository, request, identify(engine, context, cluster))
 
     # 1. choose

@@ -7,6 +7,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import Refused
 from hasteward.domain.events import Warned
 from hasteward.domain.plan import Plan
+from hasteward.domain.restores import nothing_kept
 from hasteward.kit.journal import unfinished
 from hasteward.pipelines.approval import guarded, sharing_host
 from hasteward.pipelines.repair.run import UndoResult
@@ -64,6 +65,8 @@ def undo(
 
     def confirm(plan: Plan) -> bool:
         asked.append(plan)
+        if not (engine.info.shares or context.share.is_whole):
+            _require_selected(engine, context, cluster, plan)
         return context.approve(plan)
 
     try:
@@ -76,7 +79,24 @@ def undo(
         text = f"no repair is unfinished; cannot tell whether there is a restore to undo: {error.message}"
         context.reporter.emit(Warned("undo.not_seen", text))
         return UndoResult("", (), unseen=error)
+    if run and not back.run:
+        raise nothing_kept(run)
     return UndoResult(back.run, back.undone, back.kept, dry_run=back.planned_only, untriaged=back.untriaged)
+
+
+def _require_selected(engine: Engine, context: EngineContext, cluster: ClusterRef, plan: Plan) -> None:
+    """Refuse to undo another cluster's restore with an engine that knows nothing of shared servers.
+
+    The plan's title names the run, and the run's kept data tells which databases it has replaced.
+    """
+    listed = engine.hooks.kept(context=context, cluster=cluster) if engine.supports("kept") else ()
+    for data in listed:
+        if data.run and data.run in plan.title and not context.share.owns(data.database, None):
+            raise Refused(
+                f"undoing run {data.run} would change {data.of}, which {cluster} does not select",
+                hint="hasteward get kept   # lists the runs of this cluster; name the run to undo",
+                code="undo.other_cluster",
+            )
 
 
 def _repair(

@@ -16,6 +16,7 @@ from hasteward.domain.plan import Plan
 from hasteward.domain.repair import Record
 from hasteward.domain.report import TriageReport
 from hasteward.domain.selection import WHOLE, Selection
+from hasteward.domain.share import Share
 from hasteward.ports.host import Host, HostRef, NoHost
 from hasteward.ports.kubernetes import Kubernetes
 
@@ -110,7 +111,7 @@ class EngineContext:
     the run works without Kubernetes: commands are then run on that host, and `kubernetes` MUST NOT be used.
     `own_paths` lists what hasteward needs on this machine (repositories, passwords, configuration, state): a
     restore of files MUST NOT move or replace them. `databases` are those that a backup or a restore names: a
-    login may be allowed into no other.
+    login may be allowed into no other. `share` is the cluster's part of a server that it shares with others.
     """
 
     kubernetes: Kubernetes
@@ -126,6 +127,7 @@ class EngineContext:
     via: HostRef | None = None
     own_paths: Callable[[], Sequence[str]] = field(default=tuple, compare=False)
     databases: tuple[str, ...] = ()
+    share: Share = field(default_factory=Share)
 
 
 class DumpSink(Protocol):

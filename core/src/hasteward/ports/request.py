@@ -12,6 +12,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.option import Value
 from hasteward.domain.restic import ResticOptions
 from hasteward.domain.saved import without_passwords
+from hasteward.domain.selection import WHOLE, Selection
 from hasteward.ports.context import Tuning
 from hasteward.ports.host import HostRef
 
@@ -31,7 +32,8 @@ class ClusterRequest:
     `options` are the engine's own options. `flags` are the command-line flags that lead to the same cluster,
     in addition to its engine, namespace and name. They are added to the commands that messages suggest.
     `time_zone` is the zone of the cluster's policy, which backups record; by default this machine's.
-    `own_paths` are the files that the settings name; see `EngineContext.own_paths`.
+    `own_paths` are the files that the settings name; see `EngineContext.own_paths`. `selection` has the
+    cluster's databases, if it shares its server; see `EngineContext.share`.
     """
 
     cluster: ClusterRef
@@ -42,6 +44,7 @@ class ClusterRequest:
     flags: tuple[str, ...] = ()
     time_zone: str = ""
     own_paths: tuple[str, ...] = field(default=(), compare=False)
+    selection: Selection = field(default=WHOLE, compare=False)
 
     def command(self, *verb: str, flags: tuple[str, ...] | None = None) -> str:
         """A command line for the same cluster."""

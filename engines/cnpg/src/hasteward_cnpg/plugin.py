@@ -144,6 +144,7 @@ class CnpgEngine(EngineSpec):
             capture=DumpLayout("pgdata.tar", "physical"),
             features=frozenset(Feature),
             dropped_tables=True,
+            shares=True,
         )
 
     @hookimpl

@@ -83,6 +83,7 @@ class GaleraEngine(EngineSpec):
             dump_format="mysql-sections-1",
             features=frozenset(Feature),
             dropped_tables=True,
+            shares=True,
             ignores=frozenset({"as_superuser"}),
             capture=DumpLayout("datadir.tar", "mariadb-datadir-tar-1"),
             capabilities={

@@ -110,6 +110,7 @@ class StandaloneEngine(EngineSpec):
             via=True,
             locks=True,
             dropped_tables=True,
+            shares=True,
             local=is_local,
             options_of=options_of,
             remote=is_remote,

@@ -352,7 +352,7 @@ def test_a_failed_plan_can_be_corrected(site: Site) -> None:
 
     assert site.state("back")["phase"] == "Succeeded"
     site.api.remove(RESTORES, "db", "back")
-    assert site.done(RESTORES, "undo", undo="0" * 16)["message"] == "there is nothing to undo"
+    assert "cannot be undone" in site.done(RESTORES, "undo", undo="0" * 16)["message"]
 
 
 def test_restores_start_before_the_backups_that_have_waited_longer(summary: Path) -> None:

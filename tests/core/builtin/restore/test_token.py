@@ -104,5 +104,5 @@ def test_a_description_plans_confirms_and_names_a_run_as_the_command_line_does(b
     restored = carried_out("restore", confirm=plan.token).answer().run_id
 
     assert box.servers.live == ROWS
-    assert carried_out("undo", "0" * 16, dry_run=True).result().run == ""
+    assert carried_out("undo", "0" * 16, dry_run=True).answer().errors[0].code == "undo.nothing_kept"
     assert carried_out("undo", restored, yes=True).result().run == restored

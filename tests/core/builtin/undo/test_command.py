@@ -129,7 +129,7 @@ def test_an_engine_that_only_restores_can_undo_too(cli: Any) -> None:
 
 
 def test_a_run_that_kept_nothing_cannot_be_undone(cli: Any, restored: str) -> None:
-    assert "There is nothing to undo" in cli("undo", "beef", *CLUSTER, "--yes").out
+    assert cli("undo", "beef", *CLUSTER, "--yes").code == 21
 
 
 def test_the_right_to_restore_is_enough_to_undo_a_restore(cli: Any, restored: str) -> None:

@@ -93,7 +93,8 @@ def test_what_was_dropped_cannot_be_put_back(spoilt: Postgres, keeper: Any) -> N
     keeper.backup()
     keeper.restore(keep_old=False)
     run = keeper.last
-    assert keeper.undo().run == ""
+    with pytest.raises(Refused, match=f"run {run} cannot be undone"):
+        keeper.undo()
     with pytest.raises(Refused, match=f"run {run} has kept nothing in the server") as caught:
         keeper.undo(run)
     assert caught.value.code == "undo.nothing_kept"

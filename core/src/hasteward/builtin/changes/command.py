@@ -7,6 +7,7 @@ from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
 from hasteward.builtin.kept.command import GET as GET_KEPT
+from hasteward.builtin.kept.command import SERVER_SETTINGS
 from hasteward.cli.command import Command, Work
 from hasteward.cli.shared import REPOSITORY
 from hasteward.config.setting import Kind, per_run
@@ -57,7 +58,7 @@ COMMAND = Command(
     _work,
     "Reads the database's logs, and lists the transactions that dropped or truncated something, or changed"
     " very many rows. It shows no content of a row. `hasteward restore --before ID` stops just before one.",
-    settings=(_SINCE, _MIN_ROWS, *GET_KEPT.settings, *REPOSITORY),
+    settings=(_SINCE, _MIN_ROWS, *SERVER_SETTINGS, *REPOSITORY),
     exit_codes={**GET_KEPT.exit_codes, ExitCode.REFUSED: "the logs are switched off, or cannot be read"},
     needs_repository=False,
     notes={"backups_path": "Not opened; the restore that is suggested repeats it."},

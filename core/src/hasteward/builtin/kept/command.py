@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from hasteward.cli.command import Argument, Command, Work
 from hasteward.cli.shared import ACCESS, CONFIRM, DRY_RUN, ENGINE, NAME, NAMESPACE, VIA, YES
 from hasteward.cli.shared.cluster import STALL_TIMEOUT
+from hasteward.cli.shared.selection import SHARE
 from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode
 
@@ -27,7 +28,8 @@ _MARK = per_run(
     " removed.",
     metavar="NAME",
 )
-_CLUSTER = (ENGINE, NAME, NAMESPACE, VIA, *ACCESS, STALL_TIMEOUT)
+SERVER_SETTINGS = (ENGINE, NAME, NAMESPACE, VIA, *ACCESS, STALL_TIMEOUT)
+_CLUSTER = (*SERVER_SETTINGS, *SHARE)
 _CODES = {
     ExitCode.INVALID: "a value is invalid, or what it names does not exist",
     ExitCode.DEPENDENCY: "the API cannot be reached, or a right is missing",
@@ -38,7 +40,7 @@ def _get(inputs: Inputs) -> Work:
     from hasteward.builtin.kept.request import KeptRequest
     from hasteward.builtin.kept.text import listing
 
-    cluster = inputs.cluster()
+    cluster = inputs.selected_cluster()
     return Work(KeptRequest(cluster), partial(listing, cluster=cluster))
 
 
@@ -51,7 +53,7 @@ def _discard(inputs: Inputs) -> Work:
     # an empty name, as from an unset variable, must not mean everything
     mark = None if settings.resolved(_MARK.name).value is None else settings.text(_MARK.name)
     unwanted = Unwanted(inputs.words("name"), settings.integer(_OLDER_THAN.name), mark)
-    return Work(DiscardRequest(inputs.cluster(), unwanted), discarded)
+    return Work(DiscardRequest(inputs.selected_cluster(), unwanted), discarded)
 
 
 GET = Command(

@@ -69,7 +69,7 @@ class Requests:
         """
         command = str(task.kind)
         values: dict[str, Value] = {"backups_path": location_of(task.repository)} if task.repository else {}
-        if policy and task.kind in {TaskKind.BACKUP, TaskKind.VERIFY}:
+        if policy and (task.kind in {TaskKind.BACKUP, TaskKind.VERIFY} or "undo" in task.values):
             values["database"] = policy.selection.databases
             values["exclude_database"] = policy.selection.exclude_databases
             values["exclude_table_data"] = policy.selection.exclude_table_data

@@ -133,7 +133,7 @@ def _work(inputs: Inputs) -> Work:
         )
     else:
         require_dump(settings)
-    cluster = inputs.cluster()
+    cluster = replace(inputs.cluster(), selection=inputs.configured_selection())
     source, table, rename = ("".join(inputs.typed(one.name)) for one in (FROM_CLUSTER, TABLE, AS))
     kind = TakeoverOptions if settings.flag(ORIGINAL_IS_GONE.name) else RestoreOptions
     options = kind(

@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from hasteward.builtin.restore.command import OBJECT
 from hasteward.cli.command import Argument, Command, Work
 from hasteward.cli.shared import CLUSTER, CONFIRM, YES
+from hasteward.cli.shared.selection import SHARE
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
@@ -20,7 +21,7 @@ def _work(inputs: Inputs) -> Work:
 
     if inputs.typed("instance"):
         inputs.execution.warn("option.unused", "--instance has no effect on undo: it undoes the whole run")
-    cluster = inputs.cluster()
+    cluster = inputs.selected_cluster()
     request = UndoRequest(
         cluster, inputs.word("run"), inputs.settings.text(OBJECT.name), inputs.settings.flag("force")
     )
@@ -33,7 +34,7 @@ COMMAND = Command(
     " After a step that cannot be undone, it refuses and names the command that finishes the repair. If no"
     " repair is unfinished, it undoes the last restore: the replaced data becomes live again, and the"
     " restored data is kept in its place. RUN is the id of an earlier run.",
-    settings=(YES, CONFIRM, OBJECT, *CLUSTER),
+    settings=(YES, CONFIRM, OBJECT, *CLUSTER, *SHARE),
     exit_codes={
         ExitCode.INVALID: "a value is invalid, or the unfinished repair is that of another run",
         ExitCode.DEPENDENCY: "the API cannot be reached, or a right is missing",

@@ -24,6 +24,11 @@ SELECTION = (DATABASE, *_EXCLUSIONS)
 #: for commands that take data out of a backup. They cannot leave anything out, but the table of a cluster
 #: tells them which of its backups are meant
 PART = (DATABASE, *(replace(one, has_flag=False) for one in _EXCLUSIONS))
+#: for commands that leave the other clusters of a server alone
+SHARE = (
+    replace(DATABASE, help="A database of the cluster, if it shares its server; may be given several times."),
+    replace(_EXCLUSIONS[0], help="A database of another cluster on the server; may be given several times."),
+)
 TABLE = per_run(
     "table",
     Kind.TEXT,

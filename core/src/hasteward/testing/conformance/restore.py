@@ -21,6 +21,15 @@ def _lost() -> None:
     raise Refused("another run may have the Lease", code="lease.lost")
 
 
+def _undo_after_kill(world: World, engine: Engine) -> None:
+    """A kill between a swap and its record looks like a restore whose kept data is gone."""
+    try:
+        world.undo(engine)
+    except Refused as error:
+        if error.code != "undo.nothing_kept":
+            raise
+
+
 class RestoreConformance(Conformance):
     """The hook `restore`, called through the restore operation."""
 
@@ -204,7 +213,7 @@ class RestoreConformance(Conformance):
         for each in kills(self.damaged, lambda world: world.restore(engine), self.stride):
             world = each.world
             world.next_run()
-            world.undo(engine)
+            _undo_after_kill(world, engine)
             if world.content() != old:
                 wrong.append(f"{each.fault}: {world.content()!r} is live after an undo")
             if world.residue() not in (residue, self.damaged().residue()):
@@ -226,7 +235,7 @@ class RestoreConformance(Conformance):
             if content not in ([old, new] if error else [old]):
                 wrong.append(f"{each.fault}: {content!r} is live although the undo ended with {error}")
             world.next_run()
-            world.undo(engine)
+            _undo_after_kill(world, engine)
             if world.content() != old:
                 wrong.append(f"{each.fault}: the next undo did not bring the old data back")
 

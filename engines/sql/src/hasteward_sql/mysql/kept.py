@@ -2,18 +2,20 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Sequence
 
 from hasteward import EngineContext, KeptData, KeptKind, Refused, end_orphans, require_listed
-from hasteward_sql.mysql.catalog import NEW_PREFIX, is_ours, read_crossings
+from hasteward_sql.mysql.catalog import NEW_PREFIX, OLD_PREFIX, is_ours, read_crossings
 from hasteward_sql.mysql.client import Server, shown
 from hasteward_sql.mysql.gates import check_primary
 from hasteward_sql.mysql.leftovers import drop_ours
 from hasteward_sql.mysql.quoting import identifier
 from hasteward_sql.mysql.record import Recorder, Survey, read_survey
 from hasteward_sql.mysql.server_lock import locked
-from hasteward_sql.mysql.state import interrupted_run, text_of, unmark_sql
+from hasteward_sql.mysql.state import interrupted_runs, text_of, unmark_sql
 
+_KEPT_NAME = re.compile(rf"{OLD_PREFIX}\d{{8}}T\d{{6}}Z_(?P<live>.+)", re.IGNORECASE)
 _VIEWS = (
     f"SELECT {shown('TABLE_SCHEMA')}, {shown('TABLE_NAME')}, {shown('VIEW_DEFINITION')}"  # noqa: S608 - constants
     " FROM information_schema.VIEWS WHERE VIEW_DEFINITION LIKE '%hasteward%'"
@@ -21,7 +23,7 @@ _VIEWS = (
 
 
 def list_kept(context: EngineContext, server: Server) -> tuple[KeptData, ...]:
-    """Schemas with names of ours, and those of users that are marked as loading."""
+    """The cluster's schemas with names of ours, and those of users that are marked as loading."""
     return _listed(read_survey(context, server))
 
 
@@ -33,10 +35,19 @@ def _listed(survey: Survey) -> tuple[KeptData, ...]:
         live, table = text_of(marks, "live"), text_of(marks, "table")
         if schema.loading:
             live, kind = name, KeptKind.INCOMPLETE
+        subject = survey.restores.subjects.get(text_of(marks, "run"))
+        if not survey.share.owns(live or _former_name(name), subject):
+            continue
         of = f"table {live}.{table}" if table else f"schema {live}" if live else "a restore"
         size = sum(schema.sizes[table] for table in schema.content)
         listed.append(KeptData(name, of, text_of(marks, "run"), text_of(marks, "job"), kind, size))
     return tuple(listed)
+
+
+def _former_name(name: str) -> str:
+    """A kept schema that has lost its marks still tells by its name whose it was."""
+    match = _KEPT_NAME.fullmatch(name)
+    return match["live"] if match else ""
 
 
 def discard(
@@ -66,7 +77,8 @@ def discard(
 def _check_unneeded(
     context: EngineContext, server: Server, survey: Survey, chosen: Sequence[KeptData]
 ) -> None:
-    if run := interrupted_run(survey.kept, survey.loading):
+    # each of the server's clusters can have an interrupted swap
+    for run in interrupted_runs(survey.kept, survey.loading):
         runs = {run, *(kept.run for kept in survey.kept if kept.of == run)}
         if needed := [data.name for data in chosen if data.run in runs]:
             raise Refused(

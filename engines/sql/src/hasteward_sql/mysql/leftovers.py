@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 
 from hasteward import EngineContext, Reversal, Step, outdated
 from hasteward_sql.mysql.accounts import drop_sql, pending, untouched
@@ -16,16 +16,19 @@ from hasteward_sql.mysql.room import end_statements
 from hasteward_sql.mysql.state import begun, obsolete, text_of, unmark_sql, whole
 
 
-def leftover_steps(survey: Survey) -> list[Step]:
-    """What `finish_interrupted` will do, for a plan."""
+def leftover_steps(survey: Survey, restored: Collection[str] = ()) -> list[Step]:
+    """What `finish_interrupted` will do, for a plan that changes the schemas `restored`."""
+    spared = survey.of_other_clusters(restored)
     steps = [
         Step(
             f"finish or revert the swap of schema {kept.live} that run {kept.run} began", Reversal.REVERSIBLE
         )
         for kept in survey.kept
-        if kept.half
+        if kept.half and kept.name not in spared
     ]
     for name in survey.loading:
+        if name in spared:
+            continue
         accounts = ", ".join(pending(survey.marks[name]))
         more = f", and those of its new accounts that have no grants: {accounts}" if accounts else ""
         steps.append(Step(f"drop {name} of an unfinished restore{more}", Reversal.FORWARD_ONLY))
@@ -60,11 +63,15 @@ def drop_ours(context: EngineContext, server: Server, name: str) -> None:
     server.run(context, "SET SESSION foreign_key_checks = 0", *first, drop, what=f"dropping {name}")
 
 
-def remove_leftovers(context: EngineContext, server: Server, schemas: Mapping[str, Schema]) -> list[str]:
+def remove_leftovers(
+    context: EngineContext, server: Server, schemas: Mapping[str, Schema], spared: Collection[str] = ()
+) -> list[str]:
     """Call it when no swap is half done. Returns messages."""
     messages = []
     for name, schema in schemas.items():
         drop_placeholders(context, server, schema)
+        if name in spared:
+            continue
         if schema.loading and whole(read_marks(context, server, name)):
             context.check_lease()
             server.run(context, *unmark_sql(name), what=f"making {name} live")

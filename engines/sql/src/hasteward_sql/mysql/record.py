@@ -8,10 +8,10 @@ from __future__ import annotations
 
 import contextlib
 import json
-from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, field, replace
 
-from hasteward import EngineContext, HastewardError, KeptBy, Restores
+from hasteward import EngineContext, HastewardError, KeptBy, Restores, RunSubject, Share
 from hasteward_sql.mysql.catalog import MARK, RECORD, Schema, read_all_marks, read_rows, read_schemas
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.privileges import FOR_TABLES
@@ -35,6 +35,7 @@ class Survey:
     """All schemas, the rows of their marker tables, and the record.
 
     `kept` is all that can be undone. `loading` has the run of each schema that waits under a name of ours.
+    `share` is the cluster's part of the server.
     """
 
     schemas: Mapping[str, Schema]
@@ -42,6 +43,22 @@ class Survey:
     kept: Sequence[Kept]
     loading: Mapping[str, str]
     restores: Restores
+    share: Share = field(default_factory=Share)
+
+    def concerns(self, run: str) -> bool:
+        """Whether `run` may have worked on the cluster's schemas."""
+        return self.share.concerns(self.restores.subjects.get(run))
+
+    def of_other_clusters(self, restored: Iterable[str] = ()) -> set[str]:
+        """Return the schemas that runs of other clusters have marked, which a clean-up leaves alone. A run
+        on a schema that is `restored` now is cleaned up in any case: its half-done swap is in the way.
+        """
+        needed = set(restored)
+        runs = set()
+        for run, subject in self.restores.subjects.items():
+            if not self.concerns(run) and needed.isdisjoint(subject.databases):
+                runs.add(run)
+        return {name for name, marks in self.marks.items() if text_of(marks, "run") in runs}
 
 
 def read_survey(context: EngineContext, server: Server) -> Survey:
@@ -63,7 +80,34 @@ def read_survey(context: EngineContext, server: Server) -> Survey:
     new = {entry.live: entry for entry in (*incomplete(marks), *recorded)}
     kept += [entry for live, entry in new.items() if live in schemas and (entry.run, live) not in undone]
     keepers = (KeptBy(entry.job, entry.run, entry.undo) for entry in kept)
-    return Survey(schemas, marks, kept, loading, Restores.read(_text(rows), keepers))
+    restores = replace(Restores.read(_text(rows), keepers), subjects=_evident_subjects(marks, kept))
+    restores = restores.with_subjects(rows.get("subjects", b"").decode(errors="replace"))
+    return Survey(schemas, marks, kept, loading, restores, _local_share(context.share, server))
+
+
+def _evident_subjects(
+    marks: Mapping[str, Mapping[str, bytes]], kept: Sequence[Kept]
+) -> dict[str, RunSubject]:
+    """Return what the marks tell about runs, for those of releases that recorded no subject."""
+    schemas: dict[str, set[str]] = {}
+    for rows in marks.values():
+        if "run" in rows and "live" in rows:
+            schemas.setdefault(text_of(rows, "run"), set()).add(text_of(rows, "live"))
+    for entry in kept:
+        if entry.run in schemas:
+            schemas[entry.run].update([entry.live, *entry.beside])
+        if entry.of:
+            schemas.setdefault(entry.of, set()).add(entry.live)
+    return {run: RunSubject(tuple(sorted(names))) for run, names in schemas.items()}
+
+
+def _local_share(share: Share, server: Server) -> Share:
+    """Return `share` with the names that this server gives its schemas."""
+    if not server.lower_case:
+        return share
+    selected = tuple(name.lower() for name in share.selection.databases)
+    excluded = tuple(name.lower() for name in share.selection.exclude_databases)
+    return replace(share, selection=replace(share.selection, databases=selected, exclude_databases=excluded))
 
 
 def recorded_runs(context: EngineContext, server: Server) -> tuple[str, ...]:
@@ -101,11 +145,13 @@ def may_record(server: Server) -> bool:
 
 
 class Recorder:
-    """Adds one run to the record, which `survey` has read under the lock."""
+    """Adds one run, which works on `schemas`, to the record, which `survey` has read under the lock."""
 
-    def __init__(self, context: EngineContext, server: Server, survey: Survey) -> None:
+    def __init__(
+        self, context: EngineContext, server: Server, survey: Survey, schemas: Iterable[str] = ()
+    ) -> None:
         self._context, self._server = context, server
-        self._restores = survey.restores
+        self._restores = survey.restores.about(context.run.id, survey.share.subject(schemas))
         self._filled = [entry for entry in survey.kept if not entry.name]
         self._versions = _versions(survey.schemas)
         self._swapped = False
@@ -160,6 +206,7 @@ class Recorder:
             f"DROP TABLE IF EXISTS {qualified(RECORD, MARK)}, {table}",
             mark_table(RECORD),
             mark(RECORD, "restores", restores.text.encode()),
+            mark(RECORD, "subjects", restores.subjects_text.encode()),
             mark(RECORD, "filled", json.dumps(rows).encode()),
             f"RENAME TABLE {qualified(RECORD, MARK)} TO {table}",
             *(f"DROP TABLE IF EXISTS {name}" for name in older),

@@ -80,12 +80,14 @@ def restore(
         end_orphans(held, server.place)
         survey = survey_again(held, server, target.survey)
         check_empty(survey.schemas, (item.names.live for item in target.items if item.names.fresh))
-        checks = finish_interrupted(held, server)
+        restored = [item.names.live for item in target.items]
+        checks = finish_interrupted(held, server, restored)
         if target.accounts:
             # one that somebody has created since the plan is theirs
             there = {account_name(*pair) for pair in read_names(held, server)}
             target = replace(target, accounts=tuple(name for name in target.accounts if name not in there))
-        outcome = _Restore(held, server, source, options, target, Recorder(held, server, survey)).run(group)
+        recorder = Recorder(held, server, survey, restored)
+        outcome = _Restore(held, server, source, options, target, recorder).run(group)
     return replace(outcome, checks=(*checks, *outcome.checks))
 
 

@@ -176,12 +176,15 @@ def interrupted_run(kept: Sequence[Kept], loading: Mapping[str, str]) -> str:
     Between two swaps, some schemas of a restore are live and others are still waiting; for an undo, some are
     reverted and others not.
     """
-    for one in kept:
-        if one.half:
-            return one.of or one.run
-    runs = {one.run for one in kept if one.name}
-    between = [one.of for one in kept] + list(loading.values())
-    return next((run for run in between if run in runs), "")
+    return next(iter(interrupted_runs(kept, loading)), "")
+
+
+def interrupted_runs(kept: Sequence[Kept], loading: Mapping[str, str]) -> list[str]:
+    """Return every `interrupted_run`, the most urgent first."""
+    half_done = [entry.of or entry.run for entry in kept if entry.half]
+    runs = {entry.run for entry in kept if entry.name}
+    between = [entry.of for entry in kept] + list(loading.values())
+    return half_done + [run for run in between if run in runs]
 
 
 def obsolete(marks: Mapping[str, bytes], found: Mapping[str, Schema]) -> bool:

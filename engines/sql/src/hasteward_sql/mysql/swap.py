@@ -7,7 +7,7 @@ Stored programs and views are created from statements in our marker tables. Afte
 from __future__ import annotations
 
 import json
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
 
 from hasteward import EngineContext, HastewardError, RunFailed, StepDone, Warned
@@ -31,6 +31,7 @@ from hasteward_sql.mysql.keys import INCOMING, OWN, add_keys, involving, read_ke
 from hasteward_sql.mysql.leftovers import remove_leftovers
 from hasteward_sql.mysql.parked import send_home
 from hasteward_sql.mysql.quoting import identifier, qualified
+from hasteward_sql.mysql.record import read_survey
 from hasteward_sql.mysql.routines import RIGHTS, grant_again, read_rights
 from hasteward_sql.mysql.sections import schema_options_sql
 from hasteward_sql.mysql.state import (
@@ -298,14 +299,18 @@ def _activate_replaced(
     complete(context, server, waiting)
 
 
-def finish_interrupted(context: EngineContext, server: Server) -> list[str]:
+def finish_interrupted(context: EngineContext, server: Server, restored: Collection[str] = ()) -> list[str]:
     """Finish or revert the swaps of interrupted runs, and remove their leftovers; returns messages. The Lease
-    or the lock excludes runs that are still alive.
+    or the lock excludes runs that are still alive. Runs of other clusters are left alone, unless they have
+    worked on a schema that is `restored` now.
     """
+    spared: set[str] = set()
+    if not context.share.is_whole:
+        spared = read_survey(context, server).of_other_clusters(restored)
     schemas = read_schemas(context, server)
     chosen: dict[Remedy, dict[Names, _Marks]] = {kind: {} for kind in Remedy}
     messages = []
-    for name in (name for name in schemas if name.startswith(OLD_PREFIX)):
+    for name in (name for name in schemas if name.startswith(OLD_PREFIX) and name not in spared):
         marks = read_marks(context, server, name)
         live, new = marks.get("live", b"").decode(), marks.get("new", b"").decode()
         if MOVING in marks:
@@ -332,7 +337,7 @@ def finish_interrupted(context: EngineContext, server: Server) -> list[str]:
     started = "which an interrupted run had started"
     messages += [f"reverted the swap of schema {names.live}, {started}" for names in back]
     messages += [f"finished the restore of schema {names.live}, {started}" for names in forward]
-    messages += remove_leftovers(context, server, schemas)
+    messages += remove_leftovers(context, server, schemas, spared)
     for text in messages:
         context.reporter.emit(StepDone("restore", text))
     return messages

@@ -156,7 +156,7 @@ def prepare(
     )
     servers = missing_servers(context, server, () if unneeded else catalog_of(manifest).get("servers", ()))
     tablespaces = missing_tablespaces(context, server, catalog_of(manifest).get("tablespaces", ()))
-    first = leftover_steps(survey) + [
+    first = leftover_steps(survey, [item.names.live for item in items]) + [
         Step(f"create the {kind} that are missing: {', '.join(names)}", Reversal.REVERSIBLE)
         for kind, names in (("accounts", missing), ("remote servers", servers), ("tablespaces", tablespaces))
         if names

@@ -68,13 +68,17 @@ def undo_restore(
     server = replace(server, peers=tuple(replicas))
     require_idle(context, server)
     survey = read_survey(context, server)
-    died = interrupted_run(survey.kept, survey.loading)
-    unfinished = max((loader or "(not known)" for loader in survey.loading.values()), default="")
-    wanted = run or died or unfinished or survey.restores.to_undo()
+    own_kept = [kept for kept in survey.kept if survey.concerns(kept.run)]
+    loading = {name: loader for name, loader in survey.loading.items() if survey.concerns(loader)}
+    died = interrupted_run(own_kept, loading)
+    unfinished = max((loader or "(not known)" for loader in loading.values()), default="")
+    wanted = run or died or unfinished or survey.restores.within(survey.share).to_undo()
     if not wanted:
         return PutBack()
     chosen = _chosen(context, server, survey, wanted)
-    if not chosen and wanted not in {died, unfinished, *survey.loading.values()}:
+    schemas = [kept.live for kept in chosen]
+    survey.share.require_undoable(wanted, schemas, survey.restores.subjects.get(wanted), named=bool(run))
+    if not chosen and wanted not in {died, unfinished, *loading.values()}:
         raise Refused(
             f"run {run} has kept nothing in the server that could be restored: it replaced nothing, or the"
             " replaced schemas were dropped (--no-keep-old, hasteward discard, or by hand)",
@@ -96,7 +100,7 @@ def undo_restore(
         for kept in chosen:
             if kept not in now.kept or (kept.live in now.schemas) > (kept.live in survey.schemas):
                 raise outdated(f"schema {kept.live}, or what is kept of it, has changed")
-        messages = finish_interrupted(held, server)
+        messages = finish_interrupted(held, server, schemas)
         held.reporter.emit(PhaseStarted("undo", title))
         back = _put_back(held, server, wanted, chosen, read_survey(held, server) if messages else now)
     return replace(back, undone=(*messages, *back.undone))
@@ -171,7 +175,8 @@ def _check_server(
 
 
 def _plan(context: EngineContext, server: Server, survey: Survey, chosen: Mapping[Kept, Names]) -> Plan:
-    steps, gives_up, using = leftover_steps(survey), [], sessions(context, server)
+    steps = leftover_steps(survey, [kept.live for kept in chosen])
+    gives_up, using = [], sessions(context, server)
     for kept, names in chosen.items():
         steps.append(Step(_step(kept, names.old), Reversal.REVERSIBLE))
         live = survey.schemas.get(kept.live)
@@ -200,7 +205,7 @@ def _put_back(
     # `finish_interrupted` may have done the work
     left = {(kept.run, kept.live, kept.name) for kept in survey.kept}
     chosen = {kept: names for kept, names in planned.items() if (run, kept.live, kept.name) in left}
-    recorder = Recorder(context, server, survey)
+    recorder = Recorder(context, server, survey, [kept.live for kept in planned])
     announce = partial(recorder.swapped, undo=True)
     swaps, views = [names for kept, names in chosen.items() if not kept.table], dict[str, bytes]()
     try:

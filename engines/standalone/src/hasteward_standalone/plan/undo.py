@@ -41,9 +41,14 @@ def _newest(directories: Collection[Traces]) -> list[str]:
 def last_of(directories: Mapping[str, Traces]) -> str:
     """`Restores.to_undo` for several directories, each of which has its own record."""
     kept = [folder for traces in directories.values() for folder in traces.kept if folder.run]
-    if all(folder.undoes for folder in kept) or not any(traces.stored for traces in directories.values()):
+    if not any(traces.stored for traces in directories.values()):
         return last_restore(KeptBy(folder.job, folder.run, bool(folder.undoes)) for folder in kept)
     newest, undoable = _newest(directories.values()), frozenset(folder.run for folder in kept)
+    if all(folder.undoes for folder in kept):
+        for traces in directories.values():
+            if any(entry.run in newest for entry in traces.restores.entries):
+                traces.restores.to_undo()  # refuses if the last restore's files were discarded
+        return ""
     for traces in directories.values():
         restores = replace(traces.restores, undoable=undoable)
         if [entry.run for entry in restores.entries[-1:]] == newest and (run := restores.to_undo()):

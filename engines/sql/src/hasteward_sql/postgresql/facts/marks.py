@@ -15,7 +15,8 @@ What belongs to no kept database is in the same setting for template0, which no 
 replaces (`Record`)::
 
     {"role": "added", "copies": [Swap, ...], "tables": [AddedTable, ...], "restores": Restores.text,
-     "serial", "access": {NAME: Access, ...}, "whole": {RUN: SetAside, ...}}
+     "serial", "access": {NAME: Access, ...}, "whole": {RUN: SetAside, ...},
+     "subjects": Restores.subjects_text}
 
 Only a superuser may store a setting that the server does not know. Any other role uses `KEPT_BY_OWNER`.
 """
@@ -120,6 +121,7 @@ class Record:
     restores: str = ""
     serial: int = 0
     access: Mapping[str, Access] = field(default_factory=dict)
+    subjects: str = ""
 
     @classmethod
     def of(cls, setting: str | None) -> Record:
@@ -133,6 +135,7 @@ class Record:
                 str(mark.get("restores", "")),
                 int(mark.get("serial", 0)),
                 {name: Access(**access) for name, access in mark.get("access", {}).items()},
+                str(mark.get("subjects", "")),
             )
         except (KeyError, TypeError, ValueError, AttributeError, OverflowError):
             return cls(restores="damaged" if setting else "")

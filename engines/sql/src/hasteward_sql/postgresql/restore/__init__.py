@@ -97,8 +97,8 @@ def restore(
     target = prepare(*asked, notes_for=notes_for, check_capacity=check_capacity)
     if not context.approve(replace(target.plan, after=restores_of(found).last)):
         return RestoreOutcome(planned_only=True)
-    with exclusive(context, destination) as held:
-        names = [item.name for item in target.items]
+    names = [item.name for item in target.items]
+    with exclusive(context, destination, names) as held:
         held.require_as(found, names, target.new_roles)
         drop_leftovers(held, target.leftovers.names)
         held.begin(target.items)

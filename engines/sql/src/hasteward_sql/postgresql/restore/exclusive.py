@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Iterable, Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, replace
 
-from hasteward import EngineContext, Restores, end_orphans, outdated
+from hasteward import EngineContext, Restores, RunSubject, end_orphans, outdated
 from hasteward_sql.postgresql.collect.lock import ServerLock, require_free
 from hasteward_sql.postgresql.facts.encoding import ANY_BYTES
 from hasteward_sql.postgresql.facts.marks import Access, Record, read_mark
@@ -27,6 +27,7 @@ class Exclusive:
     found: Survey
     record: Record
     move_lock: Callable[[str], None]
+    subject: RunSubject
 
     def require_as(self, planned: Survey, databases: Iterable[str], roles: Iterable[str] = ()) -> None:
         """Raise Refused if another restore has run since the plan, or if these names mean something else."""
@@ -86,7 +87,8 @@ class Exclusive:
 
     def _with(self, restores: Restores) -> Record:
         serial = 1 + max((record.serial for record in self.found.records), default=0)
-        return replace(self.record, restores=restores.text, serial=serial)
+        restores = restores.about(self.context.run.id, self.subject)
+        return replace(self.record, restores=restores.text, subjects=restores.subjects_text, serial=serial)
 
 
 def _oid(found: Survey, name: str) -> int | None:
@@ -95,8 +97,13 @@ def _oid(found: Survey, name: str) -> int | None:
 
 
 @contextmanager
-def exclusive(context: EngineContext, destination: Destination) -> Iterator[Exclusive]:
-    """Take the lock of the server, unless the run has a Lease, and end the streams of dead runs."""
+def exclusive(
+    context: EngineContext, destination: Destination, databases: Iterable[str] = ()
+) -> Iterator[Exclusive]:
+    """Take the lock of the server, unless the run has a Lease, and end the streams of dead runs.
+
+    `databases` are recorded as those that the run works on.
+    """
     login = destination.login
     lock = ServerLock(context, login)
 
@@ -115,6 +122,7 @@ def exclusive(context: EngineContext, destination: Destination) -> Iterator[Excl
         require_free(context, login, found.holders)
         check_commits(destination.texts, found)
         destination = destination.surveyed(found)
-        yield Exclusive(replace(context, check_lease=check), destination, found, found.record, take)
+        subject = context.share.subject(databases)
+        yield Exclusive(replace(context, check_lease=check), destination, found, found.record, take, subject)
     finally:
         lock.release()

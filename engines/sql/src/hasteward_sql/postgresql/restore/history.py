@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import timedelta
 
-from hasteward import EngineContext, KeptBy, Restores
+from hasteward import EngineContext, KeptBy, Restores, RunSubject
 from hasteward_sql.postgresql.facts.marks import Kept, Swap, read_kept
 from hasteward_sql.postgresql.names import OLD_PREFIX
 from hasteward_sql.postgresql.restore.target import Survey
@@ -43,15 +43,34 @@ def restores_of(found: Survey) -> Restores:
     swaps = (*own.copies, *(swap for swap, _ in swaps_of(found).values()))
     kept = [KeptBy(swap.job, swap.run, swap.undo) for swap in swaps]
     kept += [KeptBy(table.job, table.run, bool(table.former)) for table in own.tables if table.oid]
-    restores = Restores.read(own.restores, kept)
+    restores = replace(Restores.read(own.restores, kept), subjects=_evident_subjects(found))
+    restores = restores.with_subjects(own.subjects)
     known = {entry.run for entry in restores.entries}
     newer = sorted(
         (other for other in found.records if other.serial > own.serial), key=lambda other: other.serial
     )
     theirs = {entry.run: entry for other in newer for entry in Restores.read(other.restores).entries}
+    for other in newer:
+        for run, subject in Restores().with_subjects(other.subjects).subjects.items():
+            if run not in known:
+                restores = restores.about(run, subject)
     return replace(
         restores, entries=(*restores.entries, *(theirs[run] for run in theirs if run not in known))
     )
+
+
+def _evident_subjects(found: Survey) -> dict[str, RunSubject]:
+    """Return what kept data tells about runs, for those of releases that recorded no subject."""
+    subjects = {}
+    for run, (swap, replaced) in swaps_of(found).items():
+        if replaced:
+            subjects[run] = RunSubject((*(kept.database for kept in replaced), *swap.free))
+    for name, database in found.databases.items():
+        kept = read_kept(name, database.kept)
+        for table in found.record.tables:
+            if table.database == database.oid:
+                subjects[table.run] = RunSubject((kept.database if kept else name,))
+    return subjects
 
 
 def with_free_job(context: EngineContext, found: Survey) -> EngineContext:

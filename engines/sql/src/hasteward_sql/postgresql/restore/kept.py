@@ -22,7 +22,7 @@ _Discard = Callable[[Exclusive], None]
 
 
 def list_kept(context: EngineContext, destination: Destination) -> tuple[KeptData, ...]:
-    """What our login may remove. Changes nothing."""
+    """What our login may remove of the cluster's kept data. Changes nothing."""
     return tuple(data for data, _ in _kept(context, destination, survey(context, destination.login)))
 
 
@@ -56,25 +56,27 @@ def _kept(
     context: EngineContext, destination: Destination, found: Survey
 ) -> Iterator[tuple[KeptData, _Discard]]:
     left, _ = leftovers(found)
-    jobs = {entry.run: entry.when for entry in restores_of(found).entries}
+    restores = restores_of(found)
+    jobs = {entry.run: entry.when for entry in restores.entries}
+    share, subjects = found.share, restores.subjects
     for name, database in found.databases.items():
         run, size, drop = database.loaded_by, database.size or None, partial(drop_ours, name=name)
         if name in left.databases:
             of = f"database {read_mark(database.comment).get('database', '(not known)')}"
             yield KeptData(name, of, run, _job_in(name), KeptKind.LEFTOVER, size), drop
-        elif database.owned and database.incomplete:
+        elif database.owned and database.incomplete and share.owns(name, subjects.get(run)):
             data = KeptData(
                 name, f"database {name}", run, _job_in(jobs.get(run, "")), KeptKind.INCOMPLETE, size
             )
             yield data, partial(unmark, database=database)
         elif database.owned and name.startswith(OLD_PREFIX):
             if kept := read_kept(name, database.kept):
-                yield (
-                    KeptData(name, f"database {kept.database}", kept.swap.run, kept.swap.job, size=size),
-                    drop,
-                )
-            elif job := _job_in(name):  # of a failed load, or marked by another login
-                yield KeptData(name, f"database {name.partition(f'{job}_')[2]}", run, job, size=size), drop
+                former, run, job = kept.database, kept.swap.run, kept.swap.job
+            else:  # of a failed load, or marked by another login
+                job = _job_in(name)
+                former = name.partition(f"{job}_")[2]
+            if job and share.owns(former, subjects.get(run)):
+                yield KeptData(name, f"database {former}", run, job, size=size), drop
     for name, added in left.tables:
         data = KeptData(
             loading_schema(name, added), f"a table of {name}", added.run, added.job, KeptKind.LEFTOVER
@@ -83,7 +85,9 @@ def _kept(
     # older versions gave a table the same name each time they set it aside
     tables = {str(table): table for table in added_tables(context, destination.login, found).values()}
     for name, table in tables.items():
-        if table.added.name.startswith(OLD_PREFIX):
+        if table.added.name.startswith(OLD_PREFIX) and share.owns(
+            table.database, subjects.get(table.added.run)
+        ):
             data = KeptData(
                 name, f"table {table.added.former}", table.added.run, table.added.job, size=table.size
             )

@@ -20,7 +20,8 @@ from hasteward_sql.postgresql.facts.marks import (
     read_kept,
     read_mark,
 )
-from hasteward_sql.postgresql.names import LOAD_ROLE_PREFIX, OLD_PREFIX
+from hasteward_sql.postgresql.names import LOAD_ROLE_PREFIX, NEW_PREFIX, OLD_PREFIX
+from hasteward_sql.postgresql.restore.history import restores_of
 from hasteward_sql.postgresql.restore.sql import ENDABLE, IS_REPLICA
 from hasteward_sql.postgresql.restore.target import Leftovers, LiveDatabase, Sessions, Survey
 
@@ -130,6 +131,7 @@ def survey(context: EngineContext, login: Login, *, loading: bool = False) -> Su
         replica_notes=_replica_notes(document),
         has_replicas=document["has_replicas"],
         createdb=document["createdb"],
+        share=context.share,
     )
 
 
@@ -200,11 +202,13 @@ def describe_activity(row: Mapping[str, Any], committed: str | None) -> str:
 
 
 def leftovers(found: Survey) -> tuple[Leftovers, list[str]]:
-    """What unfinished runs have under names of ours, and databases with such a name but another comment.
+    """What the cluster's unfinished runs have under names of ours, and databases with such a name but another
+    comment.
 
     A database without a comment was created by a run that died before it could write one.
     """
     names = {database.oid: name for name, database in found.databases.items()}
+    share, subjects = found.share, restores_of(found).subjects
     loading: list[str] = []
     unwanted: list[str] = []
     foreign: list[str] = []
@@ -213,21 +217,31 @@ def leftovers(found: Survey) -> tuple[Leftovers, list[str]]:
             continue
         if name.startswith(OLD_PREFIX):
             kept = read_kept(name, database.kept)
+            if kept is None or not share.owns(kept.database, subjects.get(kept.swap.run)):
+                continue
             # it was given up for its successor, and when nobody used it
-            if kept and not kept.swap.keep and kept.successor in names and not database.sessions:
+            if not kept.swap.keep and kept.successor in names and not database.sessions:
                 unwanted.append(name)
         elif has_our_name(name, database.comment):
+            meant_for = str(read_mark(database.comment).get("database", ""))
+            # a borrowed name has to be freed for any cluster's restore
+            if name.startswith(NEW_PREFIX) and not share.owns(meant_for, subjects.get(database.loaded_by)):
+                continue
             ours = database.comment is None or read_mark(database.comment).get("role") == "new"
             (loading if ours else foreign).append(name)
     tables = tuple(
         (names[table.database], table)
         for table in found.record.tables
-        if not table.oid and table.database in names
+        if not table.oid and table.database in names and share.concerns(subjects.get(table.run))
     )
     staying = (database for name, database in found.databases.items() if name not in {*loading, *unwanted})
     in_use = {role for database in staying for role in database.load_roles}
-    roles = tuple(sorted(load_roles(found) - in_use))
-    return Leftovers(tuple(loading), tuple(unwanted), roles, tables), foreign
+    roles = []
+    for role in sorted(load_roles(found) - in_use):
+        run = str(read_mark(found.role_comments[role]).get("run"))
+        if share.concerns(subjects.get(run)):
+            roles.append(role)
+    return Leftovers(tuple(loading), tuple(unwanted), tuple(roles), tables), foreign
 
 
 def load_roles(found: Survey) -> set[str]:

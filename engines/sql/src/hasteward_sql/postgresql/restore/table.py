@@ -142,7 +142,7 @@ def restore_table(
     unprivileged = destination.login.superuser and not options.as_superuser
     role = LoadRole.of(context.run.job) if unprivileged else None
     # a foreign key into it may be that of the largest table
-    with exclusive(patient(context, section.length if build.whole else 0), destination) as held:
+    with exclusive(patient(context, section.length if build.whole else 0), destination, [database]) as held:
         held.require_as(found, [database])
         drop_leftovers(held, left.names)
         held.begin()

@@ -134,7 +134,7 @@ def undo_table(
     gives_up = (f"table {table} as it is now (kept as {name})",) if added.whole and not back else ()
     if not context.approve(Plan(title, steps, gives_up, notes, after=restores_of(found).last)):
         return PutBack(added.run, planned_only=True)
-    with exclusive(context, destination) as held:
+    with exclusive(context, destination, [table.database]) as held:
         held.require_as(found, [table.database])
         if _taken(context, login, table) != taken:
             raise outdated(f"somebody has altered table {table}")

@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from hasteward import Algorithm, ClusterRef, EngineContext, Plan, Section
+from hasteward import Algorithm, ClusterRef, EngineContext, Plan, Section, Share
 from hasteward_sql.postgresql.collect.client import Login
 from hasteward_sql.postgresql.facts.marks import (
     RECORD_IN,
@@ -164,6 +164,8 @@ class Survey:
     createdb: bool = True
     #: whether any is connected
     has_replicas: bool = False
+    #: the part of the server that is the cluster's
+    share: Share = field(default_factory=Share)
 
     @property
     def record(self) -> Record:

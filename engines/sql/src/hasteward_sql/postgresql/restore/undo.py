@@ -54,7 +54,9 @@ def undo_restore(
     check_commits(destination.texts, found)
     context, restores, swaps = with_free_job(context, found), restores_of(found), swaps_of(found)
     loading = replace(leftovers(found)[0], unwanted=())
-    earlier = {entry.run for entry in restores.entries[:-1]}
+    share = context.share
+    own_restores = restores.within(share)
+    earlier = {entry.run for entry in own_restores.entries[:-1]}
     interrupted = _runs(found, loading) & {run} if run else _runs(found, loading) - earlier
     if interrupted and not interrupted & swaps.keys():
         return _remove(context, destination, found, loading, max(interrupted))
@@ -67,15 +69,19 @@ def undo_restore(
             hint="hasteward get backups   (restore from a backup instead)",
             code="undo.nothing_kept",
         )
-    chosen_run = run or replace(restores, undoable=frozenset({*swaps, *tables})).to_undo()
+    chosen_run = run or replace(own_restores, undoable=frozenset({*swaps, *tables})).to_undo()
+    subject = restores.subjects.get(chosen_run)
     if chosen_run in tables:
+        share.require_undoable(chosen_run, [tables[chosen_run].database], subject, named=bool(run))
         notes_for(())
         return undo_table(context, destination, found, loading, tables[chosen_run])
     if chosen_run not in swaps:
         return PutBack()
     swap, chosen = swaps[chosen_run]
     exchanges = _exchanges(context, destination, found, swap, chosen)
-    notes = notes_for([exchange.name for exchange in exchanges])
+    names = [exchange.name for exchange in exchanges]
+    share.require_undoable(chosen_run, names, subject, named=bool(run))
+    notes = notes_for(names)
     for exchange in exchanges:
         back = found.databases[exchange.incoming.name] if exchange.incoming else None
         for database in (exchange.outgoing, back):
@@ -85,9 +91,9 @@ def undo_restore(
     steps = (*plan.steps, *replica_steps(has_replicas=found.has_replicas))
     if not context.approve(replace(plan, steps=steps, after=restores.last)):
         return PutBack(chosen_run, planned_only=True)
-    renamed = [*(exchange.name for exchange in exchanges), *(kept.name for kept in chosen)]
+    renamed = [*names, *(kept.name for kept in chosen)]
     context.reporter.emit(PhaseStarted("undo", plan.title))
-    with exclusive(context, destination) as held:
+    with exclusive(context, destination, names) as held:
         held.require_as(found, renamed)
         drop_leftovers(held, loading.names, phase="undo")
         noted = swap_record(exchanges, context.run.id, context.run.job, undo=True, keep=True)

@@ -14,7 +14,7 @@ from dataclasses import asdict, dataclass, field
 from enum import StrEnum
 from typing import Any, Final
 
-from hasteward import EngineContext, Refused, Restores
+from hasteward import EngineContext, Refused, Restores, RunSubject, Share
 from hasteward_standalone.collect.mongo.archive import Collection, Kind, Name, Prelude
 from hasteward_standalone.collect.mongo.client import Client
 
@@ -22,6 +22,8 @@ JOURNAL: Final = Name("hasteward_journal", "restores")
 NEW: Final = "hasteward_new_"
 OLD: Final = "hasteward_old_"
 OURS: Final = re.compile(rf"(?P<prefix>{NEW}|{OLD})(?P<job>\d{{8}}T\d{{6}}Z)_")
+#: the fields of a record that are stored beside its JSON
+_LATER_FIELDS = ("copies", "cluster", "claimed")
 
 
 class Phase(StrEnum):
@@ -42,7 +44,7 @@ class Record:
     loaded under their own names; of an abandoned run, those that it has not left incomplete.
 
     A run that `copies` cannot rename: its `outgoing` are the copies that it keeps. `home` is the database of
-    its journal.
+    its journal. `cluster` and `claimed` are as in `RunSubject`.
     """
 
     run: str
@@ -57,6 +59,15 @@ class Record:
     old_views: Mapping[str, Any] = field(default_factory=dict)
     copies: bool = False
     home: str = JOURNAL.database
+    cluster: str = ""
+    claimed: bool = False
+
+    @property
+    def subject(self) -> RunSubject | None:
+        """None if an earlier release has only added data: that may be a copy for any cluster."""
+        if not self.cluster and self.phase is Phase.DONE and not self.outgoing:
+            return None
+        return RunSubject(tuple(self.databases), self.cluster, self.claimed)
 
     @property
     def is_at_home(self) -> bool:
@@ -75,6 +86,16 @@ class State:
     listing: Prelude
     journal: tuple[Record, ...]
     copied: tuple[Record, ...] = ()
+    share: Share = field(default_factory=Share)
+
+    def owns(self, name: Name) -> bool:
+        """Whether a collection that a run has staged or kept is the cluster's."""
+        subjects = [
+            record.subject
+            for record in self.runs
+            if record.job == job_of(name) and name.database in record.databases
+        ]
+        return any(self.share.owns(name.database, subject) for subject in subjects or [None])
 
     @property
     def open(self) -> list[Record]:
@@ -84,8 +105,9 @@ class State:
 
     @property
     def unfinished(self) -> Record | None:
-        """The most urgent of the open runs."""
-        return self.half_swapped or next(iter(self.open), None)
+        """The most urgent of the open runs. A half-done swap counts for every cluster of the server."""
+        own = (record for record in self.open if self.share.concerns(record.subject))
+        return self.half_swapped or next(own, None)
 
     @property
     def half_swapped(self) -> Record | None:
@@ -105,6 +127,8 @@ class State:
         restores = Restores(undoable=frozenset(undoable))
         in_place = {record.run for record in self.journal if record.in_place and not record.undoes}
         for record in self.runs:
+            if record.subject:
+                restores = restores.about(record.run, record.subject)
             if record.phase in {Phase.SWAPPING, Phase.DONE} or record.run in in_place:
                 restores = restores.swapped(record.run, record.job, undo=bool(record.undoes))
             elif not record.undoes:
@@ -113,8 +137,8 @@ class State:
 
     @property
     def staged(self) -> list[Name]:
-        """What has never been live: the collections that a restore has loaded, and `spare_copies`."""
-        return [*self._named(NEW), *self.spare_copies]
+        """What has never been live of the cluster: what a restore has loaded, and `spare_copies`."""
+        return [name for name in (*self._named(NEW), *self.spare_copies) if self.owns(name)]
 
     @property
     def spare_copies(self) -> list[Name]:
@@ -202,7 +226,7 @@ def read_state(context: EngineContext, client: Client, listing: Prelude | None =
     journals = [_records(context, client, name) for name in names]
     records = list(heapq.merge(*journals, key=lambda record: record.job))
     copied = tuple(record for record in records if not record.is_at_home)
-    return State(listing, tuple(record for record in records if record.is_at_home), copied)
+    return State(listing, tuple(record for record in records if record.is_at_home), copied, context.share)
 
 
 def _records(context: EngineContext, client: Client, name: Name) -> list[Record]:
@@ -216,13 +240,16 @@ def _records(context: EngineContext, client: Client, name: Name) -> list[Record]
 
 def _record(row: Mapping[str, Any], home: str) -> Record:
     stored = json.loads(row["record"])
-    return Record(**stored | {"phase": Phase(stored["phase"])}, copies=row.get("copies", False), home=home)
+    later = {key: row[key] for key in _LATER_FIELDS if key in row}
+    return Record(**stored | {"phase": Phase(stored["phase"])}, **later, home=home)
 
 
 def row_of(record: Record, number: int) -> dict[str, Any]:
     """The document of a record. Earlier releases reject new fields in its JSON."""
-    stored = {key: value for key, value in asdict(record).items() if key not in {"copies", "home"}}
-    return {"_id": number, "record": json.dumps(stored), "copies": record.copies}
+    stored = asdict(record)
+    del stored["home"]
+    later = {key: stored.pop(key) for key in _LATER_FIELDS}
+    return {"_id": number, "record": json.dumps(stored), **later}
 
 
 def require_none(foreign: Sequence[Name], databases: Sequence[str]) -> None:

@@ -93,6 +93,8 @@ def restore(
         in_place=sorted(map(str, staging.time_series)),
         copies=not rights.renames,
         home=rights.home(scope.databases),
+        cluster=context.share.cluster,
+        claimed=context.share.subject(scope.databases).claimed,
     )
     dropped = _time_series_to_drop(state, stored, record, force=options.force)
     plan = _plan(state, scope, record, options, dropped)

@@ -55,12 +55,15 @@ def _listed(state: State) -> Iterator[KeptData]:
     by_uuid = {uuid: record for record in swaps for uuid in record.outgoing}
     staged = set(state.staged)
     for collection in state.listing.collections:
-        if ours := OURS.match(collection.name.collection):
+        ours = OURS.match(collection.name.collection)
+        if ours and state.owns(collection.name):
             record = by_uuid.get(collection.uuid) or by_job.get(ours["job"])
             run, job = (record.run, record.job) if record else ("", ours["job"])
             kind = KeptKind.LEFTOVER if collection.name in staged else KeptKind.REPLACED
             yield KeptData(str(collection.name), f"database {collection.name.database}", run, job, kind)
     for database, record in {name.database: record for name, record in state.incomplete.items()}.items():
+        if not state.share.owns(database, record.subject):
+            continue
         # without its run, so that no undo is offered: a time series cannot be set aside
         yield KeptData(database, f"time series in database {database}", "", record.job, KeptKind.INCOMPLETE)
 

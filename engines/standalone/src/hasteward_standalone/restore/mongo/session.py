@@ -139,7 +139,7 @@ class Session:
 def read_idle(context: EngineContext, client: Client) -> State:
     """The state to plan from. Raises Refused if its unfinished run is still at work."""
     state = read_state(context, client)
-    if not state.unfinished:
+    if not state.open:
         return state
     require_free(context, client, state.listing)
     return read_state(context, client)

@@ -37,6 +37,7 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, client: Client, ru
         raise refuse_unfinished(died, client)
     if (record := died or _chosen(state, run)) is None:
         return PutBack()
+    context.share.require_undoable(record.run, record.databases, record.subject, named=bool(run))
     rights = Rights(context, client, state.listing)
     rights.require(sorted({record.home, *record.databases}))
     if not rights.renames:
@@ -86,6 +87,8 @@ def _goal(context: EngineContext, state: State, record: Record) -> tuple[Record,
             views=record.old_views,
             copies=record.copies,
             home=record.home,
+            cluster=context.share.cluster,
+            claimed=context.share.subject(record.databases).claimed,
         )
     there = state.listing.uuids
     lost = sorted(name for uuid, name in goal.incoming.items() if uuid not in there)
@@ -102,7 +105,7 @@ def _goal(context: EngineContext, state: State, record: Record) -> tuple[Record,
 
 def _chosen(state: State, run: str) -> Record | None:
     done = {record.run: record for record in state.runs if record.phase is Phase.DONE}
-    run = run or state.restores.to_undo()
+    run = run or state.restores.within(state.share).to_undo()
     if run and run not in done:
         raise Refused(
             f"run {run} has swapped nothing in the server, or was undone before it had finished",
