@@ -22,6 +22,7 @@ BESIDE_CAPABILITIES = {
     "cluster_retention",
     "worker",
     "send",
+    "probe",
     "remind",
     "named_clusters",
     "options",

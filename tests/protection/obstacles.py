@@ -15,7 +15,7 @@ from hasteward.ports.kubernetes import ApiForbidden
 from .host import Host
 
 
-def was_well(host: Host, days_ago: int = 1) -> None:
+def was_well(host: Host, days_ago: float = 1) -> None:
     host.clock.behind = timedelta(days=days_ago)
     host.succeeds("run", "--due")
     host.succeeds("get", "status")
@@ -136,7 +136,7 @@ def wrong_password(host: Host) -> None:
 
 
 def forgotten_by_hand(host: Host) -> None:
-    was_well(host, 0)
+    was_well(host, 0.1)  # an idle timer looks once an hour
     host.shell("restic -q -r near -p password forget $(ls near/snapshots)")
     host.nights()
 

@@ -60,7 +60,7 @@ TABLE = (
     Row(obstacles.disk_nearly_full, "repository.space", ("backup", "stats")),
     Row(obstacles.rotten_pack, "check.damaged", ("check",)),
     Row(obstacles.wrong_password, "repository.password", beside=("repository.unread",)),
-    Row(obstacles.forgotten_by_hand, "backup.missing", (), {"mail": "no job is due, so none reads it"}),
+    Row(obstacles.forgotten_by_hand, "backup.missing", ()),
     Row(obstacles.broken_environment, "timer.dead", (), NO_TIMER),
     Row(obstacles.syntax_error, "config.broken", (), NO_FILE),
     Row(obstacles.killed_twice, "timer.dead", (), NO_TIMER, beside=("job.killed",)),

@@ -47,8 +47,12 @@ class Machine:
         return [f"{one['name']} {one['cluster']}" for one in jobs if one["answer"]]
 
     def breaks(self, *clusters: str, error: BaseException | None = None) -> None:
+        """Let the dumps of these clusters fail. A triage records no context, and succeeds."""
+        contexts = self.cli.toy.contexts
+        contexts.clear()
+
         def trouble() -> None:
-            if self.cli.toy.contexts[-1].reporter.plan.title.rpartition("/")[2] in clusters:
+            if contexts and contexts.pop().reporter.plan.title.rpartition("/")[2] in clusters:
                 raise error or RunFailed("the key broke", code="toy.key")
 
         self.cli.toy.trouble = trouble

@@ -49,7 +49,7 @@ if TYPE_CHECKING:
     from hasteward.domain.repair import RepairPlan, Target
     from hasteward.domain.report import TriageReport
     from hasteward.domain.retention_policy import ConfiguredRetention
-    from hasteward.domain.run import RunInfo, RunOutcome
+    from hasteward.domain.run import RunInfo, RunOutcome, RunPart
     from hasteward.ports.context import (
         Captures,
         DumpOptions,
@@ -149,9 +149,19 @@ class PluginSpec:
         raise NotImplementedError
 
     @hookspec
-    def remind(self, inputs: Inputs, standing: frozenset[str]) -> None:
+    def probe(self, url: str, seconds: float) -> str | None:
+        """Say why the server of `url` would take no message now: "" if it answers within `seconds`, and None
+        if this plugin cannot tell. ``config init``, ``timer install`` and ``doctor`` warn with the text.
+
+        MUST NOT send a message, raise, or return the URL.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def remind(self, inputs: Inputs, standing: frozenset[str], parts: Sequence[RunPart]) -> None:
         """Tell again what is still wrong. If ``notify`` is set, it is called whenever the timer or ``serve
-        --local`` finds no job due. `standing` is as in `RunOutcome`. MUST be cheap, and MUST NOT raise.
+        --local`` finds no job due. `standing` is as in `RunOutcome`. Once an hour, `parts` has what ``get
+        status`` reports about this host. MUST be cheap, and MUST NOT raise.
         """
         raise NotImplementedError
 

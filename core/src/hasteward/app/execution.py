@@ -139,6 +139,8 @@ class Execution:
         self.describe: Callable[[Assignment, Envelope], Assignment] = lambda work, _answer: work
         self.parts_within: Callable[[Any], Iterable[RunPart] | None] = _run_parts
         self.standing: Callable[[], frozenset[str]] = frozenset
+        #: for `RunOutcome`: what else is wrong with this host when the run has ended
+        self.status_parts: Callable[[], Iterable[RunPart]] = tuple
         #: the file for the run report; "" if there is none
         self.report_file = ""
         #: where the repository's password came from; "" if there are several repositories
@@ -459,6 +461,8 @@ class Execution:
         if within is not None:  # they say what has failed and what was found
             answer = replace(answer, success=True, warnings=())
         parts = *parts_of(self.describe(work, answer), answer), *(within or ())
+        if finished.status != ExitCode.INTERRUPTED:
+            parts = *parts, *self.status_parts()
         clean = self.recorder.clean
         return tuple(
             replace(part, title=clean(part.title), topic=clean(part.topic), text=tuple(map(clean, part.text)))

@@ -74,7 +74,11 @@ class News:
 
     def after(self, parts: Sequence[RunPart]) -> News:
         """With these results. A failure with the same code as before is no change."""
-        seen = {part.key: self._continued(part) for part in parts}
+        seen: dict[str, RunPart] = {}
+        for part in parts:
+            # what both a run and the status after it have found is told once, in the words of the run
+            if not (part.is_from_status and part.key in seen):
+                seen[part.key] = self._continued(part)
         covered = {scope for part in parts for scope in part.covers}
         looked = {part.key for part in parts if part.covers}
         gone = {part.key for part in parts if part.kind == "explained"}
@@ -91,12 +95,20 @@ class News:
         return replace(self, untold=untold, found=found).without(gone | (ended - latest.keys()))
 
     def _continued(self, part: RunPart) -> RunPart:
-        """What is over keeps its words, and what a run by hand sees again keeps its job."""
+        """What is over keeps its words, and what a run by hand sees again keeps its job.
+
+        An alarm that the host's status sees too is ended by its job; without a job, by the status.
+        """
         if (before := self.found.get(part.key)) is None:
             return part
-        if part.error:
-            return replace(part, job=part.job or before.job)
-        return replace(before, error="", kind=part.kind)
+        if not part.error:
+            return replace(before, error="", kind=part.kind)
+        is_watched_by_job = before.job and not before.is_from_status
+        if part.is_from_status and is_watched_by_job:
+            return before
+        if before.is_from_status and not part.job:
+            return replace(part, job=before.job, scope=before.scope)
+        return replace(part, job=part.job or before.job)
 
     def alarms(self, parts: Sequence[RunPart], standing: Collection[str], now: datetime) -> list[RunPart]:
         """What is wrong after a run with these parts, also from earlier runs of the `standing` jobs.

@@ -52,6 +52,16 @@ def failing(key: str) -> str:
     return f"{key} failing"
 
 
+def gap_key(gap_id: str) -> str:
+    """The key of a gap's part, whoever has found the gap."""
+    return f"gap {gap_id}"
+
+
+def damage_key(location: str) -> str:
+    """The key of the part for a damaged repository, whoever has found the damage."""
+    return f"damage {location}"
+
+
 def gaps_of(answer: Envelope) -> tuple[BackupGap, ...]:
     """Those that the command has stored or accepted."""
     return tuple(getattr(answer.data, "gaps", ())) if answer.command in {"backup", "accept"} else ()
@@ -59,18 +69,18 @@ def gaps_of(answer: Envelope) -> tuple[BackupGap, ...]:
 
 def parts_of(work: Assignment, answer: Envelope) -> list[RunPart]:
     """The part of the work itself, then what it has found."""
-    series, damage = f"{work.cluster} {work.location} {work.selection}", f"damage {work.location}"
+    series, damage = f"{work.cluster} {work.location} {work.selection}", damage_key(work.location)
     job, topic = work.key if work.is_job else "", titled(work.subject, answer.command)
     own, facts = RunPart(work.key, topic), list(_findings(work, answer))
     if not answer.success:
         facts.insert(0, failure := _failure(work, answer))
         own = replace(own, error=failure.code, text=(topic, failure.cause), kind="explained")
-    found = [RunPart(f"gap {gap.id}", topic, kind="accepted") for gap in gaps_of(answer) if gap.accepted]
+    found = [RunPart(gap_key(gap.id), topic, kind="accepted") for gap in gaps_of(answer) if gap.accepted]
     is_check = answer.command == "check"
     for reason in verdict(facts, answer.timestamp):
         if reason.promise == GAP:
             part = reason_part(work.subject, replace(reason, next=work.completed(reason.next)))
-            found.append(replace(part, key=f"gap {reason.item}", scope=series, job=job))
+            found.append(replace(part, key=gap_key(reason.item), scope=series, job=job))
         elif reason.obstacle == DAMAGED:
             part = _of_repository(work, reason)
             found.append(replace(part, key=damage, scope=damage, job=job if is_check else ""))

@@ -8,6 +8,9 @@ from typing import Literal
 
 from hasteward.domain.errors import ExitCode
 
+#: begins the `scope` of the parts that come from the host's status, and not from the work of a run
+STATUS_SCOPE = "status "
+
 
 @dataclass(frozen=True, slots=True)
 class RunInfo:
@@ -63,6 +66,11 @@ class RunPart:
     def is_alarm(self) -> bool:
         """Whether it needs a person."""
         return bool(self.error) and not self.kind
+
+    @property
+    def is_from_status(self) -> bool:
+        """Whether ``get status`` has found it, and not the work of the run."""
+        return self.scope.startswith(STATUS_SCOPE)
 
 
 @dataclass(frozen=True, slots=True)

@@ -124,6 +124,7 @@ def test_a_dry_run_prints_a_file_in_which_odd_names_stay_text(tmp_path: Path) ->
     assert [one["path"] for one in file["clusters"].values()] == [[str(tmp_path / ODD)]]
     assert list(file["jobs"]) == ["backup", "verify", "prune", "check"]
     assert file["notify"] == ["mailto://localhost:25/?from=hasteward@example.org&to=a%2Bb@example.org"]
+    assert "the mail server localhost:25 does not answer" in done.stdout
     assert not (machine.etc / "hasteward").exists()
     assert not (tmp_path / "backups").exists()
 

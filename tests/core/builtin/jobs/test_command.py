@@ -183,7 +183,8 @@ def test_a_warning_about_a_repository_is_printed_once(machine: Machine) -> None:
 def test_with_all_clusters_a_job_uses_all_of_the_repository(machine: Machine) -> None:
     machine("nightly")
     machine.configured(
-        'backups_path = "/nowhere/near"\nrestic_password_file = "{folder}/password"\n[jobs.prune]\nall_clusters = true\n'
+        'backups_path = "/nowhere/near"\nrestic_password_file = "{folder}/password"\n'
+        "[jobs.prune]\nall_clusters = true\n"
     )
 
     (job,) = machine("--dry-run", "--output", "json").data["jobs"]

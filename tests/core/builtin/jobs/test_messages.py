@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import shlex
+import socket
 from pathlib import Path
 from typing import Any
 
@@ -13,6 +14,7 @@ from receivers import Inbox, Mailbox
 
 from hasteward import Gap, Warned
 from hasteward.app.state import StateFile
+from hasteward.builtin.hosts.jobs.history import JobHistory
 
 BOX = "[clusters.box]\n[jobs.backup]\n"
 MONTHLY = 'schedule = "0 0 1 * *"\n'
@@ -106,7 +108,7 @@ def test_an_accepted_gap_ends_as_accepted(host: Watched) -> None:
     assert [host.told("run", "--due", days=8), host.told("run"), host("run", "-q").out] == ["", "", ""]
 
 
-def test_a_monthly_job_is_told_each_week_until_it_is_removed(host: Watched) -> None:
+def test_a_monthly_job_is_told_each_week_until_its_cluster_is_retired(host: Watched) -> None:
     host.configured(BOX + MONTHLY)
     host.emits(live("a"))
     host.told("run", "--due")
@@ -117,6 +119,8 @@ def test_a_monthly_job_is_told_each_week_until_it_is_removed(host: Watched) -> N
     ] * 2
     host.configured(BOX.replace("box", "crate"))
     host.emits()
+    assert host.told("run", "--due", days=8) == "box: backup has a gap (still)"
+    assert host("retire", "-c", "box").code == 0
     assert host.told("run", "--due", days=8) == ""
 
 
@@ -216,3 +220,106 @@ def test_what_an_earlier_release_has_told_is_not_news(host: Watched) -> None:
     host.breaks("box")
 
     assert [host.told("run"), host.told("run", days=7)] == ["", "box: backup failed (still)"]
+
+
+TICK = ("run", "--due")
+HOUR = 1 / 24
+
+
+def test_backups_that_vanish_are_told_within_an_hour_and_then_each_week(host: Watched) -> None:
+    host.configured(BOX + MONTHLY)
+    host.told(*TICK)
+    host.cli.repository.listed.clear()
+
+    told = [host.told(*TICK, days=days) for days in (HOUR / 2, HOUR / 2, HOUR, 6, 1, HOUR)]
+
+    assert told == ["", "box: no backup yet", "", "", "box: no backup yet (still)", ""]
+    assert f"next: hasteward run backup --config {host.file}" in host.body
+    assert host.told("run", "backup") == "box: backup well again"
+
+
+def test_late_backups_are_told_when_no_job_is_left(host: Watched) -> None:
+    host.told(*TICK)
+    host.configured("[clusters.box]\n")
+
+    assert [host.told(*TICK, days=days) for days in (0, 2, 1)] == ["run failed", "box: backup is late", ""]
+
+
+def test_a_cluster_that_loses_its_job_under_a_crontab_is_told(host: Watched) -> None:
+    host.told("run")
+    host.configured('[clusters.box]\n[jobs.verify]\nscratch_namespace = "drills"\n')
+
+    assert [host.told("run"), host.told("run")] == ["box: no backup covers it", ""]
+
+
+def test_an_unread_repository_ends_no_alarm(host: Watched) -> None:
+    host.configured(BOX + MONTHLY)
+    host.told(*TICK)
+    host.cli.repository.listed.clear()
+    host.told(*TICK, days=1)
+    host.cli.repository.exists = False
+
+    assert host.told(*TICK, days=1) == "/nowhere/store: repository cannot be read"
+    assert "Over:" not in host.body
+
+
+@pytest.mark.parametrize("text", [f'pre_hook = "true"\n{BOX}', f'{BOX}pre_hook = "true"\n'])
+def test_a_repository_that_a_hook_mounts_is_not_missed_in_between(text: str, host: Watched) -> None:
+    host.configured(text)
+    host.told(*TICK)
+    host.cli.repository.exists = False
+
+    assert host.told(*TICK, days=HOUR) == ""
+
+
+def test_what_the_status_has_told_is_no_news_when_a_job_finds_it(host: Watched) -> None:
+    Machine.configured(host, BOX + MONTHLY)
+    host.emits(live("a"))
+    host.told(*TICK)
+    host.breaks("box")
+    host.told("run")
+    host.configured(BOX + MONTHLY)
+
+    assert host.told(*TICK, days=0) == "box: backup failed, and 1 more"
+    assert [host.told("run"), host.told(*TICK, days=1)] == ["", ""]
+    host.emits()
+    assert host.told("run") == "box: backup well again"
+
+
+def test_a_job_that_is_due_has_a_day_before_it_is_missed(host: Watched) -> None:
+    host.configured(f"{BOX}[jobs.prune]\n")
+
+    told = [host.told("run", "backup", days=days) for days in (0, 0.5, 0.5)]
+
+    assert told == ["", "", "/nowhere/store: no prune yet"]
+
+
+def test_a_first_backup_that_is_running_is_not_missed(host: Watched) -> None:
+    host.configured(BOX + MONTHLY)
+    key = host("run", "--output", "json").data["jobs"][0]["key"]
+    host.cli.repository.listed.clear()
+
+    with JobHistory(key).running("backup", host.clock.now()):
+        assert host.told(*TICK, days=HOUR) == ""
+    assert host.told(*TICK, days=HOUR) == "box: no backup yet"
+
+
+def test_a_status_that_cannot_be_read_is_told(host: Watched) -> None:
+    host.configured(f'max_age = "soon"\n{BOX}')
+
+    assert host.told(*TICK) == "status is unknown"
+
+
+@pytest.mark.parametrize("command", ["doctor", "timer install --scheduler cron --dry-run --force"])
+def test_a_mail_server_that_does_not_answer_is_a_warning(command: str, host: Watched) -> None:
+    answering = host(*command.split())
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        server = f"127.0.0.1:{closed.getsockname()[1]}"
+        Machine.configured(host, f'notify = ["mailto://ada:canary@{server}?from=db@example.org"]\n{BOX}')
+        silent = host(*command.split())
+
+    assert "mail server" not in answering.out + answering.err
+    assert f"the mail server {server} does not answer" in silent.out + silent.err
+    assert "canary" not in silent.out + silent.err
+    assert (silent.code, host.mailbox.received) == (answering.code, [])

@@ -133,3 +133,23 @@ def test_serve_runs_what_is_due_with_metrics_and_a_message_and_stops_cleanly(
         ("away", False),
         ("stuck", True),
     ]
+
+
+def test_an_idle_serve_tells_that_the_backups_are_gone(
+    office: Office, mailbox: Mailbox, tmp_path: Path
+) -> None:
+    jobs = f'{office.directory("site")}[jobs.backup]\nschedule = "0 0 29 2 *"\n'
+    office.configured(jobs)
+    assert office("run").returncode == 0
+    for snapshot in tmp_path.glob("*/snapshots/*"):
+        snapshot.unlink()
+    office.configured(f'notify = ["{mailbox.url}"]\n{jobs}')
+
+    with office.start("serve", "--local") as serve:
+        try:
+            until(lambda: mailbox.received, serve)
+        finally:
+            serve.terminate()
+
+    ((subject, _),) = mailbox.received
+    assert subject.startswith("site: no backup yet")

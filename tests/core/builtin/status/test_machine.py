@@ -209,3 +209,29 @@ def test_kubernetes_is_only_needed_where_there_is_nothing_else(server: Server) -
 
     server.file.write_text("")
     assert server("get", "status").code == 3
+
+
+@pytest.mark.parametrize(
+    ("crontab", "expected"),
+    [
+        ("", (20, ["timer.missing"])),
+        ("# 0 3 * * * hasteward run", (20, ["timer.missing"])),
+        ("0 8 * * * hasteward get status", (20, ["timer.missing"])),
+        ("0 3 * * * /opt/bin/hasteward run --quiet", (0, [])),
+    ],
+)
+def test_jobs_that_nothing_has_ever_started_are_a_reason(
+    crontab: str,
+    expected: tuple[int, list[str]],
+    server: Server,
+    tmp_path: Path,
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    (tmp_path / "crontab").write_text(f"#!/bin/sh\necho '{crontab}'\n")
+    (tmp_path / "crontab").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path), prepend=":")
+    shutil.rmtree(tmp_path / "home/.local/state")
+    server.stores["near"].listed.clear()
+    assert server("backup", "-c", "box").code == 0
+
+    assert server.status() == expected

@@ -49,6 +49,7 @@ def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.doctor.request import CheckData, DoctorRequest
     from hasteward.builtin.doctor.text import doctor
     from hasteward.cli.clusters import cluster_inputs, cluster_tables, uncovered_data
+    from hasteward.cli.notify_probe import REMEDY, notify_problems
     from hasteward.cli.unknown import no_cluster
     from hasteward.config.resolve import Origin
 
@@ -57,10 +58,13 @@ def _work(inputs: Inputs) -> Work:
     whole = not name or inputs.settings.resolved("cluster").origin is Origin.FILE
     facts = uncovered_data(inputs) if whole else []
     uncovered = tuple(CheckData("uncovered", "warning", fact.text, fact.next) for fact in facts)
+    notify = tuple(CheckData("notify", "warning", problem, REMEDY) for problem in notify_problems(inputs))
     if inputs.via is not None:
         clusters = (inputs.cluster(),)
         return Work(
-            DoctorRequest(repository=repository, clusters=clusters, kubernetes=False, uncovered=uncovered),
+            DoctorRequest(
+                repository=repository, clusters=clusters, kubernetes=False, uncovered=uncovered, notify=notify
+            ),
             doctor,
         )
     tables = [] if name else list(cluster_tables(file, inputs.execution).values())
@@ -82,6 +86,7 @@ def _work(inputs: Inputs) -> Work:
         unreachable=tuple(one.problem for one in tables if one.problem),
         kubernetes=True if name or len(named) > len(on_hosts) else None,
         uncovered=uncovered,
+        notify=notify,
         repositories={found.cluster: _repository(inputs, table) for table, found in on_hosts.items()},
     )
     return Work(request, doctor)

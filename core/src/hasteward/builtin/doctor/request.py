@@ -86,11 +86,13 @@ class DoctorRequest:
     uncovered: tuple[CheckData, ...] = ()
     #: of the `clusters` that are not backed up to `repository`
     repositories: Mapping[ClusterRef, RepositoryRequest | HastewardError | None] = field(default_factory=dict)
+    #: a warning for each server of `notify` that does not answer
+    notify: tuple[CheckData, ...] = ()
 
     def perform(self, run: Execution) -> DoctorData:
         """Run all checks. They change nothing."""
         looks = (_machine(), self._restic(run), self._cluster(run), self._hosts(run), _engines(run))
-        return DoctorData((*(check for look in looks for check in look), *self.uncovered))
+        return DoctorData((*(check for look in looks for check in look), *self.notify, *self.uncovered))
 
     def _restic(self, run: Execution) -> Iterator[CheckData]:
         from hasteward.adapters.restic.program import find_program

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Callable, Collection, Mapping, Sequence
 from functools import partial
 from typing import TYPE_CHECKING
 
@@ -13,6 +13,7 @@ from hasteward.hookspecs import CommandSpec, ObserverSpec, hookimpl
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
+    from hasteward.domain.run import RunPart
 
 #: they belong to a machine and not to a single run, so they have only variables and keys in the file
 _option = partial(OptionSpec, has_flag=False)
@@ -89,8 +90,8 @@ def observers(options: Mapping[str, Value], log: Callable[[str], None]) -> Mappi
 
 
 @hookimpl
-def remind(inputs: Inputs, standing: Collection[str]) -> None:
+def remind(inputs: Inputs, standing: Collection[str], parts: Sequence[RunPart]) -> None:
     """Send the messages that are due."""
     from hasteward.builtin.notices.configured import send_due
 
-    send_due(inputs, standing)
+    send_due(inputs, standing, parts)

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any
 
 from hasteward.cli.catalog import installed
@@ -13,6 +13,7 @@ from hasteward.hookspecs import ObserverSpec
 if TYPE_CHECKING:
     from hasteward.builtin.notices.messages import Messages
     from hasteward.cli.inputs import Inputs
+    from hasteward.domain.run import RunPart
 
 
 def configured(options: Mapping[str, Any], log: Callable[[str], None]) -> Iterator[tuple[str, ObserverSpec]]:
@@ -42,12 +43,12 @@ def configured(options: Mapping[str, Any], log: Callable[[str], None]) -> Iterat
         yield "notify", _messages(options)
 
 
-def send_due(inputs: Inputs, standing: Collection[str]) -> None:
-    """Send the weekly reminder, and what could not be delivered. A failure is a warning."""
+def send_due(inputs: Inputs, standing: Collection[str], parts: Sequence[RunPart] = ()) -> None:
+    """Send the news in `parts`, the weekly reminder, and what was not delivered. A failure is a warning."""
     run, options = inputs.execution, {value.setting.name: value.value for value in inputs.settings.all()}
     try:
         if "run" in (messages := _messages(options)).verbs:
-            messages.tell((), standing, run.clock.now())
+            messages.tell(parts, standing, run.clock.now())
     except HastewardError as error:
         run.warn("observer.failed", f"notify: {error.message}")
 

@@ -73,6 +73,8 @@ class Notice(ObserverSpec):
     @hookimpl
     def run_finished(self, run: RunInfo, outcome: RunOutcome) -> None:
         """Send the report."""
-        wanted = self.always or outcome.status != ExitCode.OK or any(part.is_alarm for part in outcome.parts)
+        # the report says nothing of the host's status
+        has_alarm = any(part.is_alarm and not part.is_from_status for part in outcome.parts)
+        wanted = self.always or outcome.status != ExitCode.OK or has_alarm
         if wanted and run.verb in self.verbs and not run.dry_run:
             post(self.url, outcome.report.encode(), self.seconds)

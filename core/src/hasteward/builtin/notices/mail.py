@@ -17,3 +17,13 @@ def send(url: str, message: Message, seconds: float) -> bool:
 
     services.send(url, message, seconds)
     return True
+
+
+@hookimpl
+def probe(url: str, seconds: float) -> str | None:
+    """Only a mail server can be asked without sending a message."""
+    if not url.lower().startswith("mailto"):
+        return None
+    from hasteward.builtin.notices import services
+
+    return services.probe_mail_server(url, seconds)

@@ -53,7 +53,8 @@ class Messages(ObserverSpec):
         if outcome.status == ExitCode.INTERRUPTED:  # it is neither "done" nor "well again"
             whole = tuple(part for part in whole if part.error)
         # the run as a whole says nothing if it has jobs
-        done = within if within and run.verb == "run" else whole
+        of_jobs = tuple(part for part in within if not part.is_from_status)
+        done = of_jobs if of_jobs and run.verb == "run" else whole
         self.tell((*whole, *within), outcome.standing, run.started, done if self.always else (), run.id)
 
     def tell(

@@ -7,6 +7,8 @@ from __future__ import annotations
 
 import logging
 import re
+import socket
+from contextlib import suppress
 from typing import Any
 from urllib.parse import unquote
 
@@ -54,6 +56,38 @@ def send(url: str, message: Message, seconds: float) -> None:
     if any(line.level == "INFO" and line.message.startswith("Sent ") for line in logs):
         raise RunFailed(f"not all recipients of {way} got the message: {why}", code=SENT_IN_PART)
     raise RunFailed(f"no message was sent by {way}: {why}", code="notify.failed")
+
+
+def probe_mail_server(url: str, seconds: float) -> str:
+    """Return why the mail server does not greet a client, or "" if it does. No login is tried."""
+    try:
+        import apprise  # late, because it loads all its services
+    except ImportError as error:
+        return f"no mail can be sent: {error}"
+
+    logging.getLogger("apprise").propagate = False  # it holds the URL
+    service: Any = apprise.Apprise.instantiate(url)
+    if service is None:
+        return f"apprise does not understand the {scheme(url)} URL"
+    server = f"the mail server {_mail_server(service, url)}".rstrip()
+    return _greeting_problem(service, server, seconds)
+
+
+def _greeting_problem(service: Any, server: str, seconds: float) -> str:
+    try:
+        with socket.create_connection((service.smtp_host, service.port), seconds) as connection:
+            if service.secure_mode == "ssl":
+                return ""  # it greets only after a handshake
+            greeting = connection.recv(1024)
+            with suppress(OSError):
+                connection.sendall(b"QUIT\r\n")
+    except TimeoutError:
+        return f"{server} does not answer within {seconds:g} s"
+    except OSError as error:
+        return f"{server} does not answer: {error.strerror}"
+    except (ValueError, OverflowError):
+        return f"{server} has an invalid name or port"
+    return "" if greeting.startswith(b"220") else f"{server} does not answer that it takes mail"
 
 
 def _mail_server(service: Any, url: str) -> str:

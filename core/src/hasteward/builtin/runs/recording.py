@@ -74,6 +74,7 @@ class Recording(ObserverSpec):
             with self._file as file:
                 self._file = None
                 result = {name: one for name, one in json.loads(outcome.report).items() if name != "events"}
-                failed = (part for part in outcome.parts if part.error and part.kind != "explained")
+                own_parts = (part for part in outcome.parts if not part.is_from_status)
+                failed = (part for part in own_parts if part.error and part.kind != "explained")
                 told = [line for part in failed for line in part.text]
                 file.write(f"{json.dumps({'type': 'result', **result, 'explanation': told})}\n".encode())

@@ -24,10 +24,10 @@ from hasteward.scheduling.evidence import Evidence, Obstacle, Scheduled
 
 class LocalMachine:
     """One reading. `named` are the clusters by the names of their tables; that at the top of the file has
-    "". Only flags select among them, as with ``--fleet``.
+    "". Only flags select among them, as with ``--fleet``. The plugins in `unasked` give no evidence.
     """
 
-    def __init__(self, inputs: Inputs) -> None:
+    def __init__(self, inputs: Inputs, *, unasked: Collection[str] = ()) -> None:
         self._run, self._fleet = inputs.execution, repositories_of(inputs, configured(inputs))
         self._inputs = inputs
         self._listings = Listings(self._run, stall_seconds(inputs))
@@ -39,8 +39,9 @@ class LocalMachine:
             self._evidence.append(_unusable("the configuration", error))
         tables = {ClusterData.of(request.cluster): name for name, request in self.named.items()}
         self._fleet = replace(self._fleet, tables=tables)
-        for answer in self._run.plugins.collect("evidence", inputs=inputs, listings=self._listings):
-            self._evidence += answer
+        for plugin in self._run.plugins.loaded:
+            if plugin.name not in unasked:
+                self._evidence += plugin.call("evidence", inputs=inputs, listings=self._listings) or ()
         self._needed = {contents.name for contents in self._listings}
 
     def _read_file(self, inputs: Inputs) -> None:

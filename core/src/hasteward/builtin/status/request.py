@@ -164,6 +164,11 @@ class StatusRequest:
         rows = self._with_named(run, data.clusters, named)
         return _judged(replace(data, clusters=rows), evidence)
 
+    def of_machine(self, run: Execution, machine: LocalMachine) -> StatusData:
+        """Judge this machine and its named clusters, without listing the clusters of Kubernetes."""
+        rows = self._with_named(run, (), machine.named)
+        return _judged(StatusData(rows, (), run.clock.now()), machine.evidence(None))
+
     def _kubernetes(self, run: Execution) -> tuple[StatusData, list[Evidence]]:
         """The clusters that the engines list, with evidence on each."""
         engines, unable = self._engines(run)

@@ -12,6 +12,7 @@ from hasteward.adapters.restic.location import backend_of, local_path
 from hasteward.adapters.restic.password import from_file
 from hasteward.builtin.hosts.first_config.request import FirstConfigRequest
 from hasteward.cli.inputs import Inputs
+from hasteward.cli.notify_probe import warn_of_notify_problems
 from hasteward.cli.session import Session
 from hasteward.cli.shared import REPOSITORY
 from hasteward.config import password
@@ -52,6 +53,8 @@ def request_of(inputs: Inputs) -> FirstConfigRequest:
             hint="omit it: the directories of that host are in its configuration",
             code="setting.conflict",
         )
+    if mail := _mail(settings):
+        warn_of_notify_problems(inputs, [mail])
     console = inputs.console if isinstance(inputs, Session) else None
     return FirstConfigRequest(
         file,
@@ -59,7 +62,7 @@ def request_of(inputs: Inputs) -> FirstConfigRequest:
         values,
         new_password,
         _directories(inputs, folder),
-        _mail(settings),
+        mail,
         from_host=host,
         original_is_gone=gone,
         generated=bool(new_password) and password.strongest(settings, password.WAYS) is None,

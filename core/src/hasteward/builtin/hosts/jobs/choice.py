@@ -13,7 +13,7 @@ from hasteward.app.state import unwritable
 from hasteward.builtin.hosts.jobs.alarm import alarm_of, update_alarm
 from hasteward.builtin.hosts.jobs.history import KILLED, JobHistory, next_time
 from hasteward.builtin.hosts.jobs.locks import JobLocks
-from hasteward.builtin.hosts.jobs.parts import job_parts, remind, standing
+from hasteward.builtin.hosts.jobs.parts import host_parts, job_parts, remind, standing
 from hasteward.builtin.hosts.jobs.request import JobsRequest, Shared
 from hasteward.builtin.hosts.jobs.scope import FormerClusters
 from hasteward.builtin.hosts.jobs.tables import Jobs, PlannedJob
@@ -34,6 +34,10 @@ def work(inputs: Inputs) -> Work:
     run.asked_by = SCHEDULE if by_schedule else ""
     try:
         file = Jobs(inputs)
+        if not file.names:
+            # the run fails below, and its message also says which backups have stopped
+            run.status_parts = partial(host_parts, inputs, file, is_idle=True)
+            run.standing = partial(standing, file)
         planned = file.planned(only)
         if by_schedule and chosen.flag("failed"):
             raise InvalidInput(
@@ -137,6 +141,7 @@ def work_on(
     entries = [file.entry(one, inputs, by_schedule=by_schedule) for one in planned]
     run.parts_within = partial(job_parts, inputs, file, list(zip(planned, entries, strict=True)))
     run.standing = partial(standing, file)
+    run.status_parts = partial(host_parts, inputs, file, is_idle=False)
     parallel, verbose = chosen.integer("parallel") or 1, chosen.flag("verbose")
     request = JobsRequest(
         [one.job for one in entries], file.path, parallel, verbose, shared, alarm_of(chosen)

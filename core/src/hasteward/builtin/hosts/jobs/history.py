@@ -12,6 +12,7 @@ from datetime import datetime, timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from hasteward.adapters.files import try_lock
 from hasteward.app.state import StateFile
 from hasteward.domain.errors import DependencyError, ExitCode, InvalidInput
 from hasteward.domain.gaps import SAVED_WITH_GAP
@@ -82,6 +83,13 @@ class JobHistory:
     def last(self) -> JobAttempt | None:
         """None if it has never ended, or that is forgotten. A job whose process is gone has failed."""
         return self._killed() or self._recorded()
+
+    def is_running(self) -> bool:
+        """Whether a process is at work on the job now."""
+        if self._mark.read():
+            with suppress(DependencyError, OSError), self._mark.path().open("rb") as file:
+                return not try_lock(file, shared=True)
+        return False
 
     def add(
         self,

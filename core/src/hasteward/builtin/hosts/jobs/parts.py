@@ -7,16 +7,15 @@ from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 
-from hasteward.app.news import notice_part
 from hasteward.app.run_parts import Assignment, failing, parts_of
 from hasteward.builtin.hosts.jobs.history import JobHistory
 from hasteward.builtin.hosts.jobs.results import JobsData
 from hasteward.builtin.hosts.jobs.tables import Jobs, PlannedJob
 from hasteward.builtin.hosts.jobs.text import JobView, key_hints
+from hasteward.builtin.hosts.jobs.watch_state import WatchState, watch_key
 from hasteward.cli.assignment import described, sends_messages
 from hasteward.cli.clusters import uncovered_data
 from hasteward.cli.inputs import Inputs
-from hasteward.cli.suggested import completed
 from hasteward.config.tables import tables
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.domain.run import RunPart
@@ -35,17 +34,40 @@ def job_parts(
     parts = [own for own, *_ in ended] + [part for _, *found in ended for part in found]
     is_whole = not data.dry_run and data.status is not ExitCode.INTERRUPTED
     if is_whole and sends_messages(inputs.settings) and any(job.command == "backup" for job in data.jobs):
-        for lone in (*_without_job(inputs, file), *uncovered_data(inputs)):
-            command = completed(inputs.settings, lone.next)
-            part = notice_part(lone.name, "backup.uncovered", "no backup covers it", lone.text, command)
-            parts.append(replace(part, key=f"uncovered {lone.name}"))
+        from hasteward.builtin.hosts.jobs.status_parts import uncovered_part
+
+        uncovered = (*_without_job(inputs, file), *uncovered_data(inputs))
+        parts += (uncovered_part(inputs.settings, fact) for fact in uncovered)
     return parts
+
+
+def host_parts(inputs: Inputs, file: Jobs, *, is_idle: bool) -> list[RunPart]:
+    """Return what ``get status`` reports about this host, if anybody would hear of it.
+
+    That reads the repositories, so an idle host does it only once an hour.
+    """
+    settings, run = inputs.settings, inputs.execution
+    has_ping = "ping_url" in settings and settings.text("ping_url")
+    if run.dry_run or not (sends_messages(settings) or has_ping):
+        return []
+    if is_idle and not WatchState.load(file.path).is_due(run.clock.now()):
+        return []
+    # late, because most starts of the timer end above
+    from hasteward.builtin.hosts.jobs.watch import HostWatch
+
+    try:
+        return HostWatch(inputs, file, _all(file)).parts()
+    except KeyboardInterrupt:
+        if is_idle:
+            raise
+        return []  # the run ends anyway, and still needs its `post_hook` and its message
 
 
 def remind(inputs: Inputs, file: Jobs) -> None:
     """While nothing is due: a job that runs once a month must not be wrong for a month without a word."""
     if sends_messages(inputs.settings) and not inputs.execution.dry_run:
-        inputs.execution.plugins.collect("remind", inputs=inputs, standing=standing(file))
+        parts = host_parts(inputs, file, is_idle=True)
+        inputs.execution.plugins.collect("remind", inputs=inputs, standing=standing(file), parts=parts)
 
 
 def _assignment(planned: PlannedJob, view: JobView, inputs: Inputs) -> Assignment:
@@ -75,7 +97,7 @@ def standing(file: Jobs) -> frozenset[str]:
     """For `RunOutcome`: what a job has found does not hold any longer than it is scheduled."""
     keys = [planned.key for planned in _all(file) if planned.job.schedule]
     failed = (key for key in keys if (last := JobHistory(key).last()) and last.failures)
-    return frozenset({*keys, *map(failing, failed)})
+    return frozenset({*keys, *map(failing, failed), watch_key(file.path)})
 
 
 def _without_job(inputs: Inputs, file: Jobs) -> Iterator[Uncovered]:

@@ -104,6 +104,8 @@ class Jobs:
         self._clusters = cluster_tables(self._file, self._run)
         self._repositories, self._jobs = tables(self._file, "repositories"), tables(self._file, "jobs")
         self.path, self.names = os.path.realpath(str(self._file.path)), tuple(self._jobs)
+        #: why the file cannot be read again, while ``serve --local`` goes on with these jobs
+        self.reload_error = ""
         self._top = resolve_job((*TIMING, setting_of(HOOK_TIMEOUT)), {}, os.environ, self._file)
         #: the values of each table; tables that no job uses are checked too
         self._set = {str(one): cluster_values(one, engines) for one in self._clusters.values()}

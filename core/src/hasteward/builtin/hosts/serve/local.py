@@ -12,6 +12,7 @@ from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from datetime import datetime
+from functools import partial
 from typing import Any, ClassVar
 
 from hasteward.app.execution import Execution
@@ -21,7 +22,7 @@ from hasteward.builtin.backup.closing import close_leftovers
 from hasteward.builtin.hosts.jobs.choice import SCHEDULE, due, work_on
 from hasteward.builtin.hosts.jobs.history import JobHistory, next_time
 from hasteward.builtin.hosts.jobs.locks import JobLocks
-from hasteward.builtin.hosts.jobs.parts import remind
+from hasteward.builtin.hosts.jobs.parts import host_parts, remind
 from hasteward.builtin.hosts.jobs.request import Shared
 from hasteward.builtin.hosts.jobs.results import Job
 from hasteward.builtin.hosts.jobs.scheduler import Scheduler
@@ -85,7 +86,7 @@ class _Service:
         self._shared = Shared(scheduler, JobLocks(run.world.host(), self._file.path), self._ended)
         #: the runs that are under way, each with the keys that it has still to do, and its jobs with hooks
         self._runs: dict[threading.Thread, tuple[set[str], set[str]]] = {}
-        self._problem = ""
+        self._reminder = threading.Thread()
 
     def serve(self, *, measured: bool) -> None:
         self._run.recorder.emit(PhaseStarted("serve", f"the jobs of {self._file.path}"))
@@ -111,20 +112,19 @@ class _Service:
         self._settings, self._file, self._planned = settings, file, file.planned()
 
     def _read_again(self) -> None:
-        """A file that has become wrong is told of once, by a run that fails with its error."""
+        """A file that has become wrong is told of by a run that fails with its error, and then each week."""
         try:
             self._read()
         except HastewardError as error:
-            if error.message != self._problem:
-                self._problem, failure = error.message, error
+            if error.message != self._file.reload_error:
+                self._file.reload_error, failure = error.message, error
 
                 def fail(session: Session) -> Work:
+                    session.execution.status_parts = partial(host_parts, session, self._file, is_idle=False)
                     session.execution.begin()
                     raise failure
 
                 self._carry_out(fail)
-        else:
-            self._problem = ""
 
     def _step(self, now: datetime) -> float:
         """Start what is due, and return the seconds until something may be."""
@@ -136,8 +136,11 @@ class _Service:
         free = [one for one in self._planned if one.key not in busy]
         if chosen := self._startable(due(free, now)):
             self._start(chosen)
-        else:
-            remind(Inputs(self._settings, self._run), self._file)
+        elif not self._reminder.is_alive():
+            # in a thread, because no job may wait for a repository that does not answer
+            tell = partial(remind, Inputs(self._settings, self._run), self._file)
+            self._reminder = threading.Thread(target=tell, name="remind", daemon=True)
+            self._reminder.start()
         times = (next_time(one.job.schedule, JobHistory(one.key).last(), now) for one in free)
         return min([_PACE_SECONDS, *((one - now).total_seconds() for one in times if one and one > now)])
 

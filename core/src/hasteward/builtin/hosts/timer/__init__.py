@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from hasteward.hookspecs import CommandSpec, hookimpl
 
 if TYPE_CHECKING:
+    from hasteward.builtin.fleet.contents import Listings
     from hasteward.cli.inputs import Inputs
     from hasteward.scheduling.evidence import Evidence
 
@@ -25,8 +26,8 @@ def commands() -> tuple[CommandSpec, ...]:
 
 
 @hookimpl
-def evidence(inputs: Inputs) -> tuple[Evidence, ...]:
-    """A timer for this configuration file that does not start its jobs."""
+def evidence(inputs: Inputs, listings: Listings) -> tuple[Evidence, ...]:
+    """A timer for this configuration file that does not start its jobs, or the lack of any."""
     from hasteward.builtin.hosts.timer.health import timer_evidence
 
-    return tuple(timer_evidence(inputs))
+    return tuple(timer_evidence(inputs, listings))

@@ -58,6 +58,7 @@ def _install(inputs: Inputs) -> Work:
     from hasteward.builtin.hosts.timer.schedulers import schedulers
     from hasteward.builtin.hosts.timer.text import installed
     from hasteward.cli.catalog import Catalog
+    from hasteward.cli.notify_probe import warn_of_notify_problems
     from hasteward.config.resolve import resolve_job
 
     settings = inputs.settings
@@ -77,6 +78,7 @@ def _install(inputs: Inputs) -> Work:
         where = "set them with `systemctl edit hasteward.service`, or for cron in /etc/environment"
         text = f"the timer will not have {', '.join(lost)}: if the jobs need them, {where}"
         inputs.execution.warn("timer.variables", text)
+    warn_of_notify_problems(inputs)
     file = settings.file.path.absolute()
     call = _call(file, inputs)
     of_run = Catalog(lambda: inputs.execution.plugins).settings_of("run")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -16,6 +16,7 @@ from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.scheduling.evidence import Evidence, Obstacle
 
 if TYPE_CHECKING:
+    from hasteward.builtin.fleet.contents import RepositoryContents
     from hasteward.cli.inputs import Inputs
 
 #: after these the timer is alive: a job has failed, a hook has refused, or somebody has stopped the run
@@ -28,17 +29,37 @@ _PROBLEMS = {
 }
 
 
-def timer_evidence(inputs: Inputs) -> Iterator[Evidence]:
-    """Of this user's timer, if it is for this configuration file."""
-    file = inputs.settings.file.path
-    for scheduler in schedulers(inputs.environment()) if file else ():
+def timer_evidence(inputs: Inputs, listings: Iterable[RepositoryContents] = ()) -> Iterator[Evidence]:
+    """Yield what is wrong with this user's timer for this configuration file, or that nothing starts jobs."""
+    file = inputs.settings.file
+    if file.path is None:
+        return
+    has_timer = False
+    for scheduler in schedulers(inputs.environment()):
         with suppress(HastewardError):  # as for a user who may not use cron
             call = installed_call(scheduler.installed().values())
-            is_for_file = call and os.path.realpath(call.config) == os.path.realpath(str(file))
-            if is_for_file and (problem := problem_of(scheduler, call, with_jobs=False)):
+            if call is None:
+                continue
+            if os.path.realpath(call.config) != os.path.realpath(file.path):
+                _warn_of_other_file(inputs, call)
+                continue
+            has_timer = True
+            if problem := problem_of(scheduler, call, with_jobs=False):
                 text, command = problem[0], "hasteward timer status"
                 summary = DEATHS.get(_death(call), "timer does not work")
                 yield Evidence("", (Obstacle("timer", "timer.dead", summary, text, command),))
+    if file.tables.get("jobs") and not has_timer:
+        from hasteward.builtin.hosts.timer.unstarted import unstarted_evidence
+
+        yield from unstarted_evidence(inputs, listings)
+
+
+def _warn_of_other_file(inputs: Inputs, call: Call) -> None:
+    """Whoever names no file takes the status for that of the timer's jobs."""
+    file = inputs.settings.file
+    if not inputs.settings.text("config") and call.config != str(file.hidden):
+        text = f"{file.path} is used, but the timer runs another file: {command_for('get status', call)}"
+        inputs.execution.warn("config.hidden", text)
 
 
 def problem_of(scheduler: SystemScheduler, call: Call | None, *, with_jobs: bool) -> tuple[str, str] | None:

@@ -193,20 +193,20 @@ class Crontab(_Cron):
 
     def installed(self) -> dict[str, str]:
         """Our line, if it is there."""
-        ours = [line for line in self._lines() if units.MARK.encode() in line and not line.startswith(b"#")]
+        ours = [line for line in self.lines() if units.MARK.encode() in line and not line.startswith(b"#")]
         return {"crontab": b"".join(ours).decode(errors="replace")} if ours else {}
 
     def install(self, texts: Mapping[str, str]) -> None:
         """Replace our line."""
         _require("crontab", "cron")
-        kept = [line for line in self._lines() if units.MARK.encode() not in line]
+        kept = [line for line in self.lines() if units.MARK.encode() not in line]
         _must(["crontab", "-"], self._environment, b"".join([*kept, *map(str.encode, texts.values())]))
 
     def remove(self) -> None:
         """Take our line out."""
         self.install({})
 
-    def _lines(self) -> list[bytes]:
+    def lines(self) -> list[bytes]:
         """A crontab that cannot be read is an error: taken for empty, it would be overwritten."""
         if not shutil.which("crontab"):
             return []

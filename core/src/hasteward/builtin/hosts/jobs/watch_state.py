@@ -1,0 +1,49 @@
+"""What a host remembers between two checks of its own status."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+
+from hasteward.app.state import StateFile
+from hasteward.domain.errors import DependencyError
+from hasteward.domain.run import STATUS_SCOPE
+
+_INTERVAL = timedelta(hours=1)
+
+
+def watch_key(file: str) -> str:
+    """The `job` of the parts that the check finds for a configuration file."""
+    return f"{STATUS_SCOPE}{file}"
+
+
+@dataclass(frozen=True, slots=True)
+class WatchState:
+    """The last check was at `checked`. `since` has the time when each of its reasons was first seen, by key.
+
+    `scopes` are the scopes of all parts so far: an alarm must also end if its repository has left the file.
+    """
+
+    checked: datetime | None = None
+    since: dict[str, datetime] = field(default_factory=dict)
+    scopes: tuple[str, ...] = ()
+
+    @classmethod
+    def load(cls, file: str) -> WatchState:
+        """Return the state for a configuration file; an empty state if it is missing or damaged."""
+        stored = StateFile("status", file).read()
+        try:
+            since = {key: datetime.fromisoformat(time) for key, time in dict(stored["since"]).items()}
+            return cls(datetime.fromisoformat(stored["checked"]), since, tuple(stored["scopes"]))
+        except (KeyError, TypeError, ValueError):
+            return cls()
+
+    def save(self, file: str) -> None:
+        """If the state cannot be written, the next check just comes earlier."""
+        with suppress(DependencyError):
+            StateFile("status", file).write(self)
+
+    def is_due(self, now: datetime) -> bool:
+        """Whether an idle host checks again. A clock that was set back does not postpone that for long."""
+        return self.checked is None or abs(now - self.checked) >= _INTERVAL
