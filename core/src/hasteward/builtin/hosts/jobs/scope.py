@@ -9,15 +9,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import suppress
 from itertools import product
-from typing import TYPE_CHECKING
 
 from hasteward.app.state import StateFile
 from hasteward.builtin.hosts.jobs.history import JobHistory, job_key
 from hasteward.builtin.runs.records import KEPT, RunRecord, Runs
 from hasteward.domain.errors import DependencyError, Refused
-
-if TYPE_CHECKING:
-    from hasteward.builtin.hosts.jobs.tables import PlannedJob
 
 
 class FormerClusters:
@@ -33,32 +29,32 @@ class FormerClusters:
             with suppress(DependencyError):
                 self._state.write({"clusters": clusters})
 
-    def refuse_widening(self, planned: PlannedJob) -> None:
+    def refuse_widening(self, *, job: str, command: str, repository: str) -> None:
         """Raise Refused for a job that has no cluster, if its file has had clusters."""
-        clusters = self._state.read().get("clusters") or self._from_run_records(planned)
+        clusters = self._state.read().get("clusters") or self._from_run_records(repository)
         if not clusters:
             return
         self.remember(clusters)
         raise Refused(
             f"{self._path} no longer has a cluster (it had {clusters[0]}), so the job would"
-            f" {planned.job.command} the backups of all machines in the repository",
-            hint=f"remove [jobs.{planned.job.name}]; or, if that is meant, add to it: all_clusters = true",
+            f" {command} the backups of all machines in the repository",
+            hint=f"remove [jobs.{job}]; or, if that is meant, add to it: all_clusters = true",
             code="job.widened",
         )
 
-    def _from_run_records(self, planned: PlannedJob) -> tuple[str, ...]:
+    def _from_run_records(self, repository: str) -> tuple[str, ...]:
         """Releases before 0.2.1 have left the clusters only in the records of their runs."""
         for record in Runs().list(KEPT):
-            if record.clusters and self._is_of_file(record, planned):
+            if record.clusters and self._is_of_file(record, repository):
                 return record.clusters
         return ()
 
-    def _is_of_file(self, record: RunRecord, planned: PlannedJob) -> bool:
+    def _is_of_file(self, record: RunRecord, repository: str) -> bool:
         """A record does not name its file, but a job's history belongs to a file and has the run's time."""
         # a job on a whole repository has no cluster in its key
         names = ["", *(cluster.rpartition("/")[2] for cluster in record.clusters)]
         for job, cluster in product(record.jobs, names):
-            last = JobHistory(job_key(self._path, job, cluster, planned.repository)).last()
+            last = JobHistory(job_key(self._path, job, cluster, repository)).last()
             if last and last.begun == record.begun:
                 return True
         return False

@@ -289,7 +289,8 @@ class Jobs:
                 raise problem
             found = tuple(one for one in map(self.ref, planned.clusters) if one)
             if NAME in job.verb.settings and not found and not job.all_clusters:
-                FormerClusters(self.path, dry_run=run.dry_run).refuse_widening(planned)
+                former = FormerClusters(self.path, dry_run=run.dry_run)
+                former.refuse_widening(job=job.name, command=job.command, repository=planned.repository)
             limits = () if job.verb.about_cluster else found
             zone = self._top.text("time_zone")
             work = job.verb.work(Inputs(settings, run, limits=limits, time_zone=zone, job=job.name))
