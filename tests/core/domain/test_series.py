@@ -13,6 +13,7 @@ import pytest
 from hasteward.builtin.prune.rules import decide, leftovers
 from hasteward.domain import records, zone
 from hasteward.domain.retention_policy import Policy
+from hasteward.domain.series import lineages
 from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotFilter, SnapshotTags, entries, manifest_path
 from hasteward.domain.tags import SnapshotType, selection_of, selection_tag
 
@@ -227,3 +228,24 @@ def test_an_incomplete_backup_displaces_only_those_with_its_flag(flags: str, exp
     backups = [backup(str(day), day, incomplete=flag.strip("-")) for day, flag in enumerate(flags)]
 
     assert sorted(kept(LAST_TWO, *backups)) == [*expected]
+
+
+ORIGINAL, CLONE, UPGRADED, NAMESAKE = "system=1&uid=1", "system=1&uid=2", "system=2&uid=1", "system=3&uid=3"
+
+
+@pytest.mark.parametrize(
+    ("identities", "clusters", "for_removal"),
+    [
+        ([ORIGINAL, UPGRADED], [{ORIGINAL, UPGRADED}], None),
+        ([ORIGINAL, CLONE, ORIGINAL, CLONE], [{ORIGINAL}, {CLONE}], None),
+        (["", ORIGINAL, NAMESAKE], [{"", ORIGINAL}, {NAMESAKE}], None),
+        ([ORIGINAL, "", ORIGINAL], [{ORIGINAL, ""}], [{ORIGINAL}, {""}]),
+        ([ORIGINAL, "uid=1", CLONE], [{ORIGINAL, "uid=1"}, {CLONE}], [{ORIGINAL, "uid=1", CLONE}]),
+        ([ORIGINAL, CLONE, ORIGINAL, ""], [{ORIGINAL, ""}, {CLONE}], [{ORIGINAL}, {CLONE, ""}]),
+    ],
+)
+def test_a_cluster_goes_on_after_a_change_and_a_clone_is_another(
+    identities: list[str], clusters: list[set[str]], for_removal: list[set[str]] | None
+) -> None:
+    assert lineages(enumerate(identities)) == clusters
+    assert lineages(enumerate(identities), for_removal=True) == (for_removal or clusters)

@@ -1,29 +1,35 @@
-"""Which backups belong together, as far as gaps are concerned. All lists are newest first."""
+"""The series in a listing, and their gaps. `domain.series` defines a series. All lists are newest first."""
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Iterator, Sequence
-from itertools import chain
+from collections.abc import Hashable, Iterable, Iterator, Sequence
 
 from hasteward.domain.gaps import NOT_COMPARED, BackupGap
-from hasteward.domain.identity import IdentityMatch, from_tag, kinship
+from hasteward.domain.series import lineages, source_of
 from hasteward.domain.snapshot import SnapshotEntry, SnapshotType
 
 
 def own_backups(found: Sequence[SnapshotEntry], identity: str) -> list[SnapshotEntry]:
-    """Without those of namesakes. A cluster with some of the identifiers is this one before a change, unless
-    both were backed up at the same time.
-    """
-    oldest = {entry.snapshot.tags.identity: place for place, entry in enumerate(found)}
-    beside = {entry.snapshot.tags.identity for entry in found[: oldest.get(identity, 0)]}
-    kin = {other: kinship(from_tag(identity), from_tag(other)) for other in oldest}
-    foreign = {
-        other
-        for other, match in kin.items()
-        if match is IdentityMatch.OTHER or (match is IdentityMatch.CHANGED and other in beside)
-    }
-    return [entry for entry in found if entry.snapshot.tags.identity not in foreign]
+    """Of the backups under one name, return those of the cluster that has the tag `identity` now."""
+    clusters = _lineages([identity, *(entry.snapshot.tags.identity for entry in found)])
+    (own,) = (identities for identities in clusters if identity in identities)
+    return [entry for entry in found if entry.snapshot.tags.identity in own]
+
+
+def by_cluster(found: Iterable[SnapshotEntry]) -> Iterator[list[SnapshotEntry]]:
+    """Group backups by their cluster. Namesakes and clones are clusters of their own."""
+    named: dict[Hashable, list[SnapshotEntry]] = defaultdict(list)
+    for entry in found:
+        named[source_of(entry.snapshot)].append(entry)
+    for backups in named.values():
+        for identities in _lineages([entry.snapshot.tags.identity for entry in backups]):
+            yield [entry for entry in backups if entry.snapshot.tags.identity in identities]
+
+
+def _lineages(identities: Sequence[str]) -> list[set[str]]:
+    """The order of the listing counts, not the dates, because a clock may have been wrong."""
+    return lineages(enumerate(reversed(identities)))
 
 
 def by_selection(own: Iterable[SnapshotEntry]) -> dict[str, list[SnapshotEntry]]:
@@ -34,16 +40,25 @@ def by_selection(own: Iterable[SnapshotEntry]) -> dict[str, list[SnapshotEntry]]
     return series
 
 
+def by_series(found: Sequence[SnapshotEntry]) -> list[list[SnapshotEntry]]:
+    """Group backups by their series. The series that was continued last comes first."""
+    places = {entry.snapshot.id: place for place, entry in enumerate(found)}
+    every = [series for own in by_cluster(found) for series in by_selection(own).values()]
+    return sorted(every, key=lambda series: places[series[0].snapshot.id])
+
+
+def was_compared(entry: SnapshotEntry) -> bool:
+    """False if the backup could not list the earlier backups."""
+    return all(gap.code != NOT_COMPARED for gap in entry.gaps)
+
+
 def last_compared(series: Sequence[SnapshotEntry]) -> SnapshotEntry:
     """The newest backup that has looked for gaps, else the newest. One that has not closes none."""
-    recorded = (entry for entry in series if entry.records_gaps)
-    return next(
-        (entry for entry in recorded if all(gap.code != NOT_COMPARED for gap in entry.gaps)), series[0]
-    )
+    return next((entry for entry in series if entry.records_gaps and was_compared(entry)), series[0])
 
 
 def current_gaps(series: Sequence[SnapshotEntry]) -> tuple[BackupGap, ...]:
-    """Those that no backup of the series has closed."""
+    """The gaps that no backup of the series has closed."""
     return tuple(dict.fromkeys((*series[0].gaps, *last_compared(series).gaps)))
 
 
@@ -57,29 +72,22 @@ def needed_for_gaps(found: Sequence[SnapshotEntry]) -> dict[str, str]:
     """The ids of the backups that a prune must keep, each with the reason."""
     needed: dict[str, str] = {}
     for series in _going_on(found):
+        compared = last_compared(series).snapshot.id
         for gap in (gap for gap in current_gaps(series) if not gap.accepted):
-            needed.setdefault(gap.last_without, f"last without gap {gap.id}")
+            # A backup that could not list its predecessors could not name the last good backup either.
+            last_good = compared if gap.code == NOT_COMPARED else gap.last_without
+            needed.setdefault(last_good, f"last without gap {gap.id}")
             if gap not in series[0].gaps:
-                needed.setdefault(last_compared(series).snapshot.id, f"records gap {gap.id}")
+                needed.setdefault(compared, f"records gap {gap.id}")
     return needed
 
 
 def _going_on(found: Sequence[SnapshotEntry]) -> Iterator[list[SnapshotEntry]]:
     if not any(entry.gaps for entry in found):
         return
-    named: dict[tuple[str, str], list[SnapshotEntry]] = defaultdict(list)
-    for entry in found:
-        if entry.proven and entry.snapshot.tags.type == SnapshotType.BACKUP:
-            named[entry.snapshot.tags.engine, entry.snapshot.path].append(entry)
-    for own in chain.from_iterable(map(_namesakes, named.values())):
+    backups = (entry for entry in found if entry.proven and entry.snapshot.tags.type == SnapshotType.BACKUP)
+    for own in by_cluster(backups):
         yield from (series for series in by_selection(own).values() if not has_ended(series, own))
-
-
-def _namesakes(backups: Sequence[SnapshotEntry]) -> Iterator[list[SnapshotEntry]]:
-    while backups:
-        yield (own := own_backups(backups, backups[0].snapshot.tags.identity))
-        seen = {entry.snapshot.tags.identity for entry in own}
-        backups = [entry for entry in backups if entry.snapshot.tags.identity not in seen]
 
 
 def has_ended(series: Sequence[SnapshotEntry], own: Sequence[SnapshotEntry]) -> bool:

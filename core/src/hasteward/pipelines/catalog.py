@@ -9,6 +9,7 @@ from datetime import datetime
 
 from hasteward.domain.errors import InvalidInput, Refused, RunFailed, Unproven
 from hasteward.domain.events import Event, Warned
+from hasteward.domain.history import own_backups
 from hasteward.domain.manifest import Manifest
 from hasteward.domain.order import SKEW
 from hasteward.domain.selection import Selection
@@ -247,10 +248,10 @@ def _instead_of(
     wanted: Sequence[SnapshotFilter],
     tell: Callable[[Event], None],
 ) -> SnapshotEntry:
-    """The newest sound snapshot of the very cluster that `damaged` is of."""
+    """The newest sound snapshot of the cluster that `damaged` is of."""
     newest = damaged.snapshot
-    own = (one for one in found if not one.damaged and one.snapshot.tags.identity == newest.tags.identity)
-    entry = newest_proven(own, *wanted)
+    own = own_backups([entry for entry in found if newest_proven([entry], *wanted)], newest.tags.identity)
+    entry = newest_proven((entry for entry in own if not entry.damaged), *wanted)
     if entry is None:
         raise Unproven(
             f"a check has found snapshot {newest.short_id} to be damaged, and its cluster has no sound one",

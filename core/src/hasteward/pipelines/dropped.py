@@ -12,7 +12,7 @@ from itertools import pairwise
 from hasteward.domain.contents import holds, probes
 from hasteward.domain.errors import RunFailed, Unproven
 from hasteward.domain.events import Event, Warned
-from hasteward.domain.identity import IdentityMatch, kinship
+from hasteward.domain.history import own_backups
 from hasteward.domain.snapshot import (
     Snapshot,
     SnapshotEntry,
@@ -41,18 +41,11 @@ def history_of(
 ) -> list[SnapshotEntry]:
     """`newest`, and the sound backups of its cluster before it whose selection has the required databases."""
     ours = newest.snapshot
-    first = min(entry.position for entry in found if entry.snapshot.tags.identity == ours.tags.identity)
-
-    def is_own(entry: SnapshotEntry) -> bool:
-        kin = kinship(ours.identifiers, entry.snapshot.identifiers)
-        same = entry.snapshot.tags.identity == ours.tags.identity or kin is IdentityMatch.SAME
-        # with other identifiers, one that was backed up at the same time is a copy or a namesake
-        return same or (kin is not IdentityMatch.OTHER and entry.position < first)
-
+    matching = [entry for entry in found[found.index(newest) :] if newest_proven([entry], *wanted)]
     earlier = (
         entry
-        for entry in found[found.index(newest) + 1 :]
-        if not entry.damaged and newest_proven([entry], *wanted) and is_own(entry)
+        for entry in own_backups(matching, ours.tags.identity)[1:]
+        if not entry.damaged
         if set(wanted[0].misses(entry.snapshot)) <= set(wanted[0].misses(ours))
     )
     return [newest, *earlier]

@@ -7,7 +7,8 @@ from collections.abc import Iterator, Sequence
 from hasteward.domain.capability import Feature
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput, Refused
-from hasteward.domain.identity import IdentityMatch, describe, kinship
+from hasteward.domain.history import own_backups
+from hasteward.domain.identity import describe
 from hasteward.domain.manifest import Manifest
 from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotFilter, newest_proven
@@ -70,9 +71,8 @@ def newest_of_one(
         return None
     ours = newest.snapshot
     named = [one for one in found if newest_proven([one], *wanted)]
-    others = [
-        one for one in named if kinship(ours.identifiers, one.snapshot.identifiers) is IdentityMatch.OTHER
-    ]
+    own = {entry.snapshot.id for entry in own_backups(named, ours.tags.identity)}
+    others = [entry for entry in named if entry.snapshot.id not in own]
     first = min(one.position for one in named if one.snapshot.tags.identity == ours.tags.identity)
     if others and others[0].position >= first:
         theirs = others[0].snapshot

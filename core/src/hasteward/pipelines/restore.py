@@ -14,11 +14,11 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.domain.events import Event, StepDone, Warned
 from hasteward.domain.gaps import SHRUNK, BackupGap
+from hasteward.domain.history import by_series
 from hasteward.domain.identity import Identity, describe
 from hasteward.domain.manifest import Manifest
 from hasteward.domain.plan import Plan
 from hasteward.domain.selection import WHOLE, Selection
-from hasteward.domain.series import series_of
 from hasteward.domain.shrink import has_collapsed
 from hasteward.domain.snapshot import SnapshotEntry, entries, manifest_path
 from hasteward.domain.units import duration, size, some_of
@@ -326,14 +326,12 @@ def _gap_note(gap: BackupGap) -> str:
 
 def _earlier_backup(repository: Repository, taken: SnapshotEntry, command: str) -> str:
     """For a hint. A manifest lists no files, so the backup that has a deleted one is not searched for."""
-    series = series_of(taken.snapshot), taken.snapshot.path
-    for entry in entries(repository.snapshots()):
-        snapshot = entry.snapshot
-        if (
-            entry.proven
-            and entry.position < taken.position
-            and (series_of(snapshot), snapshot.path) == series
-        ):
+    proven = [entry for entry in entries(repository.snapshots()) if entry.proven]
+    for series in by_series(proven):
+        for newer, older in pairwise(series):
+            if newer.snapshot.id != taken.snapshot.id:
+                continue
+            snapshot = older.snapshot
             return (
                 f"; if it was deleted before this backup, try that of {snapshot.time:%Y-%m-%d %H:%M} UTC:"
                 f" {command} --snapshot {snapshot.short_id}"

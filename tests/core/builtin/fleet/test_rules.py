@@ -168,3 +168,9 @@ def test_the_newest_retirement_of_a_series_counts() -> None:
     records = [replace(last, time=at(day), tags=tags) for day in (2, 1)]
 
     assert retirements([*records, last]) == {"toy/db/box": {"a": at(2)}}
+
+
+def test_a_clone_does_not_hide_that_the_backups_of_its_original_have_stopped() -> None:
+    original = [backup(day, identity="system=1&uid=1") for day in (1, 3)]
+    clone = [backup(day, identity="system=1&uid=2") for day in (2, 9)]
+    assert judged(at(9, 12), *original, *clone) == [late(4), WELL]

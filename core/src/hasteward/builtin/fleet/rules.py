@@ -16,8 +16,7 @@ from zoneinfo import ZoneInfo
 from hasteward.domain import zone
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.gaps import BackupGap
-from hasteward.domain.history import current_gaps, open_gaps
-from hasteward.domain.identity import IdentityMatch, kinship
+from hasteward.domain.history import by_cluster, by_series, current_gaps, open_gaps
 from hasteward.domain.retention_policy import before
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotType
 from hasteward.domain.tags import tag_text
@@ -151,12 +150,12 @@ def judge(
     current = unretired(dated, retired)
     if not current:
         return [Judgement(BackupState.RETIRED)]
-    every = _series(entry for entry in current if entry.proven)
+    every = by_series([entry for entry in current if entry.proven])
     if not every:
         unproven = replace(none, why="none of its snapshots is proven")
         return [_concluded(Judgement(BackupState.UNKNOWN), [unproven], now)]
     scheduled = [series for series in every if _scheduled(series)]
-    going_on = [old for old in scheduled if not any(_replaces(new, old) for new in scheduled)]
+    going_on = [old for old in scheduled if not any(_replaces(new, old, current) for new in scheduled)]
     hint = f"only if its backups have ended on purpose: hasteward retire {naming.flags} --late"
     judged: list[Judgement] = []
     still_open = {gap.id for gap in open_gaps(current)}
@@ -172,8 +171,8 @@ def judge(
 
 def newest_series(backups: Sequence[SnapshotEntry], selection: str, now: datetime) -> Series:
     """The series with this tag `selection` that was continued last; empty if there is none."""
-    own = (entry for entry in backups if entry.snapshot.tags.selection == selection)
-    return next(iter(_series(entry for entry in own if entry.proven and is_dated(entry, now))), ())
+    every = by_series([entry for entry in backups if entry.proven and is_dated(entry, now)])
+    return next((series for series in every if series[0].snapshot.tags.selection == selection), ())
 
 
 def soundness(series: Series, naming: Naming, gaps: Iterable[BackupGap]) -> Iterator[Fact]:
@@ -200,25 +199,6 @@ def _concluded(judged: Judgement, more: Iterable[Fact], now: datetime) -> Judgem
     return replace(judged, state=state, reason=why, facts=facts)
 
 
-def _series(proven: Iterable[SnapshotEntry]) -> list[list[SnapshotEntry]]:
-    """Clusters that only share their name are kept apart, so that one cannot hide that the other is late."""
-    found: list[list[SnapshotEntry]] = []
-    for entry in proven:
-        for series in found:
-            newest = series[0].snapshot
-            if newest.tags.selection == entry.snapshot.tags.selection and _is_kin(newest, entry.snapshot):
-                series.append(entry)
-                break
-        else:
-            found.append([entry])
-    return found
-
-
-def _is_kin(one: Snapshot, other: Snapshot) -> bool:
-    same = one.tags.identity == other.tags.identity
-    return same or kinship(one.identifiers, other.identifiers) is not IdentityMatch.OTHER
-
-
 def _scheduled(series: Series) -> list[Snapshot]:
     """Its scheduled backups; copies only if there are no others."""
     scheduled = [entry.snapshot for entry in series if entry.snapshot.tags.schedule]
@@ -231,13 +211,15 @@ def _of_unscheduled_jobs(every: Sequence[Series]) -> list[Series]:
     return [series for job, series in newest.items() if job and not _scheduled(series)]
 
 
-def _replaces(new: Series, old: Series) -> bool:
+def _replaces(new: Series, old: Series, backups: Sequence[SnapshotEntry]) -> bool:
     """Whether the job of `old` went on with another selection, or with the successor of its cluster."""
     last, later = _scheduled(old)[0], _scheduled(new)[0]
+    if later.time <= last.time:
+        return False
     same_job = _job(later) == _job(last)
-    if _is_kin(later, last):
-        return same_job and later.time > last.time
-    # a namesake was backed up while the other still was
+    if any(old[0] in own and new[0] in own for own in by_cluster(backups)):
+        return same_job
+    # a namesake or a clone was backed up while the other still was
     return (same_job or later.tags.selection == last.tags.selection) and new[-1].snapshot.time > last.time
 
 
