@@ -39,6 +39,7 @@ ADDED = {
     "ClusterRequest.own_paths": "only with --via, which never goes to a Job",
     "Plan.after": "the token of the result is made in the Job",
     "Plan.verb": "only wording",
+    "Policy.after_loss": "only with --keep-after-loss",
     "PruneRequest.by_hand": "with_one_policy replaces it",
     "PruneRequest.rebuild_index": "only with --rebuild-index",
     "PruneRequest.is_assumed": "only with RESTIC_REPOSITORY, which no release has read",

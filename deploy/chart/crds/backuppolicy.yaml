@@ -116,6 +116,7 @@ spec:
                     keepWeekly: 12
                     keepMonthly: 24
                     keepYearly: 0
+                    keepAfterLoss: 30
                   properties:
                     keepLast:
                       description: Keep the last N backups.
@@ -152,6 +153,13 @@ spec:
                       type: string
                       maxLength: 30
                       pattern: ^([0-9]+[ymdh])*$
+                    keepAfterLoss:
+                      description: When a database, a path or a top-level file or folder has gone or halved, keep
+                        the last backup before that for N days; 0 turns this off.
+                      type: integer
+                      default: 30
+                      maximum: 100000
+                      minimum: 0
                   x-kubernetes-validations:
                     - message: 'the retention keeps nothing: every value is 0'
                       rule: self.keepLast + self.keepDaily + self.keepWeekly + self.keepMonthly + self.keepYearly

@@ -4,96 +4,19 @@ from __future__ import annotations
 
 import json
 from dataclasses import replace
-from typing import Any
 
 import pytest
+from nightly_site import LIVE, Site, unreadable, without
 
-from hasteward import Algorithm, DumpProof, Gap, SectionWriter, hookimpl
+from hasteward import Gap
 from hasteward.app.gaps import gap_facts, gaps_of
 from hasteward.builtin.copy.rules import lacking
-from hasteward.builtin.prune.rules import decide, leftovers
-from hasteward.domain.errors import DependencyError, SourceLost
+from hasteward.builtin.prune.rules import leftovers
 from hasteward.domain.gaps import MORE, NOT_COMPARED, SHRUNK, split_ids
 from hasteward.domain.history import open_gaps
-from hasteward.domain.retention_policy import Policy
 from hasteward.domain.selection import Selection
-from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter, SnapshotType, entries
-from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
-from hasteward.pipelines.gaps import accept
-from hasteward.testing import ToyWorld
-from hasteward.testing.toy.engine import ToyEngine
-
-LIVE = Gap("toy.live", "a file was read while it was written", "app.db")
-
-
-def unreadable(name: str) -> Gap:
-    return Gap("toy.denied", f"{name} cannot be read", name, missing=True, database=name.partition(".")[0])
-
-
-def without(*names: str) -> Selection:
-    return Selection(exclude_databases=names)
-
-
-class Server(ToyEngine):
-    """Has `databases` with their sizes, each with a table ``t``."""
-
-    databases: dict[str, int]
-    leaves = False
-
-    @hookimpl
-    def dump(self, context: Any, cluster: Any, sink: Any, options: Any) -> DumpProof:
-        if self.leaves:
-            self.leaves = False
-            context.reporter.emit(LIVE)
-            raise SourceLost("the member has left")
-        gaps: Any = self.events
-        for gap in gaps:
-            context.reporter.emit(gap)
-        names = sorted({*filter(options.selection.holds, self.databases)} - {gap.subject for gap in gaps})
-        options.announce(names)
-        writer = SectionWriter(context, sink, Algorithm.BLAKE2B_256)
-        for name in names:
-            writer.text("database", name, b"x" * self.databases[name])
-        options.announce(["too late"])
-        self.expected = options.expected
-        return DumpProof("box-1", "1", writer.sections, {"databases": {n: {"tables": ["t"]} for n in names}})
-
-
-class Site:
-    def __init__(self) -> None:
-        self.server = Server()
-        self.databases = self.server.databases = {"main": 100_000, "logs": 20_000, "api": 100}
-        self.world = ToyWorld(engine=self.server)
-        self.store = self.world.repository
-
-    def night(self, *gaps: Gap, **options: Any) -> BackupResult:
-        world, self.server.events = self.world, gaps
-        world.clock.sleep(86400)
-        return backup(world.engine, world.context(), world.cluster, self.store, BackupOptions(**options))
-
-    def entries(self) -> list[SnapshotEntry]:
-        return entries(self.store.listed)
-
-    def accept(self) -> None:
-        ids = [gap.id for gap in open_gaps(self.entries())]
-        accept(self.store, self.world.cluster, ids, self.world.clock.now(), 1)
-
-    def remove(self, *ids: str) -> None:
-        self.store.listed = [snapshot for snapshot in self.store.listed if snapshot.id not in ids]
-
-    def kept(self) -> dict[str, tuple[str, ...]]:
-        decisions = decide(self.entries(), Policy(1, 0, 0, 0, 0), self.world.clock.now())
-        return {decision.entries[0].snapshot.id: decision.reasons for decision in decisions if decision.kept}
-
-    def retag(self, **tags: str) -> None:
-        self.store.listed = [replace(old, tags=replace(old.tags, **tags)) for old in self.store.listed]
-
-    def fail(self, call: str) -> None:
-        def fault(name: str) -> None:
-            if name == call:
-                raise DependencyError("the store is away")
-
-        self.store.on_call = fault
+from hasteward.domain.snapshot import SnapshotFilter, SnapshotType
+from hasteward.pipelines.backup import BackupResult
 
 
 @pytest.fixture
@@ -159,7 +82,7 @@ def test_a_capture_of_a_member_opens_no_gap(site: Site) -> None:
     assert (gap.lost, open_gaps(site.entries())) == (False, [])
 
 
-def test_a_dropped_database_is_said_once_from_the_listing_alone(site: Site) -> None:
+def test_a_dropped_database_is_said_once_and_each_backup_reads_one_manifest(site: Site) -> None:
     site.night()
     del site.databases["api"]
     calls: list[str] = []
@@ -167,7 +90,7 @@ def test_a_dropped_database_is_said_once_from_the_listing_alone(site: Site) -> N
 
     assert [site.night().dropped for _ in range(2)] == [("api",), ()]
     assert site.world.reporter.warnings() == ["backup.dropped"]
-    assert [calls.count(call) for call in ("save", "snapshots", "read_small")] == [4, 2, 0]
+    assert [calls.count(call) for call in ("save", "snapshots", "read_small")] == [4, 2, 2]
 
 
 def test_a_collapse_stays_until_the_size_is_back(site: Site) -> None:

@@ -38,12 +38,14 @@ READ = {
     "retention-keep-weekly": "Overrides `retention.keepWeekly`.",
     "retention-keep-monthly": "Overrides `retention.keepMonthly`.",
     "retention-keep-yearly": "Overrides `retention.keepYearly`.",
+    "retention-keep-after-loss": "Overrides `retention.keepAfterLoss`.",
     "databases": "Back up only these databases, separated by commas.",
     "exclude-databases": "Leave out these databases.",
     "exclude-table-data": "Leave out the rows of the tables that match these patterns.",
     "heal-timeout": "Overrides `healTimeout`.",
     "delete-timeout": "Overrides `deleteTimeout`.",
     "restore-to": "The other namespaces that may restore the cluster's backups, separated by commas.",
+    "may-shrink": "Patterns for databases and paths that may shrink without an alert, separated by commas.",
     "accept-gaps": "The ids of the gaps that are accepted, separated by commas.",
 }
 WRITTEN = {

@@ -12,6 +12,7 @@ from hasteward.cli.catalog import plugin_settings
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.shared import CLUSTER, CONTAINERS, ENGINE, NAME, NAMESPACE, SELECTION, VIA
 from hasteward.cli.shared.around import AROUND_BACKUP
+from hasteward.cli.shared.selection import MAY_SHRINK
 from hasteward.config.resolve import Origin, Resolved, Settings, resolve_job
 from hasteward.config.setting import Setting, engine_settings
 from hasteward.config.tables import Table, tables
@@ -32,7 +33,7 @@ if TYPE_CHECKING:
 
 #: the keys of a cluster's table in addition to the options of its engine
 CLUSTER_SETTINGS = {one.name: one for one in CLUSTER if one.in_file or one is VIA}
-CLUSTER_SETTINGS |= {one.name: one for one in (*SELECTION, *AROUND_BACKUP)}
+CLUSTER_SETTINGS |= {one.name: one for one in (*SELECTION, MAY_SHRINK, *AROUND_BACKUP)}
 #: the settings that tell clusters of the same name apart
 _WHERE = ("engine", "namespace", "context", "kubeconfig", "via")
 
@@ -147,7 +148,10 @@ def cluster_inputs(table: Table, run: Execution) -> Inputs:
     engines = engine_settings(run.plugins.options)
     values = cluster_values(table, engines) if table.name else {}
     return Inputs(
-        resolve_job((*CLUSTER, *SELECTION, *AROUND_BACKUP), values, os.environ, table.file, engines), run
+        resolve_job(
+            (*CLUSTER, *SELECTION, MAY_SHRINK, *AROUND_BACKUP), values, os.environ, table.file, engines
+        ),
+        run,
     )
 
 

@@ -61,7 +61,7 @@ class Manifest:
 
     `configuration` is that of the host, with null for each value that was withheld: its `file`, the names of
     the tables that were used (`repository`, `table`), and for a cluster without a table its settings
-    (`cluster`).
+    (`cluster`). `file_sizes` are as in `DumpProof`.
     """
 
     run: str
@@ -86,6 +86,7 @@ class Manifest:
     zone: str = ""
     tree: str = ""
     configuration: Mapping[str, Any] | None = field(default=None, repr=False)
+    file_sizes: Mapping[str, int] = field(default_factory=dict, repr=False)
 
     @property
     def dated(self) -> str:

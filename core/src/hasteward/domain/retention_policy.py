@@ -9,6 +9,7 @@ from datetime import UTC, datetime, timedelta
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
+from hasteward.domain.pins import DEFAULT_DAYS
 
 #: a duration as in restic: ``1y5m7d2h``
 SPAN = r"(\d+[ymdh])*"
@@ -18,7 +19,7 @@ SPAN = r"(\d+[ymdh])*"
 class Policy:
     """How many backups to keep: the last ones, and one for each of the last days, weeks, months and years.
     `within` keeps all that are at most that much older than the newest. At least `min_backups` proven ones
-    are kept in any case.
+    are kept in any case. The last backup before a loss is kept for `after_loss` days.
     """
 
     last: int = 7
@@ -28,6 +29,7 @@ class Policy:
     yearly: int = 0
     within: str = ""
     min_backups: int = 1
+    after_loss: int = DEFAULT_DAYS
 
     def __post_init__(self) -> None:
         if not re.fullmatch(SPAN, self.within):

@@ -12,7 +12,7 @@ from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter
 #: how many earlier backups are compared
 COMPARED = 5
 #: bytes that a few rows or a state file gain and lose from day to day
-_NOISE = 4096
+NOISE = 4096
 
 
 def usual_size(
@@ -44,4 +44,4 @@ def has_shrunk(size: int, usual: int | None) -> bool:
 
 def has_collapsed(size: int, usual: int | None) -> bool:
     """Whether it has shrunk by more than noise, or to less than a tenth."""
-    return usual is not None and has_shrunk(size, usual) and (usual - size > _NOISE or size * 10 < usual)
+    return usual is not None and has_shrunk(size, usual) and (usual - size > NOISE or size * 10 < usual)

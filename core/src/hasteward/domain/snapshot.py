@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import contextlib
 import functools
-from collections.abc import Iterable, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 
@@ -17,6 +18,7 @@ from hasteward.domain import order, records, series
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.gaps import NO_GAPS, BackupGap, StoredGap, accepted_ids, stored_gaps
 from hasteward.domain.manifest import Manifest
+from hasteward.domain.pins import Pin
 from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.tags import Snapshot, SnapshotTags, SnapshotType
 from hasteward.domain.verdict import DrillVerdict, VerdictResult, subject
@@ -34,7 +36,9 @@ _SIMILAR = 2
 
 
 #: types of snapshots that are about the repository
-RECORDS = frozenset({SnapshotType.CHECK, SnapshotType.DAMAGE, SnapshotType.RETIRED, SnapshotType.ACCEPTED})
+RECORDS = frozenset(
+    {SnapshotType.CHECK, SnapshotType.DAMAGE, SnapshotType.RETIRED, SnapshotType.ACCEPTED, SnapshotType.PIN}
+)
 #: types of snapshots that hold no data
 BESIDE = frozenset({SnapshotType.MANIFEST, SnapshotType.VERDICT, *RECORDS})
 
@@ -50,7 +54,7 @@ class SnapshotEntry:
     damage and may need the damaged data too. If it is of an empty or much smaller successor of another
     cluster, `predecessor` is the last backup of that one. `followers` is empty unless it was made before a
     backup with an earlier date (see `domain.order`). `manifest` is set if it was read already. Unless it
-    `records_gaps`, it is of an earlier version, and may have any.
+    `records_gaps`, it is of an earlier version, and may have any. `pins` keep it after a loss.
     """
 
     snapshot: Snapshot
@@ -66,6 +70,7 @@ class SnapshotEntry:
     manifest: Manifest | None = field(default=None, compare=False)
     gaps: tuple[BackupGap, ...] = ()
     records_gaps: bool = False
+    pins: tuple[Pin, ...] = ()
 
     @property
     def position(self) -> order.Times:
@@ -176,7 +181,47 @@ def entries(snapshots: Sequence[Snapshot], now: datetime | None = None) -> list[
         for manifest in manifests.values()
         if manifest.tags.incomplete or manifest.tags.gaps not in {"", NO_GAPS}
     }
-    return _with_gaps(found, stored, accepted_ids(snapshots)) if stored else found
+    accepted = accepted_ids(snapshots)
+    if pins := [pin for pin in map(Pin.of, snapshots) if pin and not pin.is_released(accepted)]:
+        found = _with_pins(found, pins)
+    return _with_gaps(found, stored, accepted) if stored else found
+
+
+class _SoundBackups:
+    """Finds the backup that a gap or a pin keeps."""
+
+    def __init__(self, found: Sequence[SnapshotEntry]) -> None:
+        self._by_path: dict[str, dict[str, SnapshotEntry]] = defaultdict(dict)
+        for entry in found:
+            if entry.proven and not entry.damaged and not entry.snapshot.is_recovered:
+                self._by_path[entry.snapshot.path][entry.snapshot.tags.run] = entry
+
+    def of_run(self, path: str, run: str) -> SnapshotEntry | None:
+        return self._by_path[path].get(run)
+
+    def until(self, seconds: float, *, path: str, identity: str, selection: str) -> Iterator[SnapshotEntry]:
+        """The backups with these tags up to a time, newest first."""
+        for entry in self._by_path[path].values():
+            tags = entry.snapshot.tags
+            is_earlier = int(entry.snapshot.time.timestamp()) <= seconds
+            if is_earlier and (tags.identity, tags.selection) == (identity, selection):
+                yield entry
+
+
+def _with_pins(found: Sequence[SnapshotEntry], pins: Iterable[Pin]) -> list[SnapshotEntry]:
+    """If a pinned backup is damaged or not in this repository, the backup before it takes its place."""
+    sound = _SoundBackups(found)
+    pinned: dict[str, list[Pin]] = defaultdict(list)
+    for pin in pins:
+        before = sound.until(
+            pin.time.timestamp(), path=pin.path, identity=pin.identity, selection=pin.selection
+        )
+        if backup := sound.of_run(pin.path, pin.run) or next(before, None):
+            pinned[backup.snapshot.id].append(pin)
+    return [
+        replace(entry, pins=tuple(pinned[entry.snapshot.id])) if entry.snapshot.id in pinned else entry
+        for entry in found
+    ]
 
 
 def _with_gaps(
@@ -185,22 +230,16 @@ def _with_gaps(
     """`stored` is by the id of the manifest. If the last backup without a gap is damaged or not in this
     repository, the one before it takes its place.
     """
-    sound: dict[str, dict[str, SnapshotEntry]] = {}
-    for entry in found:
-        if entry.proven and not entry.damaged:
-            sound.setdefault(entry.snapshot.path, {})[entry.snapshot.tags.run] = entry
+    sound = _SoundBackups(found)
 
     @functools.cache
     def shown(gap: StoredGap, path: str, identity: str, selection: str) -> BackupGap:
-        by_run = sound.get(path, {}) if gap.good_time else {}
         before = (
             entry
-            for entry in by_run.values()
-            if int(entry.snapshot.time.timestamp()) <= gap.good_time
-            if (entry.snapshot.tags.identity, entry.snapshot.tags.selection) == (identity, selection)
+            for entry in sound.until(gap.good_time, path=path, identity=identity, selection=selection)
             if all(other.key != gap.key for other in stored.get(entry.manifest_id, ()))
         )
-        good = by_run.get(gap.good_run) or next(before, None)
+        good = sound.of_run(path, gap.good_run) or next(before, None)
         return gap.shown(accepted, good.snapshot if good else None)
 
     def completed(entry: SnapshotEntry) -> SnapshotEntry:

@@ -38,6 +38,8 @@ class SnapshotType(StrEnum):
     RETIRED = "retired"
     #: the gaps in `settles` of the cluster in `subject` are accepted; it has no tag `engine` either
     ACCEPTED = "accepted"
+    #: a backup of the cluster in `subject` is kept after a loss (see `domain.pins`); it has no tag `engine`
+    PIN = "pin"
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +56,7 @@ class SnapshotTags:
     `incomplete` names the databases that a restore or a migration was changing, encoded like a selection.
     Only manifests have `follows` (see `domain.order`), `gaps` (see `domain.gaps`) and `databases`: those in
     the backup, encoded like a selection, if the engine has announced them and they are not too many.
-    A recovered snapshot has `expires`, in ISO 8601.
+    A recovered snapshot has `expires`, in ISO 8601, and the record of a pin has `pin`.
     """
 
     engine: str
@@ -85,6 +87,7 @@ class SnapshotTags:
     gaps: str = ""
     databases: str = ""
     expires: str = ""
+    pin: str = ""
 
     def pairs(self) -> list[str]:
         """``key=value`` strings in a fixed order, without empty values."""
@@ -193,6 +196,11 @@ def selection_tag(selection: Iterable[str], excluded: Iterable[str] = ()) -> str
 def exclusions(selection: Iterable[str]) -> tuple[str, ...]:
     """What a selection leaves out."""
     return tuple(one.removeprefix(EXCLUDED) for one in selection if one.startswith(EXCLUDED))
+
+
+def inclusions(selection: Iterable[str]) -> set[str]:
+    """What a selection names to be saved; nothing if that is the whole cluster."""
+    return {name for name in selection if not name.startswith(EXCLUDED)}
 
 
 def selection_of(value: str) -> tuple[str, ...]:

@@ -27,6 +27,7 @@ from hasteward.domain.order import IN_ORDER, follows_tag
 from hasteward.domain.reading import Unread, why_not
 from hasteward.domain.records import known_damage
 from hasteward.domain.selection import WHOLE, Selection
+from hasteward.domain.sizes import with_largest_entries
 from hasteward.domain.snapshot import (
     PROOF,
     Snapshot,
@@ -42,7 +43,7 @@ from hasteward.domain.units import some_of
 from hasteward.pipelines.approval import guarded, sharing_host
 from hasteward.pipelines.catalog import incomplete_in
 from hasteward.pipelines.gaps import Baseline, Comparison
-from hasteward.pipelines.manifests import encode, read_manifest
+from hasteward.pipelines.manifests import ManifestCache, encode, read_manifest
 from hasteward.pipelines.owner import identifiers, read_identity
 from hasteward.plugins import Engine
 from hasteward.ports.context import DumpOptions, DumpProof, EngineContext
@@ -62,8 +63,8 @@ class BackupOptions:
     """`type` is ``backup`` or ``diverged``; for the latter, `instance` is the ordinal of the member.
 
     `source` is the member to dump for a backup of the whole cluster; None lets the engine choose. `schedule`
-    and `schedule_name` are recorded; see `SnapshotTags`. For the next three fields see `Baseline`, and for
-    `configuration` the `Manifest`.
+    and `schedule_name` are recorded; see `SnapshotTags`. For `configuration` see the `Manifest`, and for the
+    other fields `Baseline`.
     """
 
     type: SnapshotType = SnapshotType.BACKUP
@@ -77,6 +78,8 @@ class BackupOptions:
     baseline: str = ""
     accepted: tuple[str, ...] = ()
     configuration: Mapping[str, Any] | None = field(default=None, repr=False, compare=False)
+    may_shrink: tuple[str, ...] = ()
+    cache: ManifestCache | None = field(default=None, repr=False, compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -184,11 +187,18 @@ def save_dump(
         able = layout.tree_format and hasattr(repository, "save_tree")
         trees = _Trees(sink, layout.tree_format) if able else None
         asked = DumpOptions(member, trees, selection, sink.flag_incomplete, earlier)
-        asked = replace(asked, announce=sink.announce, expected=sink.comparison.expected)
+        asked = replace(
+            asked,
+            announce=sink.announce,
+            expected=sink.comparison.expected,
+            previous=sink.comparison.previous,
+        )
         reporting = replace(context, reporter=sink.comparison)
         return spec.dump(context=reporting, cluster=cluster, sink=sink, options=asked)
 
-    known = Baseline(options.usual_size, options.baseline, options.accepted)
+    known = Baseline(
+        options.usual_size, options.baseline, options.accepted, options.may_shrink, options.cache
+    )
     for _ in range(_RESTARTS if member is None else 0):
         try:
             return save(context, repository, path, tags, produce, known=known)
@@ -296,6 +306,7 @@ def _manifest(context: EngineContext, tags: SnapshotTags, path: str, proof: Dump
         identity=from_tag(tags.identity),
         selection=selection_of(tags.selection),
         zone=tags.zone,
+        file_sizes=proof.file_sizes,
     )
 
 
@@ -323,6 +334,7 @@ class SnapshotSink:
         self._follows = IN_ORDER if known.usual_size is None and tags.type == SnapshotType.BACKUP else ""
         self._gaps, self._databases = NO_GAPS, ""
         self.comparison = Comparison(context, repository, known, tags=tags, path=path, time=time)
+        self._cache = known.cache
         self._shown = 0.0
         self._tree: Saved | None = None
         self.position = 0
@@ -397,8 +409,10 @@ class SnapshotSink:
         self._tags = replace(self._tags, format=tree_format)
         if self._tree is not None:
             self._abandon_tree()
+        listed = self._repository.snapshots()
+        self.comparison.take_listing(listed)
         try:
-            self._walk(Walk(paths, exclude, _parent(self._repository.snapshots(), self._tags, self._path)))
+            self._walk(Walk(paths, exclude, _parent(listed, self._tags, self._path)))
         except RunFailed as error:
             if error.code != DAMAGED_PARENT:
                 raise
@@ -436,23 +450,25 @@ class SnapshotSink:
                 raise Unproven(f"snapshot {saved.snapshot_id[:8]} is not listed", code="proof.no_snapshot")
             context.reporter.emit(Progress("dump", saved.size, saved.size))
             context.reporter.emit(PhaseStarted("proof", "every file was read; writing the manifest"))
-            self.comparison.listed = listed
-            self._compare(saved.size, proof)
-            return saved, self._prove(replace(manifest, size=saved.size, tree=tree))
+            self.comparison.take_listing(listed)
+            manifest = replace(manifest, size=saved.size, tree=tree)
+            self._compare(manifest, proof)
+            return saved, self._prove(manifest)
         if self.position == 0 or not covers(proof.sections, self.position):
             raise Unproven("the sections that were proven do not cover what was written", code="proof.gap")
         self._data.end()
         context.reporter.emit(Progress("dump", self.position, self.position))
         context.reporter.emit(PhaseStarted("proof", "every section is proven; writing the manifest"))
-        self._compare(self.position, proof)
+        self._compare(manifest, proof)
         proven = self._prove(manifest)
         return self._data.commit(), proven
 
-    def _compare(self, size: int, proof: DumpProof) -> None:
+    def _compare(self, manifest: Manifest, proof: DumpProof) -> None:
         """The manifest was begun with the usual tags. If they are not true, it begins again."""
         comparison, databases = self.comparison, databases_in(proof.catalog)
         begun = self._manifest_tags()
-        comparison.conclude(size, databases, self._tags.incomplete, is_tree=self._tree is not None)
+        comparison.conclude(manifest, self._tags.incomplete, proof.may_shrink)
+        comparison.record_pins()
         self._gaps = gaps_tag(comparison.stored)
         self._databases = self._databases and _databases_tag(databases or ())
         if self._follows:
@@ -468,9 +484,13 @@ class SnapshotSink:
             self._context.reporter.emit(Warned("backup.clock", text))
 
     def _prove(self, manifest: Manifest) -> Saved:
+        manifest = with_largest_entries(manifest)
         self._proving.write(encode(replace(manifest, configuration=self.configuration)))
         self._proving.end()
-        return self._proving.commit()
+        saved = self._proving.commit()
+        if self._cache:
+            self._cache.put(saved.snapshot_id, encode(manifest))
+        return saved
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,91 +1,112 @@
-"""Decide whether the size of a new backup has collapsed, or is still not back."""
+"""Decide whether a new backup, one of its databases or one of its paths has shrunk enough for an alert.
+
+This is a guess about what was intended. Retention does not depend on it; see `domain.pins`.
+"""
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+import glob
+import shlex
+from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta
+from fnmatch import fnmatchcase
 from itertools import takewhile
+from statistics import median_low
+from typing import NamedTuple
 
 from hasteward.domain.events import Gap
-from hasteward.domain.gaps import SHRUNK, StoredGap, new_gap
+from hasteward.domain.gaps import SHRUNK, StoredGap, digest, new_gap
 from hasteward.domain.history import last_compared
 from hasteward.domain.selection import Selection
-from hasteward.domain.shrink import COMPARED, has_collapsed, has_shrunk, usual_size
-from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter, SnapshotType
-from hasteward.domain.tags import EXCLUDED, NO_DATA, exclusions, selection_of
-from hasteward.domain.units import size, some_of
+from hasteward.domain.shrink import COMPARED, has_collapsed, has_shrunk
+from hasteward.domain.sizes import TOTAL, Sizes, described, is_steady, label, losses, path_of, varies
+from hasteward.domain.snapshot import SnapshotEntry, SnapshotType
+from hasteward.domain.tags import NO_DATA, exclusions, inclusions, selection_of
+from hasteward.domain.units import size
 from hasteward.pipelines.earlier import EarlierBackups
 
 #: a database that is dropped within this time was a copy or a test
 _SHORT_LIFE = timedelta(days=14)
+#: a smaller database or path raises no alert of its own
+_TRIVIAL = 16 * 1024
+#: so many backups show whether a size varies; with a backup a day, that covers a weekly clean-up
+_OBSERVED = 9
+#: at most so many gaps are about sizes: the tag has to fit into one argument of restic
+_NAMED = 10
+
+
+class _Change(NamedTuple):
+    """The sizes of an earlier backup and of the new backup, both without what does not count."""
+
+    before: Sizes
+    after: Sizes
 
 
 @dataclass(frozen=True, slots=True)
 class SizeCheck:
-    """Of a new backup with `size` bytes. `existing` are the databases that it has, or has a gap of."""
+    """Compares the `sizes` of a new backup with those of the earlier backups.
+
+    `existing` are the databases that it has, or has a gap of; None if the engine has none. `explained` are
+    the parts that have another gap for their loss. `may_shrink` are patterns for silenced parts.
+    """
 
     earlier: EarlierBackups
-    size: int
+    sizes: Sizes
     is_tree: bool
     existing: frozenset[str] | None
+    explained: Collection[str]
+    may_shrink: Collection[str]
 
-    def gap(self) -> StoredGap | None:
-        """None if the size is as it should be."""
-        backups = self._compared()
-        if not backups or self.earlier.tags.type == SnapshotType.RECOVERED:  # moments are in no order
-            return None
-        last = last_compared(backups)
-        if lasting := self._open_in(last):
-            return self._continued(lasting, last)
-        # the size of a stream of files includes their headers
-        backups = self._sound([entry for entry in backups if entry.snapshot.is_tree == self.is_tree])
-        if not self._has_collapsed(_usual(backups)) or (excluded := self._newly_excluded(last)) is None:
-            return None
-        backups = self._without_short_lived(backups)
-        usual = _usual(backups)
-        if not self._has_collapsed(usual - excluded):
-            return None
-        good = next(entry for entry in backups if has_shrunk(self.size, entry.snapshot.size))
-        return self._new(usual - excluded, good)
+    def gaps(self) -> list[StoredGap]:
+        """Return the gaps that go on, and the new ones."""
+        earlier = self.earlier
+        # Recovered moments are in no order.
+        if not earlier.comparable or earlier.tags.type == SnapshotType.RECOVERED:
+            return []
+        last = last_compared(earlier.comparable)
+        were_open = {gap.subject: gap for gap in self._open_gaps(last)}
+        lasting = list(filter(None, (self._continued(gap, last) for gap in were_open.values())))
+        if self._excludes_unknown_amount(last):
+            return lasting
+        if TOTAL not in were_open and (collapse := self._collapse()):
+            return [collapse, *lasting]
+        new = list(self._shrunk_parts())
+        if TOTAL in were_open and all(gap.subject != TOTAL for gap in lasting):
+            new += self._parts_not_back(were_open[TOTAL])
+        by_key = {gap.key: gap for gap in lasting}
+        for gap in new[: max(0, _NAMED - len(lasting))]:
+            by_key.setdefault(gap.key, gap)
+        return list(by_key.values())
 
-    def _has_collapsed(self, usual: int) -> bool:
-        return (has_shrunk if self.earlier.tags.data == NO_DATA else has_collapsed)(self.size, usual)
-
-    def _compared(self) -> list[SnapshotEntry]:
-        """Its series; else the one that it continues with another selection; else that of a cluster whose
-        place it may have taken.
-        """
-        earlier, selection = self.earlier, self.earlier.tags.selection
-        if not earlier.series and (continued := next(filter(self._continues, earlier.own), None)):
-            selection = continued.snapshot.tags.selection
-        return [entry for entry in earlier.own or earlier.named if entry.snapshot.tags.selection == selection]
-
-    def _continues(self, entry: SnapshotEntry) -> bool:
-        """Whether it is of the same job, or names nothing but what the new backup names."""
-        job = self.earlier.tags.schedule_name
-        old, new = _included(entry.snapshot.tags.selection), _included(self.earlier.tags.selection)
-        return bool(job and job == entry.snapshot.tags.schedule_name) or (old <= new if old else not new)
-
-    def _open_in(self, last: SnapshotEntry) -> StoredGap | None:
+    def _open_gaps(self, last: SnapshotEntry) -> list[StoredGap]:
         earlier = self.earlier
         if earlier.tags.type != SnapshotType.BACKUP:
-            return None
-        collapses = (gap for gap in earlier.gaps(last) if gap.code == SHRUNK)
-        return next((gap for gap in collapses if gap.id not in earlier.accepted), None)
+            return []
+        return [gap for gap in earlier.gaps(last) if gap.code == SHRUNK and gap.id not in earlier.accepted]
 
     def _continued(self, lasting: StoredGap, last: SnapshotEntry) -> StoredGap | None:
+        """Return the gap as it is now; None if half of the size is back, or the loss no longer counts."""
         earlier = self.earlier
-        good = next((entry for entry in earlier.named if entry.snapshot.tags.run == lasting.good_run), None)
-        usual = lasting.usual
-        if good and not earlier.series:
-            usual = min(usual, (good.snapshot.size or 0) - (self._newly_excluded(good) or 0))
-        if not has_shrunk(self.size, usual) or (good and self._is_of_namesake(good)):
+        good = earlier.of_run(lasting.good_run)
+        # The stored subject may be cut.
+        names = (name for name in self.sizes.parts if digest(SHRUNK, name) == lasting.key)
+        name = next(names, lasting.subject)
+        if good and self._is_of_namesake(good):
             return None
-        gap = replace(self._new(usual, good), good_run=lasting.good_run, good_time=lasting.good_time)
-        # whoever accepts the first collapse has not seen a further one
-        is_worse = earlier.series and has_collapsed(self.size, last.snapshot.size)
-        return gap if is_worse else replace(gap, id=lasting.id, since=lasting.since)
+        if name != TOTAL and self._is_ignored(name, is_database=bool(lasting.database)):
+            return None
+        change = self._change(good or last)
+        usual = min(lasting.usual, change.before.by_name.get(name, lasting.usual)) if good else lasting.usual
+        if not has_shrunk(change.after.by_name.get(name, 0), usual):
+            return None
+        gap = self._gap(name, usual, good, change)
+        gap = replace(gap, database=lasting.database, good_run=lasting.good_run, good_time=lasting.good_time)
+        # Whoever accepts the first collapse has not seen a further one.
+        before, after = self._change(last)
+        if earlier.series and has_collapsed(after.by_name.get(name, 0), before.by_name.get(name)):
+            return gap
+        return replace(gap, id=lasting.id, since=lasting.since)
 
     def _is_of_namesake(self, good: SnapshotEntry) -> bool:
         """A cluster that is still backed up was not replaced by this one."""
@@ -93,68 +114,172 @@ class SizeCheck:
         later = (entry for entry in self.earlier.named if own and entry.position > own[-1].position)
         return good not in own and any(entry.snapshot.tags.identity == identity for entry in later)
 
-    def _sound(self, backups: Sequence[SnapshotEntry]) -> list[SnapshotEntry]:
-        """Those that tell the usual size. If the last one is much smaller than older ones and has no open
-        gap for that, its size is the usual one, whatever a prune has left of the time between.
-        """
-        older = (entry for entry in backups[1:] if all(gap.code != SHRUNK for gap in entry.gaps))
-        sound = [entry for entry in (*backups[:1], *older) if entry.snapshot.size is not None]
-        if not sound or not sound[0].records_gaps:
-            return sound
-        last = sound[0].snapshot.size or 0
-        return list(takewhile(lambda entry: not has_shrunk(last, entry.snapshot.size), sound))
-
-    def _newly_excluded(self, entry: SnapshotEntry) -> int | None:
-        """How many of its bytes the new selection leaves out; None if that is not known."""
-        earlier, old = self.earlier, entry.snapshot
-        if old.tags.selection == earlier.tags.selection:
-            return 0
-        new = selection_of(earlier.tags.selection)
-        paths = _included(old.tags.selection) - {*new, *Selection.of(old.selection).included}
-        by_name = Selection(exclude_databases=earlier.selected.exclude_databases).excluded
-        if paths or {*exclusions(new)} - {*old.excluded, *by_name}:
+    def _collapse(self) -> StoredGap | None:
+        """Return a gap if the whole backup has less than half of its usual size."""
+        has_no_data = self.earlier.tags.data == NO_DATA
+        is_collapse = has_shrunk if has_no_data else has_collapsed
+        backups = self._baseline_backups()[:COMPARED]
+        # Nearly always the listing shows that all is well, and no manifest has to be read.
+        listed = [entry.snapshot.size or 0 for entry in backups]
+        if not backups or not is_collapse(self.sizes.total, median_low(listed)):
             return None
-        names = {name for name in earlier.databases(entry) or () if not earlier.selected.holds(name)}
-        manifest = earlier.manifest(entry) if names else None
-        sections = [section for section in (manifest.sections if manifest else ()) if section.name in names]
-        return sum(section.length for section in sections) if sections or not names else None
+        ordinary = self._short_lived(backups)
+        if not has_no_data:
+            ordinary |= self._varying(self._history(TOTAL))
+        changes = [self._change(entry, ordinary) for entry in backups]
+        usual = median_low(change.before.total for change in changes)
+        total = changes[0].after.total
+        if not is_collapse(total, usual):
+            return None
+        newest_good = [has_shrunk(total, change.before.total) for change in changes].index(True)
+        return self._gap(TOTAL, usual, backups[newest_good], changes[newest_good])
 
-    def _without_short_lived(self, backups: Sequence[SnapshotEntry]) -> list[SnapshotEntry]:
-        """Pass over the backups with a database that came recently and has gone again."""
+    def _baseline_backups(self) -> list[SnapshotEntry]:
+        """Return the backups from which the usual size is calculated.
+
+        If the last backup is much smaller than older ones and has no open gap for that, its size is the usual
+        one, whatever a prune has left of the time between.
+        """
+        backups = [entry for entry in self._history(TOTAL) if entry.snapshot.size is not None]
+        if not backups or not backups[0].records_gaps:
+            return backups
+        last = backups[0].snapshot.size or 0
+        return list(takewhile(lambda entry: not has_shrunk(last, entry.snapshot.size), backups))
+
+    def _history(self, name: str) -> list[SnapshotEntry]:
+        """Return the last backup, and the older ones in which `name` was not reported to have shrunk.
+
+        An accident that was repaired must not make the next accident look ordinary.
+        """
+        history: list[SnapshotEntry] = []
+        for entry in self.earlier.comparable:
+            # The size of a stream of files includes their headers.
+            if entry.snapshot.is_tree != self.is_tree:
+                continue
+            if not history or not any(_is_about(gap, name) for gap in self.earlier.gaps(entry)):
+                history.append(entry)
+        return history
+
+    def _shrunk_parts(self) -> Iterator[StoredGap]:
+        """Yield a gap for each database and path that was steady, and has halved since the last backup."""
         earlier = self.earlier
-        gone = {name for entry in backups[:COMPARED] for name in self._gone(entry)}
-        first = 0
-        for place, entry in enumerate(backups if gone else ()):
+        # An escrow does not know what is silenced, so it leaves the alert to the next backup.
+        if earlier.tags.type != SnapshotType.BACKUP or earlier.tags.reason or not earlier.own:
+            return
+        last = earlier.first_readable(
+            [entry for entry in earlier.comparable if not entry.snapshot.tags.reason]
+        )
+        if last is None or last.snapshot.is_tree != self.is_tree:
+            return
+        for name in self._halved(self._change(last)):
+            older = [entry for entry in self._history(name) if entry.position <= last.position]
+            ordinary = self._varying(older)
+            change = self._change(last, ordinary)
+            history = [sizes.without(ordinary).parts.get(name, 0) for sizes in self._observed(older)]
+            if name in self._halved(change) and is_steady(history):
+                yield self._gap(name, change.before.parts[name], last, change)
+
+    def _parts_not_back(self, closed: StoredGap) -> list[StoredGap]:
+        """The total size can be back because something else has grown."""
+        good = self.earlier.of_run(closed.good_run)
+        if good is None or good not in self.earlier.series:
+            return []
+        change = self._change(good)
+        return [self._gap(name, change.before.parts[name], good, change) for name in self._halved(change)]
+
+    def _halved(self, change: _Change) -> list[str]:
+        """Return the parts that have halved, the largest first. A dropped database is only a warning."""
+        before, after = change.before.parts, change.after.parts
+        candidates = (
+            name for name in after if before.get(name, 0) >= _TRIVIAL and name not in self.explained
+        )
+        halved = [name for name in candidates if has_shrunk(after[name], before[name])]
+        return sorted(halved, key=before.__getitem__, reverse=True)
+
+    def _observed(self, history: Sequence[SnapshotEntry]) -> list[Sizes]:
+        readable = filter(self.earlier.manifest, history[:_OBSERVED])
+        return [self._change(entry).before for entry in readable]
+
+    def _varying(self, history: Sequence[SnapshotEntry]) -> set[str]:
+        """Return the entries and parts that have shrunk and come back before, without an alert."""
+        observed = self._observed(history)
+        entries = [sizes.entries for sizes in observed if sizes.entries is not None]
+        varying = {name for name in set().union(*entries) if varies([own.get(name, 0) for own in entries])}
+        # A path does not vary just because a cache in it does.
+        parts = [sizes.without(varying).parts for sizes in observed]
+        return varying | {name for name in self.sizes.parts if varies([own.get(name, 0) for own in parts])}
+
+    def _short_lived(self, baseline: Sequence[SnapshotEntry]) -> set[str]:
+        """Return the databases of the `baseline` backups that came recently, and have gone again."""
+        earlier = self.earlier
+        if self.existing is None:
+            return set()
+        seen: set[str] = set()
+        short_lived: set[str] = set()
+        for entry in self._history(TOTAL):
             held = earlier.databases(entry)
             if held is None or entry.snapshot.empty:
                 break
-            had = {name for name in gone if name in held or any(gap.subject == name for gap in entry.gaps)}
-            if had != gone:
-                first, gone = place, had
-            if not gone or earlier.time - entry.snapshot.time > _SHORT_LIFE:
+            short_lived |= seen - held - {gap.subject for gap in entry.gaps}
+            if entry in baseline:
+                seen |= held - self.existing
+            if earlier.time - entry.snapshot.time > _SHORT_LIFE:
                 break
-        return list(backups[first:])
+        return short_lived
 
-    def _gone(self, entry: SnapshotEntry | None) -> list[str]:
-        if entry is None or self.existing is None:
-            return []
-        gone = (self.earlier.databases(entry) or frozenset()) - self.existing
-        return sorted(filter(self.earlier.selected.holds, gone))
+    def _change(self, entry: SnapshotEntry, ordinary: Collection[str] = ()) -> _Change:
+        before, after = self.earlier.sizes(entry), self.sizes
+        if before.entries is None or after.entries is None:
+            # An entry has to be left out of both backups, or of neither.
+            before, after = replace(before, entries=None), replace(after, entries=None)
+        ignored = set(ordinary)
+        for sizes in (before, after):
+            ignored.update(name for name in sizes.databases if self._is_ignored(name, is_database=True))
+            ignored.update(name for name in sizes.paths if self._is_ignored(name, is_database=False))
+            ignored.update(filter(self._is_silenced, sizes.entries or ()))
+        return _Change(before.without(ignored), after.without(ignored))
 
-    def _new(self, usual: int, good: SnapshotEntry | None) -> StoredGap:
-        earlier = self.earlier
-        text = f"the backup has shrunk to {size(self.size)}; {size(usual)} are usual"
-        if gone := self._gone(good):
-            text += f"; database {some_of(gone)} has gone"
-        event = Gap(SHRUNK, text, hint="if data is lost, restore the last backup without this gap")
-        return replace(
-            new_gap(event, earlier.tags, earlier.time, good.snapshot if good else None), usual=usual
-        )
+    def _is_ignored(self, part: str, *, is_database: bool) -> bool:
+        is_selected = self.earlier.selected.holds(part) if is_database else part in self.sizes.paths
+        return not is_selected or self._is_silenced(part)
+
+    def _is_silenced(self, name: str) -> bool:
+        """A pattern matches the full name or its last component, as ``--exclude-path`` does."""
+        for pattern in self.may_shrink:
+            compared = name if "/" in pattern.rstrip("/") else name.rpartition("/")[2]
+            if name == pattern or fnmatchcase(compared, pattern.rstrip("/")):
+                return True
+        return False
+
+    def _excludes_unknown_amount(self, entry: SnapshotEntry) -> bool:
+        """Whether the new backup leaves out files or rows that `entry` has. Their size is not recorded."""
+        earlier, old = self.earlier, entry.snapshot
+        new = selection_of(earlier.tags.selection)
+        databases = Selection(exclude_databases=earlier.selected.exclude_databases).excluded
+        if set(exclusions(new)) - {*old.excluded, *databases}:
+            return True
+        removed = inclusions(old.selection) - {*new, *Selection.of(old.selection).included}
+        return bool(removed) and not removed <= earlier.sizes(entry).paths.keys()
+
+    def _gap(self, name: str, usual: int, good: SnapshotEntry | None, change: _Change) -> StoredGap:
+        is_database = name in change.before.databases
+        now = change.after.by_name.get(name, 0)
+        text = f"{label(name, is_database=is_database)} has shrunk to {size(now)}; {size(usual)} are usual"
+        inside = [
+            loss for loss in losses(*change) if loss.name != TOTAL and name in {TOTAL, path_of(loss.name)}
+        ]
+        if inside:
+            text += f"; {described(inside)}"
+        hint = "if data is lost, restore the last backup without this gap"
+        if culprit := inside[0].name if len(inside) == 1 else name:
+            hint += f"; if it always comes and goes, add --may-shrink {shlex.quote(glob.escape(culprit))}"
+        event = Gap(SHRUNK, text, subject=name, database=name if is_database else "", hint=hint)
+        gap = new_gap(event, self.earlier.tags, self.earlier.time, good.snapshot if good else None)
+        return replace(gap, usual=usual)
 
 
-def _usual(backups: Sequence[SnapshotEntry]) -> int:
-    return usual_size(backups[:COMPARED], SnapshotFilter(), but="") or 0
-
-
-def _included(selection: str) -> set[str]:
-    return {name for name in selection_of(selection) if not name.startswith(EXCLUDED)}
+def _is_about(gap: StoredGap, name: str) -> bool:
+    """Whether the gap reports a loss that the size of `name` may show."""
+    if gap.code == SHRUNK:
+        return gap.subject in {TOTAL, name}
+    return name != TOTAL and gap.lost and gap.subject == name

@@ -3,57 +3,88 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Hashable, Sequence
-from contextlib import suppress
 from datetime import datetime
+from functools import cached_property
 
 from hasteward.domain.contents import databases_in, probes
-from hasteward.domain.errors import HastewardError
 from hasteward.domain.events import Gap
-from hasteward.domain.gaps import NOT_COMPARED, StoredGap, accepted_ids, stored_gaps
-from hasteward.domain.history import by_selection, last_compared, own_backups
+from hasteward.domain.gaps import StoredGap, accepted_ids, stored_gaps
+from hasteward.domain.history import by_selection, last_compared, own_backups, was_compared
 from hasteward.domain.manifest import Manifest
 from hasteward.domain.selection import Selection
+from hasteward.domain.sizes import Sizes, sizes_of
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotFilter, SnapshotTags, entries
-from hasteward.domain.tags import EXCLUDED, selection_of
-from hasteward.pipelines.manifests import read_manifest
-from hasteward.ports.repository import Repository
+from hasteward.domain.tags import EXCLUDED, inclusions, selection_of
+from hasteward.pipelines.manifests import ManifestReader
 
 #: so many of the newest manifests may be read, and only a few of the older: each takes a start of restic
 _RECENT = 15
+#: so many backups are tried in search of a manifest that can be read
+TRIED = 3
 
 
 class EarlierBackups:
     """Those before the backup with these `tags`, newest first: `named` at its path, `own` of its cluster, and
-    `series` with its selection too. One that was not compared says nothing about gaps, and is left out.
+    `series` with its selection too. One that was not compared says nothing about gaps, and is only in
+    `whole_series`.
     """
 
     def __init__(
         self,
-        repository: Repository,
         listed: Sequence[Snapshot],
         *,
         tags: SnapshotTags,
         path: str,
         time: datetime,
         accepted: Collection[str],
+        manifests: ManifestReader,
     ) -> None:
         self.tags, self.path, self.time = tags, path, time
         self.selected = Selection.of(selection_of(tags.selection))
         self.accepted = {*accepted, *accepted_ids(listed)}
         wanted = SnapshotFilter(tags.engine, tags.namespace, tags.cluster, tags.type, path)
-        self.named = [
-            entry
-            for entry in entries(listed, time)
-            if entry.proven and wanted.matches(entry.snapshot)
-            if all(gap.code != NOT_COMPARED for gap in entry.gaps)
-        ]
-        self.own = own_backups(self.named, tags.identity)
-        self.series = [entry for entry in self.own if entry.snapshot.tags.selection == tags.selection]
-        self._repository = repository
+        proven = [entry for entry in entries(listed, time) if entry.proven and wanted.matches(entry.snapshot)]
+        own = own_backups(proven, tags.identity)
+        self.whole_series = by_selection(own).get(tags.selection, [])
+        self.named = list(filter(was_compared, proven))
+        self.own = list(filter(was_compared, own))
+        self.series = list(filter(was_compared, self.whole_series))
         self._listed = {snapshot.id: snapshot for snapshot in listed}
-        self._manifests: dict[str, Manifest | None] = {}
+        self._manifests = manifests
         older = (self.own[place] for place in probes([entry.snapshot.size for entry in self.own]))
         self._readable = {entry.manifest_id for entry in (*self.own[:_RECENT], *self.series[:1], *older)}
+
+    @cached_property
+    def comparable(self) -> list[SnapshotEntry]:
+        """The backups to compare the new backup with. Normally these are its own series. If the selection has
+        changed or the cluster was created again, they are the previous series.
+        """
+        selection = self.tags.selection
+        if not self.series and (continued := next(filter(self._is_continued, self.own), None)):
+            selection = continued.snapshot.tags.selection
+        return by_selection(self.own or self.named).get(selection, [])
+
+    def _is_continued(self, entry: SnapshotEntry) -> bool:
+        """Whether the backup is of the same job, or names nothing but what the new backup names."""
+        job = self.tags.schedule_name
+        if job and job == entry.snapshot.tags.schedule_name:
+            return True
+        old, new = inclusions(entry.snapshot.selection), inclusions(selection_of(self.tags.selection))
+        return old <= new if old else not new
+
+    def of_run(self, run: str) -> SnapshotEntry | None:
+        """The backup that this run has made, if it is still there."""
+        return next((entry for entry in self.named if entry.snapshot.tags.run == run), None)
+
+    def first_readable(self, backups: Sequence[SnapshotEntry]) -> SnapshotEntry | None:
+        """The newest of `backups` that is sound, and whose manifest can be read."""
+        sound = [entry for entry in backups if not entry.damaged]
+        return next(filter(self.manifest, sound[:TRIED]), None)
+
+    def sizes(self, entry: SnapshotEntry) -> Sizes:
+        """The sizes of a backup; only the total if its manifest cannot be read."""
+        manifest = self.manifest(entry)
+        return sizes_of(manifest) if manifest else Sizes(entry.snapshot.size or 0)
 
     def gaps(self, entry: SnapshotEntry) -> tuple[StoredGap, ...]:
         """As they are stored."""
@@ -88,15 +119,11 @@ class EarlierBackups:
 
     def manifest(self, entry: SnapshotEntry) -> Manifest | None:
         """None if it cannot be read, which must not cost the new backup."""
-        if entry.manifest_id not in self._manifests:
-            self._manifests[entry.manifest_id] = None
-            with suppress(HastewardError):
-                self._manifests[entry.manifest_id] = read_manifest(self._repository, entry)
-        return self._manifests[entry.manifest_id]
+        return self._manifests.read(entry)
 
     def is_unreadable(self, entry: SnapshotEntry) -> bool:
         """Whether reading its manifest has failed."""
-        return entry.manifest_id in self._manifests and self.manifest(entry) is None
+        return self._manifests.has_failed(entry)
 
     def databases(self, entry: SnapshotEntry) -> frozenset[str] | None:
         """The databases in it; None if that is not known."""

@@ -4,18 +4,20 @@ from __future__ import annotations
 
 import json
 from collections.abc import Collection, Iterator, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import cached_property
 
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.contents import holds
+from hasteward.domain.contents import databases_in, holds
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.events import Event, Gap, Warned
 from hasteward.domain.gaps import (
     INCOMPLETE,
     MORE,
     NOT_COMPARED,
+    SHRUNK,
     BackupGap,
     StoredGap,
     accepted_ids,
@@ -23,13 +25,19 @@ from hasteward.domain.gaps import (
     incomplete_gap,
     new_gap,
 )
+from hasteward.domain.manifest import Manifest
+from hasteward.domain.pins import Pin
 from hasteward.domain.shrink import has_shrunk
+from hasteward.domain.sizes import TOTAL, sizes_of
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotTags, SnapshotType
 from hasteward.domain.tags import selection_of
 from hasteward.domain.units import counted, some_of
 from hasteward.pipelines.collapse import SizeCheck
 from hasteward.pipelines.earlier import EarlierBackups
-from hasteward.ports.context import EngineContext
+from hasteward.pipelines.manifests import ManifestCache, ManifestReader
+from hasteward.pipelines.pinning import pins_for_closed_gaps, pins_for_losses, record_pin
+from hasteward.pipelines.sections import StoredSections, StoredTree
+from hasteward.ports.context import EngineContext, RestoreSource
 from hasteward.ports.repository import Repository
 
 #: so many gaps are stored by name: the tag has to fit into one argument of restic
@@ -40,12 +48,14 @@ _NAMED = 20
 class Baseline:
     """What the caller knows of the earlier backups: their `usual_size`, and the `Comparison.baseline` of the
     `last`. If the new one agrees with both and has no gap, they are not listed; but they alone can raise an
-    alarm. `accepted` are ids of gaps.
+    alarm. `accepted` are ids of gaps, and `may_shrink` patterns for the parts that raise no alert.
     """
 
     usual_size: int | None = None
     last: str = ""
     accepted: tuple[str, ...] = ()
+    may_shrink: tuple[str, ...] = ()
+    cache: ManifestCache | None = None
 
 
 class Comparison:
@@ -64,7 +74,9 @@ class Comparison:
         self._context, self._repository, self._known = context, repository, known
         self._tags, self._path, self._time = tags, path, time
         self._reported: dict[tuple[str, str], Gap] = {}
+        self._manifests = ManifestReader(repository, known.cache)
         self._size = 0
+        self._pins: list[Pin] = []
         self.stored: list[StoredGap] = []
         self.gaps: tuple[BackupGap, ...] = ()
         self.dropped: tuple[str, ...] = ()
@@ -93,6 +105,12 @@ class Comparison:
             self._reported[NOT_COMPARED, ""] = Gap(NOT_COMPARED, text, hint="make another backup")
             return None
 
+    def take_listing(self, listed: Sequence[Snapshot]) -> None:
+        """Use a newer listing that the caller has made anyway. A prune may have run since the last."""
+        self.listed = listed
+        with suppress(AttributeError):
+            del self._earlier
+
     @property
     def seen(self) -> Sequence[Snapshot]:
         """The snapshots, if they had to be listed."""
@@ -102,21 +120,34 @@ class Comparison:
     def _earlier(self) -> EarlierBackups:
         listed, accepted = self.listed or (), self._known.accepted
         return EarlierBackups(
-            self._repository, listed, tags=self._tags, path=self._path, time=self._time, accepted=accepted
+            listed,
+            tags=self._tags,
+            path=self._path,
+            time=self._time,
+            accepted=accepted,
+            manifests=self._manifests,
         )
 
     def expected(self) -> Collection[str]:
         """Implements `DumpOptions.expected`."""
         return self._earlier.expected()
 
-    def conclude(
-        self, size: int, databases: frozenset[str] | None, incomplete: str, *, is_tree: bool
-    ) -> None:
-        """Compare the finished dump. `incomplete` is its tag."""
-        known, self._size = self._known, size
+    def previous(self) -> RestoreSource | None:
+        """Implements `DumpOptions.previous`."""
+        entry = self._earlier.first_readable(self._earlier.comparable)
+        manifest = self._earlier.manifest(entry) if entry else None
+        if entry is None or manifest is None:
+            return None
+        kind = StoredTree if entry.snapshot.is_tree else StoredSections
+        return kind(self._context, self._repository, entry.snapshot, lambda: manifest)
+
+    def conclude(self, manifest: Manifest, incomplete: str, may_shrink: Collection[str]) -> None:
+        """Compare the finished dump. `incomplete` is its tag, and `may_shrink` as in `DumpProof`."""
+        known, self._size = self._known, manifest.size
+        sizes, databases = sizes_of(manifest), databases_in(manifest.catalog)
         self._reported |= {(INCOMPLETE, name): incomplete_gap(name) for name in selection_of(incomplete)}
-        self.baseline = "" if databases is None else digest(*sorted(databases))
-        is_usual = known.usual_size is not None and not has_shrunk(size, known.usual_size)
+        self.baseline = digest(sizes.fingerprint, *sorted(databases or ()))
+        is_usual = known.usual_size is not None and not has_shrunk(manifest.size, known.usual_size)
         if is_usual and known.last in {"", self.baseline} and not self._reported:
             return
         earlier, existing = self._earlier, None
@@ -124,17 +155,42 @@ class Comparison:
             existing = databases | {gap.database for gap in self._reported.values()}
             if self._tags.type == SnapshotType.BACKUP:
                 self.dropped = tuple(sorted(earlier.expected() - existing))
-        collapse = SizeCheck(earlier, size, is_tree, existing).gap()
-        self.stored = [*filter(None, [collapse]), *self._bounded(list(self._dated(databases)))]
+        check = SizeCheck(
+            earlier,
+            sizes,
+            is_tree=bool(manifest.tree),
+            existing=existing,
+            explained={*selection_of(incomplete), *self._paths_with_new_gap(sizes.paths)},
+            may_shrink=(*known.may_shrink, *may_shrink),
+        )
+        self.stored = [*check.gaps(), *self._bounded(list(self._dated(databases)))]
+        if self._tags.type == SnapshotType.BACKUP:
+            self._pins += pins_for_losses(earlier, sizes, self.stored)
+            self._pins += pins_for_closed_gaps(earlier, self.stored)
         by_run = {entry.snapshot.tags.run: entry.snapshot for entry in earlier.named if not entry.damaged}
         self.gaps = tuple(gap.shown(earlier.accepted, by_run.get(gap.good_run)) for gap in self.stored)
         if self.stored:
             self.baseline = "gaps"
 
+    def _paths_with_new_gap(self, paths: Collection[str]) -> set[str]:
+        """The paths in which the engine has just found data to be missing. One alert for that is enough."""
+        lasting = self._earlier.lasting()
+        new = [
+            gap
+            for gap in self._reported.values()
+            if gap.missing and digest(gap.code, gap.subject) not in lasting
+        ]
+        return {path for path in paths if any(gap.subject.startswith(f"{path}/") for gap in new)}
+
+    def record_pins(self) -> None:
+        """Call this before the backup is saved: from then on, it can displace the backups that it pins."""
+        for pin in self._pins:
+            record_pin(self._repository, self._earlier, pin, self._context.tuning.stall_seconds)
+
     @property
     def shrunk_from(self) -> int | None:
         """The usual size, if it has collapsed."""
-        return next((gap.usual for gap in self.stored if gap.usual), None)
+        return next((gap.usual for gap in self.stored if gap.usual and gap.subject == TOTAL), None)
 
     def finish(self) -> None:
         """After the backup is saved: say what was found, and record what the caller has accepted."""
@@ -144,6 +200,9 @@ class Comparison:
         if self.shrunk_from:
             text = f"the backup has {self._size} bytes, but {self.shrunk_from} are usual"
             self.emit(Warned("backup.shrunk", text))
+        for gap in self.stored:
+            if gap.code == SHRUNK and gap.subject != TOTAL:
+                self.emit(Warned(SHRUNK, gap.text))
         unrecorded = {*self._known.accepted} - accepted_ids(self.seen)
         if self.seen and (ids := unrecorded & {gap.id for gap in self._earlier.lasting().values()}):
             cluster = ClusterRef(self._tags.engine, self._tags.namespace, self._tags.cluster)

@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import functools
 import json
+from contextlib import suppress
 from dataclasses import asdict
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Protocol
 
 from hasteward.domain.capability import DumpLayout
-from hasteward.domain.errors import Refused, Unproven
+from hasteward.domain.errors import HastewardError, Refused, Unproven
 from hasteward.domain.manifest import SCHEMA, Manifest, covers
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry, manifest_path
 from hasteward.ports.repository import Repository
@@ -17,10 +18,48 @@ if TYPE_CHECKING:
     from pydantic import TypeAdapter
 
 
+class ManifestCache(Protocol):
+    """Encoded manifests by the id of their snapshot. They serve to compare sizes, never as a proof."""
+
+    def get(self, snapshot_id: str) -> bytes | None:
+        """The manifest, if it was kept."""
+
+    def put(self, snapshot_id: str, manifest: bytes) -> None:
+        """Keep the manifest, if that is possible."""
+
+
+class ManifestReader:
+    """Reads the manifests that a new backup is compared with, each at most once."""
+
+    def __init__(self, repository: Repository, cache: ManifestCache | None) -> None:
+        self._repository, self._cache = repository, cache
+        self._read: dict[str, Manifest | None] = {}
+
+    def read(self, entry: SnapshotEntry) -> Manifest | None:
+        """The manifest of a backup; None if it cannot be read."""
+        if entry.manifest_id not in self._read:
+            self._read[entry.manifest_id] = self._fetch(entry)
+        return self._read[entry.manifest_id]
+
+    def has_failed(self, entry: SnapshotEntry) -> bool:
+        """Whether reading the manifest was tried in vain."""
+        return entry.manifest_id in self._read and self._read[entry.manifest_id] is None
+
+    def _fetch(self, entry: SnapshotEntry) -> Manifest | None:
+        if self._cache and (cached := self._cache.get(entry.manifest_id)):
+            with suppress(Unproven):
+                return _parse_manifest(entry.snapshot, cached)
+        with suppress(HastewardError):
+            return read_manifest(self._repository, entry)
+        return None
+
+
 def encode(manifest: Manifest) -> bytes:
     """The manifest as JSON."""
     document: dict[str, Any] = json.loads(json.dumps(asdict(manifest), sort_keys=True))
     del document["configuration"]
+    if not manifest.file_sizes:
+        del document["file_sizes"]
     if manifest.configuration is not None:
         document["configuration"] = manifest.configuration  # not sorted: jobs run in their order
     return json.dumps(document, indent=1).encode() + b"\n"

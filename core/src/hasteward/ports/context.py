@@ -179,6 +179,8 @@ class DumpOptions:
 
     An engine whose catalog has ``databases`` SHOULD `announce` their names before the first byte. The next
     backup then need not read this one's manifest to see which were dropped.
+
+    `previous` gives the last backup of the series; None if there is none that can be read.
     """
 
     instance: int | None = None
@@ -188,6 +190,7 @@ class DumpOptions:
     earlier: Callable[[Sequence[str]], Iterator[Manifest]] | None = field(default=None, compare=False)
     expected: Callable[[], Collection[str]] = field(default=tuple, compare=False)
     announce: Callable[[Sequence[str]], None] = field(default=_unflagged, compare=False)
+    previous: Callable[[], RestoreSource | None] = field(default=lambda: None, compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -199,6 +202,11 @@ class DumpProof:
     For a tree, ``directories`` maps the names of the directories whose files it compares to the saved paths.
     ``without_rows`` MUST list, by database, the tables whose rows the selection has left out.
     `planned_only` is True if the plan was not approved and nothing was written.
+
+    Core compares the size of each name in the catalog's ``databases`` and ``folders`` with the last backup:
+    the length of the sections with that name, or else the catalog's ``bytes``. For ``folders``, `file_sizes`
+    SHOULD have the bytes of each, and of each file and folder at its top, by full path. `may_shrink` are
+    patterns for the parts that raise no alert, in addition to the user's.
     """
 
     member: str
@@ -206,6 +214,8 @@ class DumpProof:
     sections: tuple[Section, ...]
     catalog: dict[str, Any] = field(default_factory=dict)
     planned_only: bool = False
+    file_sizes: Mapping[str, int] = field(default_factory=dict)
+    may_shrink: tuple[str, ...] = ()
 
 
 class SectionBytes(Protocol):

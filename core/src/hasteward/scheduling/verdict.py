@@ -170,13 +170,15 @@ def _open(fact: Gaps) -> Iterator[Reason]:
         if gap.accepted:
             continue
         summary = f"backup lacks {gap.subject}" if gap.lost and gap.subject else "backup has a gap"
+        if gap.code == SHRUNK:
+            summary = f"backup of {gap.subject} has shrunk" if gap.subject else _SUMMARIES[SHRUNK]
         yield Reason(
             GAP,
             fact.repository,
             gap.since,
             gap.code,
             gap.text,
-            _SUMMARIES.get(gap.code, summary),
+            summary,
             _command("get backups", fact.flags),
             hint="\n".join(filter(None, (gap.hint, accept))),
             last_good=gap.last_without_time,

@@ -411,6 +411,11 @@ def test_an_annotation_accepts_gaps_also_after_the_policy_is_lost() -> None:
     assert lost.accepted == ("0123abcd",)
 
 
+def test_annotations_silence_parts_and_set_the_period_after_a_loss() -> None:
+    assert read(may_shrink="test_*, my cache") == replace(PLAIN, may_shrink=("test_*", "my cache"))
+    assert read(retention_keep_after_loss="0").retention == replace(PLAIN.retention, after_loss=0)
+
+
 def test_a_word_that_is_no_id_of_a_gap_is_reported() -> None:
     assert told(read(accept_gaps="all")) == (
         "annotation accept-gaps: 'all' is not a list of the ids of gaps; `hasteward get status` prints them",

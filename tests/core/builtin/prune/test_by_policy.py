@@ -4,11 +4,13 @@ from __future__ import annotations
 
 import threading
 from collections import Counter
+from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
 import pytest
+from nightly_site import Site
 
 from hasteward import ClusterRef, FoundCluster, Known, Unread
 from hasteward.builtin.operator.policies.kinds import POLICIES
@@ -172,3 +174,35 @@ def test_by_hand_a_silent_kubernetes_is_a_warning(store: Any, config: Path) -> N
 
     assert (done.code, len(done.data["kept"])) == (0, 3)
     assert [warning["code"] for warning in done.envelope["warnings"]] == ["policy.unread"]
+
+
+@pytest.mark.parametrize(
+    ("days", "flags", "is_kept"),
+    [
+        (30, ["--by-policy"], False),
+        (60, ["--by-policy"], True),
+        (60, ["--keep-last=1", "--keep-daily=0", "--keep-weekly=0", "--keep-monthly=0"], True),
+        (
+            60,
+            ["--keep-last=1", "--keep-daily=0", "--keep-weekly=0", "--keep-monthly=0", "--keep-after-loss=5"],
+            False,
+        ),
+    ],
+)
+def test_the_policy_sets_the_period_after_a_loss(
+    cli: Any, days: int, flags: list[str], is_kept: bool
+) -> None:
+    spec = {"retention": {"keepLast": 1, "keepAfterLoss": days, **NOTHING_ELSE}}
+    cli.kubernetes.add(POLICIES, {"metadata": {"name": "one"}, "spec": spec})
+    cli.toy.clusters = Known((found("box", policy="one"),), "the shelf")
+    site = Site()
+    good = site.night()
+    del site.databases["logs"]
+    site.night()
+    cli.repository.listed += site.store.listed
+    site.world.clock.sleep(45 * 86400)
+    cli.world = replace(cli.world, clock=lambda: site.world.clock)
+
+    done = cli("prune", "--backups-path", "/nowhere/store", *flags, "--dry-run", "-o", "json")
+
+    assert (good.snapshot in [backup["id"] for backup in done.data["kept"]]) is is_kept

@@ -127,6 +127,23 @@ def test_without_a_reserve_the_printed_commands_lead_to_the_next_backup(host: Ho
     host.check()
 
 
+def test_a_full_repository_offers_to_release_the_pinned_backups(host: Host) -> None:
+    (host.papers / "draft").write_bytes(os.urandom(500_000))
+    host.back_up()
+    (host.papers / "draft").unlink()
+    host.back_up()
+    newest, _ = host.ids()
+    host.fill(reserve=True)
+
+    said = host.tool.said("prune", "--keep-last=1", "--keep-daily=0", "--keep-weekly=0", "--keep-monthly=0")
+
+    assert "0 removed" in said
+    (release,) = (command for command in commands(said) if "--keep-after-loss=0" in command)
+    host.follow(release)
+    assert host.ids() == [newest]
+    assert len(list((host.disk.path / "snapshots").iterdir())) == 2
+
+
 def test_a_token_removes_only_the_backups_that_were_listed(host: Host) -> None:
     dry_run = ["prune", "--keep-last=1", "--keep-daily=0", "--keep-weekly=0", "--keep-monthly=0", "--dry-run"]
     host.back_up(10)

@@ -90,7 +90,13 @@ class SnapshotDocument(BaseModel):
     original: str = ""
 
     #: the others are for records, which are about the repository
-    OUR_TAGS: ClassVar[tuple[str, ...]] = ("engine=", "type=check", "type=retired", "type=accepted")
+    OUR_TAGS: ClassVar[tuple[str, ...]] = (
+        "engine=",
+        "type=check",
+        "type=retired",
+        "type=accepted",
+        "type=pin",
+    )
 
     @property
     def ours(self) -> bool:

@@ -10,6 +10,7 @@ from hasteward.cli.command import WORK_CODES, Command, Work
 from hasteward.cli.global_flags import GLOBAL_FLAGS
 from hasteward.cli.shared import CLUSTER, REPOSITORY, SELECTION
 from hasteward.cli.shared.around import AROUND_BACKUP
+from hasteward.cli.shared.selection import MAY_SHRINK
 from hasteward.config.setting import Kind, Setting, lasting, per_run
 from hasteward.domain.errors import ExitCode, InvalidInput
 
@@ -54,7 +55,7 @@ BASELINE = per_run(
     "baseline",
     Kind.TEXT,
     "With --usual-size: the `baseline` in the result of the last backup. The snapshots are also listed if"
-    " that one had a gap or other databases. The operator gives it to its Jobs.",
+    " that one had a gap, other databases or other sizes. The operator gives it to its Jobs.",
     metavar="TEXT",
 )
 ACCEPTED = per_run(
@@ -131,7 +132,10 @@ def _work(inputs: Inputs) -> Work:
         asked = cluster, repository, instance, inputs.selection(), *schedule, usual
         accepted = tuple(sorted(split_ids(inputs.settings.items("accepted"))))
         more = inputs.settings.text("baseline"), accepted, configuration(inputs.settings, cluster, repository)
-        request = ContinuedBackup(*asked, *more) if any(more) else BackupRequest(*asked)
+        may_shrink = tuple(inputs.settings.items("may_shrink"))
+        request = (
+            ContinuedBackup(*asked, *more, may_shrink) if any(more) or may_shrink else BackupRequest(*asked)
+        )
         return Work(_surrounded(request, inputs), partial(backup, members=inputs.has_triage(cluster)))
     if instance is not None:
         raise InvalidInput(
@@ -156,6 +160,7 @@ COMMAND = Command(
         ACCEPTED,
         SAVE_CONFIG,
         *SELECTION,
+        MAY_SHRINK,
         *AROUND_BACKUP,
         *CLUSTER,
         *REPOSITORY,

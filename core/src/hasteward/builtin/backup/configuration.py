@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, Any
 
 from hasteward.cli.catalog import installed
 from hasteward.cli.shared import ACCESS, SELECTION, VIA
+from hasteward.cli.shared.selection import MAY_SHRINK
 from hasteward.config.resolve import Origin
 from hasteward.config.saved import without_secrets
 from hasteward.config.setting import KnownSettings, Setting, engine_settings
@@ -46,7 +47,7 @@ def _file(text: str, first: tuple[Setting, ...], *, hooks: bool) -> dict[str, An
 
 def _as_table(settings: Settings, request: ClusterRequest) -> dict[str, Any]:
     """A cluster that was given by flags or variables."""
-    beside = SELECTION if request.via else (*SELECTION, *ACCESS)
+    beside = (*SELECTION, MAY_SHRINK) if request.via else (*SELECTION, MAY_SHRINK, *ACCESS)
     table = {"engine": request.cluster.engine, "namespace": request.cluster.namespace} | {
         value.setting.name: value.value
         for value in settings.all()

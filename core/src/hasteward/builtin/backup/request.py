@@ -13,6 +13,7 @@ from hasteward.app.gaps import GapData, gap_facts, gaps_data
 from hasteward.app.report import error_data
 from hasteward.app.results import ClusterData, ErrorData, PlanData
 from hasteward.app.space import after_writing
+from hasteward.builtin.backup.manifest_cache import LastManifest
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, RunFailed
@@ -180,6 +181,7 @@ class BackupRequest:
             schedule=self.schedule,
             schedule_name=self.schedule_name,
             usual_size=self.usual_size,
+            cache=LastManifest(self.repository.location, str(cluster), kind, self.schedule_name),
             **more,
         )
         context = run.context(self.cluster)
@@ -215,18 +217,24 @@ class BackupRequest:
 
 @dataclass(frozen=True, slots=True)
 class ContinuedBackup(BackupRequest):
-    """The same with the `baseline` of the last backup, the ids of `accepted` gaps, and the `configuration` to
-    save. It is a class of its own, because a claim's Job of 4866807c knows none of these.
+    """The same with the `baseline` of the last backup, the ids of `accepted` gaps, the `configuration` to
+    save, and the parts that `may_shrink`. It is a class of its own, because a claim's Job of 4866807c knows
+    none of these.
     """
 
     baseline: str = ""
     accepted: tuple[str, ...] = ()
     configuration: Mapping[str, Any] | None = field(default=None, repr=False, compare=False)
+    may_shrink: tuple[str, ...] = ()
 
     def perform(self, run: Execution) -> BackupData:
         """Take the backup, and record the acceptance."""
         return self._take(
-            run, baseline=self.baseline, accepted=self.accepted, configuration=self.configuration
+            run,
+            baseline=self.baseline,
+            accepted=self.accepted,
+            configuration=self.configuration,
+            may_shrink=self.may_shrink,
         )
 
 

@@ -78,7 +78,7 @@ def _proof(one: SnapshotData, paint: Paint) -> str:
     gaps = [gap for gap in one.gaps if gap.code != INCOMPLETE]
     for label, accepted in (("gap", False), ("accepted gap", True)):
         names = [
-            "shrunk" if gap.code == SHRUNK else gap.subject or gap.code
+            f"{gap.subject} shrunk".lstrip() if gap.code == SHRUNK else gap.subject or gap.code
             for gap in gaps
             if gap.accepted is accepted
         ]

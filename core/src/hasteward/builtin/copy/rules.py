@@ -1,8 +1,8 @@
 """Find the backups that one repository has and another lacks.
 
 A copied snapshot has a new id, but the same time, tree, path and tags. A backup is copied together with its
-manifest, its verdicts, and the records that accept its gaps or retire its series. The data comes last, so
-that it never exists without its manifest.
+manifest, its verdicts, and the records that pin it, accept its gaps or retire its series. The data comes
+last, so that it never exists without its manifest.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from hasteward.domain.gaps import accepted_ids
+from hasteward.domain.pins import DEFAULT_DAYS, Pin
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotFilter, SnapshotType, entries
 from hasteward.domain.verdict import subject
 
@@ -45,11 +46,19 @@ def lacking(
             verdicts[one.tags.subject].append(one)
         elif one.tags.type in {SnapshotType.ACCEPTED, SnapshotType.RETIRED}:
             records[one.tags.subject].append(one)
+    pins = _lacking_pins(source, present)
     found, complete = [], 0
     for entry in entries(source):
         backup = entry.snapshot
         own = records.get(f"{backup.tags.engine}/{backup.cluster}", ())
         news = [record for record in own if _is_about(record, entry) and _content(record) not in present]
+        for record, pin in pins[backup.path]:
+            # The target may have only an older backup, which this one would displace.
+            displaces = _content(backup) not in present and record.time <= backup.time < pin.until(
+                DEFAULT_DAYS
+            )
+            if (pin.names(backup) or displaces) and _content(record) not in present:
+                news.append(record)
         # a record may be much newer than its backup
         is_old = since is not None and backup.time < since and not (news and _content(backup) in present)
         if not wanted.matches(backup) or is_old or (backup.is_recovered and not wanted.type):
@@ -63,6 +72,19 @@ def lacking(
         else:
             complete += 1
     return found, complete
+
+
+def _lacking_pins(
+    source: Sequence[Snapshot], present: set[Hashable]
+) -> dict[str, list[tuple[Snapshot, Pin]]]:
+    """The pins that are not released and not in the target, with their records, by the path of the backup."""
+    accepted = accepted_ids(source)
+    pins = defaultdict(list)
+    for record in source:
+        pin = Pin.of(record)
+        if pin and not pin.is_released(accepted) and _content(record) not in present:
+            pins[pin.path].append((record, pin))
+    return pins
 
 
 def _is_about(record: Snapshot, entry: SnapshotEntry) -> bool:

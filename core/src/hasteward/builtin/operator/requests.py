@@ -53,6 +53,8 @@ class Requests:
             more |= {"schedule": policy.backup.text, "schedule_name": "policy"}
         if policy and policy.accepted and task.kind is TaskKind.BACKUP:
             more["accepted"] = policy.accepted
+        if policy and policy.may_shrink and task.kind is TaskKind.BACKUP:
+            more["may_shrink"] = policy.may_shrink
         undone = task.values.get("undo", "latest")
         arguments = {} if undone == "latest" else {"run": (str(undone),)}
         return Description(

@@ -3,12 +3,14 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from dataclasses import replace
 from datetime import datetime
 
 from hasteward.adapters.restic.location import command_for
 from hasteward.builtin.prune.retentions import Key, cluster_key, key_of
 from hasteward.builtin.prune.rules import decide
+from hasteward.domain.pins import in_force
 from hasteward.domain.retention_policy import ConfiguredRetention, Policy
 from hasteward.domain.series import series_of
 from hasteward.domain.snapshot import SnapshotEntry
@@ -25,8 +27,11 @@ def choices(
     configured: Sequence[ConfiguredRetention],
     left: Sequence[SnapshotEntry],
     now: datetime,
+    applied: Mapping[Key, Policy],
 ) -> Iterator[str]:
-    """The lines of a hint, the least loss first. `left` is what stays in the repository, of all clusters."""
+    """The lines of a hint, the least loss first. `left` is what stays in the repository, of all clusters.
+    `applied` are the policies of this prune.
+    """
     if repository.claim:
         yield f"to give up nothing, raise the storage request of PersistentVolumeClaim {repository.claim}"
     else:
@@ -42,7 +47,12 @@ def choices(
         if kind == "backup" and (not retention.clusters or key in map(cluster_key, retention.clusters))
     ]
     halved = [_loss(group, _newer_half(group), now, "keep the newer half") for group in groups.values()]
-    for losses in (stricter, halved):
+    unpinned = [
+        _loss(group, replace(applied[key], after_loss=0), now, "with them the last copy of deleted data")
+        for (key, _), group in groups.items()
+        if key in applied and any(in_force(entry.pins, applied[key].after_loss, now) for entry in group)
+    ]
+    for losses in (stricter, unpinned, halved):
         for _, text, flags in sorted(filter(None, losses), reverse=True)[:_NAMED]:
             command = command_for(repository.location, repository.words, "prune", *flags, "--dry-run")
             yield f"{text}: {command}"
@@ -74,4 +84,6 @@ def _loss(
         f"--keep-within={policy.within or '0h'}",
         f"--min-backups={policy.min_backups}",
     )
+    if any(entry.pins for entry in group):
+        flags += (f"--keep-after-loss={policy.after_loss}",)
     return sum(snapshot.size or 0 for snapshot in gone), text, flags

@@ -46,6 +46,11 @@ KEEP = (
         metavar="TIME",
     ),
     _count("min_backups", "Keep N proven backups of a cluster, whatever the other options say."),
+    _count(
+        "keep_after_loss",
+        "When a database, a path or a top-level file or folder has gone or halved, keep the last backup"
+        " before that for N days.",
+    ),
 )
 _TYPE = replace(TYPE, default="backup")
 BY_POLICY = Setting(
@@ -92,8 +97,8 @@ def _by_hand(inputs: Inputs) -> ByHand | None:
     from hasteward.builtin.prune.configured import ByHand
 
     chosen = inputs.settings
-    unset = (name for name in _KEEPING if chosen.resolved(name).origin in _UNSET)
-    if not (rules := tuple(name.removeprefix("keep_") for name in unset)):
+    unset = [name for name in _KEEPING if chosen.resolved(name).origin in _UNSET]
+    if not (rules := tuple(name.removeprefix("keep_") for name in unset if name != "keep_after_loss")):
         return None
     plugins = inputs.execution.plugins
     # only that plugin can tell which repositories a job prunes
@@ -101,7 +106,13 @@ def _by_hand(inputs: Inputs) -> ByHand | None:
         plugins.require("jobs", f"keeping what {jobs[0].origin} keeps")
     configured = tuple(chain.from_iterable(plugins.collect("configured_retention", inputs=inputs)))
     search = Search(inputs.access, chosen.text("namespace"), inputs.engine_options())
-    return ByHand(rules, configured, search, min(_POLICY_SECONDS, chosen.seconds("stall_timeout")))
+    return ByHand(
+        rules,
+        configured,
+        search,
+        min(_POLICY_SECONDS, chosen.seconds("stall_timeout")),
+        after_loss_given="keep_after_loss" not in unset,
+    )
 
 
 def prune_jobs(chosen: Settings) -> list[Table]:

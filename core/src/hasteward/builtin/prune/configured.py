@@ -34,13 +34,15 @@ UNREAD = "so this prune does not keep more than its own options and the jobs say
 @dataclass(frozen=True, slots=True)
 class ByHand:
     """`rules` are the fields of `Policy` that were not given, and `jobs` the answers to the hook
-    `configured_retention`. Kubernetes has `seconds` to answer.
+    `configured_retention`. Kubernetes has `seconds` to answer. `after_loss` is never among the `rules`,
+    because a claim's Job of 0.2.0 would fail on that name.
     """
 
     rules: tuple[str, ...]
     jobs: tuple[ConfiguredRetention, ...]
     search: Search
     seconds: float
+    after_loss_given: bool = False
 
     def retentions(self, run: Execution, given: Policy, backups: Sequence[Snapshot]) -> Retentions:
         """The policy for each cluster of `backups`."""
@@ -48,7 +50,8 @@ class ByHand:
         if missing and self._has_policy(run, backups):
             run.plugins.require(missing[0], "keeping what the BackupPolicy of these backups keeps")
         policies = dict.fromkeys(map(key_of, backups), given)
-        return widened_by(policies, self.configured(run, backups), self.rules, run.begun)
+        rules = self.rules if self.after_loss_given else (*self.rules, "after_loss")
+        return widened_by(policies, self.configured(run, backups), rules, run.begun)
 
     def configured(self, run: Execution, backups: Sequence[Snapshot]) -> Iterator[ConfiguredRetention]:
         """The retentions that the plugins know of. One that cannot answer does not silence the others."""

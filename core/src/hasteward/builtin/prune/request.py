@@ -19,8 +19,8 @@ from hasteward.app.results import ErrorData
 from hasteward.builtin.prune import restic
 from hasteward.builtin.prune.choices import choices
 from hasteward.builtin.prune.configured import ByHand
-from hasteward.builtin.prune.retentions import Retentions, key_of, read_retentions
-from hasteward.builtin.prune.rules import PruneDecision, decide, leftovers
+from hasteward.builtin.prune.retentions import Key, Retentions, key_of, read_retentions
+from hasteward.builtin.prune.rules import PruneDecision, decide, leftovers, spent_pins
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import (
     ExitCode,
@@ -83,6 +83,7 @@ class RetentionInEffectData(Result):
     within: str
     min_backups: int
     taken_from: tuple[str, ...] = ()
+    after_loss: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -191,7 +192,17 @@ class PruneRequest:
 
     def _choices(self, run: Execution, left: Sequence[Snapshot]) -> tuple[str, ...]:
         configured = tuple(self.by_hand.configured(run, left)) if self.by_hand and left else ()
-        return tuple(choices(self.repository, configured, entries(left), run.clock.now()))
+        backups = entries(left)
+        applied = self._policies_of_pinned(run, backups)
+        return tuple(choices(self.repository, configured, backups, run.clock.now(), applied))
+
+    def _policies_of_pinned(self, run: Execution, backups: Sequence[SnapshotEntry]) -> dict[Key, Policy]:
+        """The policy of this prune for each of its clusters that has pinned backups."""
+        pinned = [entry for entry in backups if entry.pins and self._matching([entry.snapshot])]
+        if not pinned:
+            return {}
+        rules = read_retentions(run, self.by_policy) if self.by_policy else self._widened(run, pinned)
+        return dict(rules.policies) if rules else {key_of(entry.snapshot): self.policy for entry in pinned}
 
     def _prune(
         self,
@@ -224,7 +235,7 @@ class PruneRequest:
         plan = _plan(decisions, by_cluster=applied is not None)
         plan = replace(plan, about=(self.command, repository.open().id, *sorted(gone)))
         if _approved(run, plan, gone):
-            self._remove(run, repository, rules, found, gone, recheck=recheck)
+            self._remove(run, repository, applied, found, gone, recheck=recheck)
             locked, lock_error = _renew(protections)
         return PruneData(
             repository.open().id,
@@ -323,7 +334,14 @@ class PruneRequest:
         """
         launcher = launcher_of(repository)
         removed = set(gone)
-        alone = leftovers([one for one in found if one.id not in removed])
+
+        def days(backup: Snapshot) -> int:
+            return _policy_of(backup, rules, self.policy).after_loss
+
+        def unneeded(snapshots: Sequence[Snapshot]) -> set[str]:
+            return leftovers(snapshots) | spent_pins(snapshots, days, run.clock.now())
+
+        alone = unneeded([one for one in found if one.id not in removed])
         run.recorder.emit(PhaseStarted("prune", f"{counted(len(gone), 'snapshot')} to remove"))
         refusal: HastewardError | None = None
         try:
@@ -337,10 +355,10 @@ class PruneRequest:
             refusal = error
         if not gone and not alone:
             return
-        left = _covered(self._matching(repository.snapshots()), rules)
+        left = _covered(self._matching(repository.snapshots()), rules if self.by_policy else None)
         if still := removed & {one.id for one in left}:
             raise _not_removed(repository.open().location, len(still), len(gone)) from refusal
-        if beside := alone & leftovers(left):
+        if beside := alone & unneeded(left):
             restic.forget(launcher, sorted(beside))
         restic.prune(launcher)
 
@@ -438,6 +456,10 @@ def _covered(found: list[Snapshot], rules: Retentions | None) -> list[Snapshot]:
     if rules is None:
         return found
     return [one for one in found if one.tags.type in RECORDS or rules.covers(one)]
+
+
+def _policy_of(backup: Snapshot, rules: Retentions | None, default: Policy) -> Policy:
+    return rules.policies.get(key_of(backup), default) if rules else default
 
 
 def _names(found: Iterable[Snapshot]) -> set[str]:

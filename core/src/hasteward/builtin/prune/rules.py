@@ -14,6 +14,7 @@ have one. These rules are different:
   one of another database, and the clock that is wrong may be ours. It displaces only those with its flaws.
 - The newest proven and the newest verified backup of a series are always kept.
 - So is the last backup without a gap, while that is open.
+- A pinned backup is kept until the period after the loss has passed.
 - A backup belongs to the day that it was made on in the time zone that it records.
 - A recovered snapshot is not counted. It is kept until it expires.
 """
@@ -29,11 +30,11 @@ from enum import Enum, auto
 from hasteward.domain import zone
 from hasteward.domain.gaps import accepted_ids, stored_gaps
 from hasteward.domain.history import needed_for_gaps
-from hasteward.domain.identity import IdentityMatch, kinship
 from hasteward.domain.order import SKEW
+from hasteward.domain.pins import Pin, in_force
 from hasteward.domain.records import open_records
 from hasteward.domain.retention_policy import Policy, before
-from hasteward.domain.series import series_of
+from hasteward.domain.series import lineages, series_of
 from hasteward.domain.snapshot import BESIDE, Snapshot, SnapshotEntry, SnapshotType, manifest_path
 from hasteward.domain.verdict import VerdictResult
 
@@ -92,9 +93,19 @@ def decide(found: Sequence[SnapshotEntry], policy: Policy, now: datetime) -> lis
         diverged = job.best.tags.type == SnapshotType.DIVERGED
         files = () if diverged else tuple(sorted({entry.snapshot.path for entry in job.entries}))
         series[series_of(job.best), files].append(job)
-    needed = needed_for_gaps(found)
+    needed = _pinned(found, policy.after_loss, now) | needed_for_gaps(found)
     decisions = [_spared(one, needed) for jobs in series.values() for one in _judge_warily(jobs, policy, now)]
     return sorted(decisions + expiring, key=lambda one: one.entries[0].snapshot.time, reverse=True)
+
+
+def _pinned(found: Sequence[SnapshotEntry], days: int, now: datetime) -> dict[str, str]:
+    """The ids of the backups that a pin keeps, each with the reason."""
+    reasons = {}
+    for entry in found:
+        if pins := in_force(entry.pins, days, now):
+            pin = max(pins, key=lambda pin: pin.since)
+            reasons[entry.snapshot.id] = f"pinned until {pin.until(days):%Y-%m-%d}: {pin.reason}"
+    return reasons
 
 
 def _spared(decision: PruneDecision, needed: dict[str, str]) -> PruneDecision:
@@ -182,27 +193,18 @@ def _judge(jobs: Sequence[_Job], policy: Policy, now: datetime) -> Iterator[Prun
     for rank, flaws in dict.fromkeys((job.rank, job.flaws) for job in jobs):
         rivals = [job for job in jobs if job.flaws <= flaws]
         stay = _always_kept(rivals, policy.min_backups)
-        for history in _histories(job for job in rivals if job.rank <= rank):
+        for history in _histories([job for job in rivals if job.rank <= rank]):
             for job, keeps, against in _count(history, policy, now):
                 if (job.rank, job.flaws) == (rank, flaws):
                     reasons = (*keeps, *stay[job.best.id])
                     yield PruneDecision(job.entries, bool(reasons), reasons or (against,))
 
 
-def _histories(jobs: Iterable[_Job]) -> Iterator[list[_Job]]:
+def _histories(jobs: Sequence[_Job]) -> Iterator[list[_Job]]:
     """Jobs that are counted together: those of a cluster, before and after it changed."""
-    histories: list[tuple[list[_Job], dict[str, str]]] = []
-    for own in sorted(_by_cluster(jobs), key=lambda own: own[-1].best.time):
-        identifiers = own[0].best.identifiers
-        for earlier, known in reversed(histories):
-            ended = earlier[0].best.time < own[-1].best.time
-            if ended and kinship(known, identifiers) is not IdentityMatch.OTHER:
-                earlier[:0] = own
-                known.update(identifiers)
-                break
-        else:
-            histories.append((own, identifiers))
-    return (history for history, _ in histories)
+    backups = [(job.best.time.timestamp(), job.best.tags.identity) for job in reversed(jobs)]
+    for identities in lineages(backups, for_removal=True):
+        yield [job for job in jobs if job.best.tags.identity in identities]
 
 
 def _by_cluster(jobs: Iterable[_Job]) -> Iterable[list[_Job]]:
@@ -273,6 +275,28 @@ def leftovers(found: Sequence[Snapshot]) -> set[str]:
         if (one.tags.type == SnapshotType.MANIFEST and (one.tags.run, one.path) not in manifests)
         or (one.tags.type == SnapshotType.VERDICT and one.tags.subject.partition("-")[0] not in trees)
     }
+
+
+def spent_pins(found: Sequence[Snapshot], days: Callable[[Snapshot], int], now: datetime) -> set[str]:
+    """The ids of the records whose pin is released, or has expired and lost its backup.
+
+    `found` has the records of all clusters, but only the backups of those that are pruned. `days` gives the
+    period for the cluster of a backup.
+    """
+    backups: dict[str, list[Snapshot]] = defaultdict(list)
+    for snapshot in found:
+        if snapshot.tags.type == SnapshotType.BACKUP:
+            backups[f"{snapshot.tags.engine}/{snapshot.cluster}"].append(snapshot)
+    accepted, spent = accepted_ids(found), set()
+    for record in found:
+        pin, own = Pin.of(record), backups[record.tags.subject]
+        if pin is None or not own:
+            continue
+        # While the backup exists, a prune with a longer period may still need the pin.
+        is_needed = any(map(pin.names, own)) or in_force([pin], days(own[0]), now)
+        if pin.is_released(accepted) or not is_needed:
+            spent.add(record.id)
+    return spent
 
 
 def _needless_acceptances(found: Sequence[Snapshot], manifests: set[tuple[str, str]]) -> Iterator[str]:

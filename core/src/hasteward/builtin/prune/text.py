@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 from hasteward.cli.paint import Paint
 from hasteward.cli.render.hints import indented_hint
 from hasteward.cli.render.units import moment, table
+from hasteward.domain.pins import DEFAULT_DAYS
 from hasteward.domain.units import counted
 
 if TYPE_CHECKING:
@@ -51,11 +52,12 @@ def _policy(one: RetentionInEffectData) -> str:
     """With all defaults, because they keep backups too."""
     whose = f" of {one.cluster}" if one.cluster else ""
     within = f" --keep-within {one.within}" if one.within else ""
+    after_loss = "" if one.after_loss == DEFAULT_DAYS else f" --keep-after-loss {one.after_loss}"
     taken = f" (raised to the retention of {' and '.join(one.taken_from)})" if one.taken_from else ""
     return (
         f"Policy{whose}: --keep-last {one.last} --keep-daily {one.daily}"
         f" --keep-weekly {one.weekly} --keep-monthly {one.monthly} --keep-yearly {one.yearly}{within}"
-        f" --min-backups {one.min_backups}{taken}"
+        f" --min-backups {one.min_backups}{after_loss}{taken}"
     )
 
 

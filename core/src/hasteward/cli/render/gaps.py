@@ -10,6 +10,14 @@ from hasteward.cli.render.units import moment
 from hasteward.domain.gaps import SHRUNK, BackupGap
 
 
+def _part(gap: BackupGap) -> str:
+    """The flag that restores only what has shrunk: the other databases and paths have newer data."""
+    if not gap.subject:
+        return ""
+    flag = "--path" if gap.subject.startswith("/") else "--database"
+    return f" {flag} {shlex.quote(gap.subject)}"
+
+
 def ways_out(gap: BackupGap, flags: str) -> Iterator[str]:
     """The lines below an open gap. `flags` name the cluster."""
     yield from indented_hint(gap.hint)
@@ -17,7 +25,7 @@ def ways_out(gap: BackupGap, flags: str) -> Iterator[str]:
         good = gap.last_without[:8]
         yield f"  the last backup without it is {good} of {moment(gap.last_without_time)}; a prune keeps it"
     if gap.last_without and gap.code == SHRUNK:
-        yield f"  next: hasteward restore {flags} --snapshot {gap.last_without[:8]} --dry-run"
+        yield f"  next: hasteward restore {flags} --snapshot {gap.last_without[:8]}{_part(gap)} --dry-run"
     closing = "when the cause is gone, the next backup with the same selection closes it"
     yield from indented_hint(f"{closing}: hasteward backup {flags}")
     yield from indented_hint(f"if this is meant to be: hasteward accept {flags} --gap {shlex.quote(gap.id)}")

@@ -29,6 +29,13 @@ SHARE = (
     replace(DATABASE, help="A database of the cluster, if it shares its server; may be given several times."),
     replace(_EXCLUSIONS[0], help="A database of another cluster on the server; may be given several times."),
 )
+MAY_SHRINK = per_run(
+    "may_shrink",
+    Kind.LIST,
+    "Raise no alert when the database, the path, or the file or folder at the top of a path that matches"
+    " shrinks, such as 'test_*'; may be given several times. It is still backed up.",
+    metavar="PATTERN",
+)
 TABLE = per_run(
     "table",
     Kind.TEXT,

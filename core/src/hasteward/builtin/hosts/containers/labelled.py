@@ -34,6 +34,7 @@ _SELECTION = {
     "databases": "database",
     "exclude-databases": "exclude_database",
     "exclude-table-data": "exclude_table_data",
+    "may-shrink": "may_shrink",
 }
 _LABELS = {"policy", "exclude", *_SELECTION}
 

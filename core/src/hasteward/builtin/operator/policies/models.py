@@ -107,6 +107,11 @@ class Retention(Part):
         pattern=r"^([0-9]+[ymdh])*$",
         description="Keep all backups of this period before the newest one, for example 14d or 1y5m7d2h.",
     )
+    keep_after_loss: Count = Field(
+        _KEPT.after_loss,
+        description="When a database, a path or a top-level file or folder has gone or halved, keep the last"
+        " backup before that for N days; 0 turns this off.",
+    )
 
 
 class BackupPolicySpec(Part):

@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING, ClassVar
 from hasteward.app.clusters import Search, discovering
 from hasteward.app.document import Result
 from hasteward.app.results import ClusterData
+from hasteward.domain.pins import DEFAULT_DAYS
 from hasteward.ports.request import Access
 
 if TYPE_CHECKING:
@@ -41,6 +42,7 @@ class PolicyData(Result):
     keep_within: str
     clusters: tuple[ClusterData, ...]
     native_verify_schedule: str = ""
+    keep_after_loss: int = DEFAULT_DAYS
 
 
 @dataclass(frozen=True, slots=True)

@@ -42,10 +42,12 @@ SETTINGS = (
     "repositories",
     *_SELECTION,
     *(f"retention-keep-{count}" for count in _COUNTS),
+    "retention-keep-after-loss",
     "heal-timeout",
     "delete-timeout",
     "restore-to",
     "accept-gaps",
+    "may-shrink",
 )
 #: used if a schedule is invalid
 _FALLBACKS = {"backup": "H H * * *", "triage": "H/15 * * * *"}
@@ -98,6 +100,7 @@ class PolicySpec:
     delete_timeout: int = 300
     verify_pull_secrets: tuple[str, ...] = ()
     native_verify_schedule: str = ""
+    keep_after_loss: int = _KEPT.after_loss
 
 
 #: used if the BackupPolicy does not exist
@@ -152,6 +155,7 @@ class ClusterPolicy:
     verify_pull_secrets: tuple[str, ...] = ()
     accepted: tuple[str, ...] = ()
     native_verify: Schedule | None = None
+    may_shrink: tuple[str, ...] = ()
 
     @property
     def active(self) -> bool:
@@ -208,6 +212,7 @@ def cluster_policy(
         gaps=tuple(dict.fromkeys(given.gaps)),
         time_zone=zone,
         selection=selection,
+        may_shrink=_names(given, "may-shrink"),
     )
 
 
@@ -377,10 +382,14 @@ def _repositories(given: _Annotations, spec: PolicySpec) -> tuple[str, ...]:
     return tuple(dict.fromkeys(valid if valid and valid == names else (*valid, *spec.repositories)))
 
 
-def _selection(given: _Annotations) -> Selection:
+def _names(given: _Annotations, annotation: str) -> tuple[str, ...]:
     """Names and patterns may contain spaces, so only commas and line breaks separate them."""
-    lists = (map(str.strip, re.split(r"[,\n]", given.text(name))) for name in _SELECTION)
-    selection = Selection(*(tuple(dict.fromkeys(filter(None, words))) for words in lists))
+    words = map(str.strip, re.split(r"[,\n]", given.text(annotation)))
+    return tuple(dict.fromkeys(filter(None, words)))
+
+
+def _selection(given: _Annotations) -> Selection:
+    selection = Selection(*(_names(given, annotation) for annotation in _SELECTION))
     if not all(map(selection.holds, selection.databases)):
         given.invalid("exclude-databases", "names a selected database; everything is backed up")
         return WHOLE
@@ -419,9 +428,13 @@ def _retention(given: _Annotations, spec: PolicySpec) -> Retention | None:
         "weekly": spec.keep_weekly,
         "monthly": spec.keep_monthly,
         "yearly": spec.keep_yearly,
+        "after_loss": spec.keep_after_loss,
     }
     known = len(given.problems)
-    wanted = {name: given.count(f"retention-keep-{name}", count) for name, count in default.items()}
+    wanted = {
+        name: given.count(f"retention-keep-{name.replace('_', '-')}", count)
+        for name, count in default.items()
+    }
     if len(given.problems) > known:
         wanted = {name: max(count, default[name]) for name, count in wanted.items()}
     for counts in (wanted, default):

@@ -1,0 +1,88 @@
+"""Find the earlier backups that a new backup pins, and record the pins. See `domain.pins`."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator, Sequence
+
+from hasteward.domain.gaps import SHRUNK, StoredGap, clipped
+from hasteward.domain.history import last_compared, was_compared
+from hasteward.domain.pins import Pin
+from hasteward.domain.sizes import TOTAL, Loss, Sizes, losses
+from hasteward.domain.snapshot import SnapshotTags, SnapshotType
+from hasteward.domain.units import some_of
+from hasteward.pipelines.earlier import TRIED, EarlierBackups
+from hasteward.ports.repository import Repository
+
+#: bytes of a pin's reason
+_REASON = 200
+
+
+def pins_for_losses(earlier: EarlierBackups, sizes: Sizes, gaps: Sequence[StoredGap]) -> Iterator[Pin]:
+    """Pin the previous backup of the series if the new backup, with `sizes` and `gaps`, has lost data."""
+    sound = [entry for entry in earlier.whole_series if not entry.damaged]
+    unread = 0
+    for entry in sound:
+        backup = entry.snapshot
+        if earlier.manifest(entry) is None:
+            yield Pin.on(backup, earlier.time, "the next backup could not be compared with it")
+            unread += 1
+            if unread == TRIED:
+                return
+            continue
+        if lost := losses(earlier.sizes(entry), sizes):
+            reason = clipped(lost[0].text.replace("\n", " "), _REASON)
+            if len(lost) > 1:
+                reason += f" (and {len(lost) - 1} more)"
+            new_gaps = [gap for gap in gaps if gap.good_run == backup.tags.run]
+            yield Pin.on(backup, earlier.time, reason, _accounting_gaps(lost, new_gaps))
+        # A backup that was not compared may have lost data itself, and has pinned nothing.
+        if was_compared(entry):
+            return
+
+
+def _accounting_gaps(lost: Sequence[Loss], gaps: Sequence[StoredGap]) -> set[str]:
+    """The ids of the gaps that report these losses. Empty if a loss has no gap that could be accepted."""
+    ids: set[str] = set()
+    for loss in lost:
+        reporting = {gap.id for gap in gaps if _reports(gap, loss)}
+        if not reporting:
+            return set()
+        ids |= reporting
+    return ids
+
+
+def _reports(gap: StoredGap, loss: Loss) -> bool:
+    if gap.code == SHRUNK and gap.subject == TOTAL:
+        return True
+    if loss.is_database:
+        return gap.subject == loss.name or (gap.lost and gap.database == loss.name)
+    if not gap.subject or not (gap.lost or gap.code == SHRUNK or gap.subject == loss.name):
+        return False
+    outer, inner = sorted((f"{gap.subject}/", f"{loss.name}/"), key=len)
+    return inner.startswith(outer)
+
+
+def pins_for_closed_gaps(earlier: EarlierBackups, gaps: Sequence[StoredGap]) -> Iterator[Pin]:
+    """Pin the last good backup of each gap that ends with the new backup: the data may not be back."""
+    if not earlier.comparable:
+        return
+    lasting = {(gap.key, gap.good_run) for gap in gaps}
+    last = last_compared(earlier.comparable)
+    closed: dict[str, list[str]] = defaultdict(list)
+    for stored, gap in zip(earlier.gaps(last), last.gaps, strict=True):
+        goes_on = (stored.key, stored.good_run) in lasting
+        if not goes_on and gap.id not in earlier.accepted:
+            closed[gap.last_without].append(gap.id)
+    for entry in earlier.named:
+        if ids := closed.get(entry.snapshot.id):
+            yield Pin.on(entry.snapshot, earlier.time, f"gap {some_of(ids)} has closed", ids)
+
+
+def record_pin(repository: Repository, earlier: EarlierBackups, pin: Pin, stall_seconds: float) -> None:
+    """Add the record, which an append-only repository takes too."""
+    cluster = f"{earlier.tags.engine}/{earlier.tags.namespace}/{earlier.tags.cluster}"
+    tags = SnapshotTags("", "", "", SnapshotType.PIN, subject=cluster, pin=pin.tag)
+    with repository.save("hasteward/pin.txt", tags, earlier.time, stall_seconds=stall_seconds) as stream:
+        stream.write(f"{pin.reason}\n".encode())
+        stream.commit()

@@ -1,0 +1,79 @@
+"""What a prune keeps of generated histories. Run with a release, this prints that release's `kept.json`."""
+
+from __future__ import annotations
+
+import json
+import random
+import sys
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+
+from hasteward.builtin.prune.rules import decide
+from hasteward.domain.gaps import StoredGap, gaps_tag
+from hasteward.domain.history import needed_for_gaps
+from hasteward.domain.retention_policy import Policy
+from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotTags, entries, manifest_path
+
+#: a cluster, its upgrade, their clones, a namesake, and backups that could not read all identifiers
+IDENTITIES = (
+    "system=1&uid=1",
+    "system=2&uid=1",
+    "system=1&uid=2",
+    "system=2&uid=3",
+    "system=4&uid=4",
+    "uid=1",
+    "",
+)
+PATH = "db/pg/dump.sql"
+
+
+def kept(seed: int, *, released: bool = False) -> list[int]:
+    """The numbers of the backups that stay.
+
+    985aa077 could open a closed gap again when another cluster took the name. A backup that is kept only for
+    such a gap does not count for the `released`: any prune in between would have removed it.
+    """
+    chance = random.Random(seed)  # noqa: S311  the same history for the same seed
+    time, snapshots = datetime(2026, 1, 25, tzinfo=UTC), []
+    running = [chance.choice(IDENTITIES)]
+    last_good: dict[tuple[str, str], Snapshot] = {}
+    for number in range(30):
+        time += timedelta(hours=chance.choice([0, 6, 24, 24, 100]))
+        if chance.random() < 0.15:
+            running = [*running[-1:] * chance.randrange(2), chance.choice(IDENTITIES)]
+        identity, selection = chance.choice(running), chance.choice(["", "", "", "database:shop"])
+        tags = SnapshotTags("cnpg", "pg", "db", "backup", f"job{number}", f"run{number}", proof=PROOF)
+        tags = replace(
+            tags, identity=identity, selection=selection, schedule_name=chance.choice(["", "nightly"])
+        )
+        backup = Snapshot(f"{number:02}", time, PATH, tags, f"tree{number}", chance.choice([100, 900, 1000]))
+        snapshots.append(backup)
+        if chance.random() < 0.1:
+            continue  # it stays unproven
+        gaps = []
+        if (good := last_good.get((identity, selection))) and chance.random() < 0.4:
+            seconds = int(good.time.timestamp())
+            gaps.append(StoredGap(good.id, "key", "dump.stale", good_run=good.tags.run, good_time=seconds))
+        else:
+            last_good[identity, selection] = backup
+        proof = replace(tags, type="manifest", gaps=gaps_tag(gaps))
+        snapshots.append(Snapshot(f"manifest{number}", time, manifest_path(PATH), proof, ""))
+    policy = Policy(chance.randint(1, 3), chance.randrange(4), chance.randrange(3), chance.randrange(2))
+    staying = []
+    for job in decide(entries(snapshots), policy, time):
+        backup = job.entries[0].snapshot
+        only_for_gap = job.reasons[0].startswith("last without gap")
+        if job.kept and not (only_for_gap and released and _was_closed(backup, snapshots)):
+            staying.append(int(backup.id))
+    return sorted(staying)
+
+
+def _was_closed(good: Snapshot, snapshots: list[Snapshot]) -> bool:
+    """Whether its gap was closed at some time after the last backup that has it."""
+    having = [entry.snapshot for entry in entries(snapshots) if any(gap.id == good.id for gap in entry.gaps)]
+    ends = range(snapshots.index(having[0]) + 2, len(snapshots))
+    return any(good.id not in needed_for_gaps(entries(snapshots[:end])) for end in ends)
+
+
+if __name__ == "__main__":
+    print(json.dumps([kept(seed, released=True) for seed in range(int(sys.argv[1]))], separators=(",", ":")))

@@ -1,0 +1,180 @@
+"""The last backup with some data outlives the retention, whether or not an alert was raised."""
+
+from __future__ import annotations
+
+import random
+from dataclasses import replace
+
+import pytest
+from nightly_site import LIVE, Site, unreadable
+
+from hasteward import Gap
+from hasteward.builtin.backup.manifest_cache import LastManifest
+from hasteward.builtin.copy.rules import lacking
+from hasteward.domain.errors import DependencyError
+from hasteward.domain.snapshot import SnapshotFilter
+
+
+@pytest.fixture
+def site() -> Site:
+    return Site()
+
+
+def test_a_dropped_database_survives_for_30_days_and_then_nothing_is_left_of_the_pin(site: Site) -> None:
+    good = site.night()
+    del site.databases["logs"]
+
+    for _ in range(30):
+        newest = site.night()
+        assert site.prune() == {good.snapshot, newest.snapshot}
+    (reason,) = site.kept()[good.snapshot]
+    newest = site.night()
+
+    assert reason == f"pinned until {site.world.clock.now():%Y-%m-%d}: database logs has gone"
+    site.prune()
+    assert {snapshot.id for snapshot in site.store.listed} == {newest.snapshot, newest.manifest}
+
+
+@pytest.mark.parametrize(("days", "is_kept"), [(0, False), (2, False), (3, True), (10**12, True)])
+def test_the_period_is_that_of_the_prune(site: Site, days: int, is_kept: bool) -> None:
+    good = site.night()
+    del site.databases["logs"]
+    site.nights(3)
+    assert (good.snapshot in site.prune(days)) is is_kept
+
+
+def test_a_trivial_loss_keeps_nothing(site: Site) -> None:
+    site.night()
+    del site.databases["api"]
+    newest = site.night()
+    assert site.prune() == {newest.snapshot}
+
+
+@pytest.mark.parametrize("seed", range(8))
+def test_no_prune_removes_the_last_copy_of_anything(site: Site, seed: int) -> None:
+    chance = random.Random(seed)  # noqa: S311  the same history for the same seed
+    needed, last = set(), site.night()
+    for _ in range(12):
+        name, size = chance.choice(["main", "logs", "test"]), chance.choice([0, 10_000, 15_000, 200_000])
+        if 2 * size < site.databases.pop(name, 0):
+            needed.add(last.snapshot)
+        site.databases.update({name: size} if size else {})
+        # As the operator does it, with every alert silenced.
+        last = site.night(usual_size=last.size, baseline=last.baseline, may_shrink=("*",))
+        assert site.prune() == needed | {last.snapshot}
+
+
+def test_the_last_good_backup_stays_for_30_days_after_its_gap_has_closed(site: Site) -> None:
+    good = site.night()
+    (gap,) = site.night(LIVE).gaps
+    site.world.clock.sleep(90 * 86400)
+    site.night(LIVE)
+    site.night()
+
+    site.world.clock.sleep(30 * 86400 - 60)
+    assert site.kept()[good.snapshot][-1].endswith(f"gap {gap.id} has closed")
+    site.world.clock.sleep(120)
+    assert good.snapshot not in site.kept()
+
+
+@pytest.mark.parametrize("emptied", ["main", "logs"])
+def test_accepting_the_gap_releases_its_backup_for_good(site: Site, emptied: str) -> None:
+    good = site.nights(2)
+    site.databases[emptied] = 1
+    site.night()
+    site.accept()
+    assert good.snapshot not in site.kept()
+    newest = site.night()
+    site.prune()
+    assert {snapshot.id for snapshot in site.store.listed} == {newest.snapshot, newest.manifest}
+
+
+def test_accepting_a_gap_does_not_release_what_else_was_lost_that_night(site: Site) -> None:
+    site.databases["wiki"] = 20_000
+    good = site.night()
+    del site.databases["wiki"]
+    site.night(unreadable("logs"))
+    site.accept()
+    assert good.snapshot in site.prune()
+
+
+@pytest.mark.parametrize(
+    ("gap", "is_released"),
+    [
+        (Gap("toy.link", "", "/site/var/uploads", missing=True), True),
+        (Gap("toy.link", "", "/site/various", missing=True), False),
+        (Gap("toy.live", "", "/site/var/app.db"), False),
+    ],
+)
+def test_only_a_gap_about_the_lost_files_releases_them(site: Site, gap: Gap, is_released: bool) -> None:
+    files = site.server.files = {"/site/code": 90_000, "/site/var": 20_000}
+    good = site.night()
+    files["/site/var"] = 1
+    site.night(gap)
+    site.accept()
+    assert (good.snapshot not in site.kept()) is is_released
+
+
+def test_a_loss_in_a_night_without_a_listing_is_pinned_by_the_next_backup(site: Site) -> None:
+    good = site.night()
+    del site.databases["logs"]
+    site.fail("snapshots")
+    site.night()
+    site.fail("")
+    assert good.snapshot in site.prune()
+    newest = site.night()
+    assert site.prune() == {good.snapshot, newest.snapshot}
+
+
+def test_backups_whose_manifests_cannot_be_read_are_pinned(site: Site) -> None:
+    made = [site.night() for _ in range(4)]
+    site.fail("read_small")
+    made.append(site.night())
+    assert site.prune() == {backup.snapshot for backup in made[1:]}
+
+
+def test_a_backup_is_not_saved_without_its_pin(site: Site) -> None:
+    good = site.night()
+    del site.databases["logs"]
+    calls = []
+
+    def refuse_the_third_snapshot(call: str) -> None:
+        calls.append(call)
+        if call == "save" and calls.count(call) == 3:
+            raise DependencyError("the store is away")
+
+    site.store.on_call = refuse_the_third_snapshot
+    with pytest.raises(DependencyError):
+        site.night()
+    assert site.prune() == {good.snapshot}
+
+
+@pytest.mark.parametrize("only_the_newest", [False, True])
+def test_a_copy_keeps_its_own_last_backup_with_the_data(site: Site, only_the_newest: bool) -> None:
+    copied = site.night()
+    target = list(site.store.listed)
+    good = site.night()
+    del site.databases["logs"]
+    newest = site.nights(2)
+    site.prune()
+    since = site.entries()[0].snapshot.time if only_the_newest else None
+
+    missing, _ = lacking(site.store.listed, target, SnapshotFilter(), since)
+    target += [replace(part, copied=True) for lack in missing for part in lack.parts]
+
+    assert lacking(site.store.listed, target, SnapshotFilter(), since)[0] == []
+    site.store.listed = target
+    assert site.prune() == {(copied if only_the_newest else good).snapshot, newest.snapshot}
+
+
+def test_the_last_manifest_is_read_from_the_repository_only_if_this_machine_lacks_it(site: Site) -> None:
+    cache, calls = LastManifest("site"), list[str]()
+    site.store.on_call = calls.append
+    last = site.nights(2, cache=cache, configuration={"hook": "canary"})
+    assert calls.count("read_small") == 0
+    assert b"canary" not in cache.get(last.manifest)
+
+    cache.put(last.manifest, b"garbled")
+    del site.databases["logs"]
+    site.night(cache=cache)
+    assert site.kept()[last.snapshot][0].endswith("database logs has gone")

@@ -1,0 +1,118 @@
+"""A toy server whose databases or files change, and that is backed up night after night."""
+
+from __future__ import annotations
+
+from collections import Counter
+from dataclasses import replace
+from typing import Any
+
+from hasteward import Algorithm, DumpProof, Gap, SectionWriter, hookimpl
+from hasteward.builtin.prune.rules import decide, leftovers, spent_pins
+from hasteward.domain.errors import DependencyError, SourceLost
+from hasteward.domain.history import open_gaps
+from hasteward.domain.retention_policy import Policy
+from hasteward.domain.selection import Selection
+from hasteward.domain.snapshot import SnapshotEntry, entries
+from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
+from hasteward.pipelines.gaps import accept
+from hasteward.testing import ToyWorld
+from hasteward.testing.toy.engine import ToyEngine
+
+LIVE = Gap("toy.live", "a file was read while it was written", "app.db")
+
+
+def unreadable(name: str) -> Gap:
+    return Gap("toy.denied", f"{name} cannot be read", name, missing=True, database=name.partition(".")[0])
+
+
+def without(*names: str) -> Selection:
+    return Selection(exclude_databases=names)
+
+
+class Server(ToyEngine):
+    """Has `databases` with their sizes, each with a table ``t``; or `files` by their full path."""
+
+    databases: dict[str, int]
+    files: dict[str, int] | None = None
+    leaves = False
+
+    @hookimpl
+    def dump(self, context: Any, cluster: Any, sink: Any, options: Any) -> DumpProof:
+        if self.leaves:
+            self.leaves = False
+            context.reporter.emit(LIVE)
+            raise SourceLost("the member has left")
+        gaps: Any = self.events
+        for gap in gaps:
+            context.reporter.emit(gap)
+        if self.files is not None:
+            return _dump_files(SectionWriter(context, sink, Algorithm.BLAKE2B_256), self.files)
+        names = sorted({*filter(options.selection.holds, self.databases)} - {gap.subject for gap in gaps})
+        options.announce(names)
+        writer = SectionWriter(context, sink, Algorithm.BLAKE2B_256)
+        for name in names:
+            writer.text("database", name, b"x" * self.databases[name])
+        options.announce(["too late"])
+        self.expected = options.expected
+        return DumpProof("box-1", "1", writer.sections, {"databases": {n: {"tables": ["t"]} for n in names}})
+
+
+def _dump_files(writer: SectionWriter, files: dict[str, int]) -> DumpProof:
+    folders: Counter[str] = Counter()
+    for name, size in files.items():
+        folders[name.rpartition("/")[0]] += size
+    for folder, size in folders.items():
+        writer.text("files", folder, b"x" * size)
+    return DumpProof(
+        "box-1", "1", writer.sections, {"folders": dict(folders)}, file_sizes={**folders, **files}
+    )
+
+
+class Site:
+    def __init__(self) -> None:
+        self.server = Server()
+        self.databases = self.server.databases = {"main": 100_000, "logs": 20_000, "api": 100}
+        self.world = ToyWorld(engine=self.server)
+        self.store = self.world.repository
+
+    def night(self, *gaps: Gap, **options: Any) -> BackupResult:
+        world, self.server.events = self.world, gaps
+        world.clock.sleep(86400)
+        return backup(world.engine, world.context(), world.cluster, self.store, BackupOptions(**options))
+
+    def entries(self) -> list[SnapshotEntry]:
+        return entries(self.store.listed)
+
+    def accept(self) -> None:
+        ids = [gap.id for gap in open_gaps(self.entries())]
+        accept(self.store, self.world.cluster, ids, self.world.clock.now(), 1)
+
+    def remove(self, *ids: str) -> None:
+        self.store.listed = [snapshot for snapshot in self.store.listed if snapshot.id not in ids]
+
+    def kept(self, after_loss: int = 30) -> dict[str, tuple[str, ...]]:
+        decisions = decide(
+            self.entries(), Policy(1, 0, 0, 0, 0, after_loss=after_loss), self.world.clock.now()
+        )
+        return {decision.entries[0].snapshot.id: decision.reasons for decision in decisions if decision.kept}
+
+    def nights(self, count: int, **options: Any) -> BackupResult:
+        return [self.night(**options) for _ in range(count)][-1]
+
+    def prune(self, after_loss: int = 30) -> set[str]:
+        """Keep the last backup. Returns the ids of the backups that are left."""
+        kept = set(self.kept(after_loss))
+        self.remove(*{entry.snapshot.id for entry in self.entries()} - kept)
+        listed = self.store.listed
+        self.remove(*leftovers(listed), *spent_pins(listed, lambda _: after_loss, self.world.clock.now()))
+        return kept
+
+    def retag(self, **tags: str) -> None:
+        self.store.listed = [replace(old, tags=replace(old.tags, **tags)) for old in self.store.listed]
+
+    def fail(self, call: str) -> None:
+        def fault(name: str) -> None:
+            if name == call:
+                raise DependencyError("the store is away")
+
+        self.store.on_call = fault
