@@ -17,7 +17,10 @@ START = datetime(2025, 3, 3, tzinfo=UTC)
 DAYS = 31
 #: by day. `import` is four times as large as all the rest
 CREATED = {3: ("wiki", 500), 9: ("import", 25_000), 24: ("blog", 10)}
-DROPPED = {14: "import", 20: "blog"}
+CREATED |= {1: ("test", 2000), 6: ("test", 10), 26: ("test", 9000)}
+DROPPED = {5: "test", 11: "test", 14: "import", 20: "blog", 29: "test"}
+#: KiB that have gathered in the caches since they were emptied, by the time of each night's backup
+CACHED = (40, 0, 900, 700, 800, 20, 0, 600, 1500, 30)
 REBOOT, RESTORE = 7, 17
 #: as logrotate does it with `weekly`, `compress` and `delaycompress`
 ROTATE = "[ ! -e access.log.1 ] || gzip <access.log.1 >access.log.2.gz; mv access.log access.log.1"
@@ -26,6 +29,9 @@ ROTATE = "[ ! -e access.log.1 ] || gzip <access.log.1 >access.log.2.gz; mv acces
 def live_through(host: Host, day: int) -> None:
     host.sql("INSERT INTO t SELECT md5(generate_series(1, 50)::text)", "shop")
     host.shell(f"cd site; rm -rf sessions; mkdir -p sessions/{day}; date >sessions/{day}/ada")
+    for cache in ("site/cache", "thumbnails"):
+        size = CACHED[day % len(CACHED)]
+        host.shell(f"rm -f {cache}/*; head -c {size}K /dev/zero >{cache}/{day}")
     if day % 7 == 0:
         host.shell(f"cd site/logs; {ROTATE}")
     host.shell("seq -f 'GET /page/%g 200' 3000 >>site/logs/access.log")
@@ -46,7 +52,9 @@ def test_an_ordinary_month_raises_no_alarm(host: Host) -> None:
     host.configure("jobs.verify", schedule="30 2 * * sun")
     host.configure("jobs.prune", keep_last=1, keep_daily=7, keep_weekly=4, keep_monthly=0)
     host.configure("jobs.check", schedule="30 2 1 * *")
-    host.shell("mkdir site/logs")
+    host.configure("clusters.site", path=[f"{host.folder}/site", f"{host.folder}/thumbnails"])
+    host.shell("mkdir site/logs site/cache thumbnails")
+    host.shell(f"head -c {CACHED[0]}K /dev/zero | tee site/cache/0 >thumbnails/0")
     logging = "while sleep 0.05; do echo >>site/logs/access.log; done"
     writer = host.cleanup.enter_context(subprocess.Popen(["sh", "-c", logging], cwd=host.folder))
     host.cleanup.callback(writer.kill)
@@ -71,5 +79,10 @@ def test_an_ordinary_month_raises_no_alarm(host: Host) -> None:
     for name, (_, text) in zip(DROPPED.values(), host.mailbox.received, strict=True):
         assert name in text
     assert done == {"backup": 2 * DAYS, "prune": DAYS, "copy": 10, "verify": 2 * 5, "check": 2}
-    assert len(host.succeeds("get", "backups")["backups"]) < DAYS
     host.succeeds("get", "status", "--fleet")
+    with_pins = len(host.succeeds("get", "backups")["backups"])
+
+    host.clock.set(START + timedelta(days=DAYS + 30))
+    host.succeeds("run", "prune")
+    by_policy = host.succeeds("get", "backups")["backups"]
+    assert len(by_policy) <= 2 * (7 + 4) < with_pins

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shlex
+import shutil
 import time
 from pathlib import Path
 from typing import Any
@@ -118,8 +119,77 @@ def test_a_volume_that_had_files_is_missed(streamed: Any, site: Path, tmp_path: 
 
     streamed.via = ELSEWHERE
     assert [gaps(streamed)[gap].lost for _ in range(2)] == [True, True]
+    write(site, {"uploads/2027/written to the bare mount point": "x" * 5000})
+    assert gaps(streamed)[gap].lost
     streamed.via = mounted
     assert gaps(streamed) == {}
     (disk / "photo").unlink()
     assert not gaps(streamed)[gap].lost
     assert gaps(streamed, may_be_empty=(volume,)) == {}
+
+
+@pytest.mark.skipif(os.getuid() != 0, reason="mounts need root")
+@pytest.mark.parametrize(("left", "is_gap"), [(10, True), (9000, False)])
+def test_an_unmounted_volume_is_missed_unless_its_files_were_copied(
+    streamed: Any, site: Path, tmp_path: Path, left: int, is_gap: bool
+) -> None:
+    write(site, {"page": "x" * 50_000, "var/uploads/photo": "x" * left})
+    write(tmp_path, {"disk/photo": "x" * 9000})
+    mount = ("unshare", "--mount", "sh", "-c", 'mount --bind "$0" "$1" && shift && exec "$@"')
+    streamed.via = standalone_kit.HostRef((*mount, f"{tmp_path}/disk", f"{site}/var/uploads"))
+    streamed.backup()
+
+    streamed.via = ELSEWHERE
+    assert list(gaps(streamed)) == [("files.volume", f"{site}/var/uploads")] * is_gap
+
+
+def move_behind_link(path: Path, target: Path) -> None:
+    target.parent.mkdir(exist_ok=True)
+    shutil.move(path, target)
+    path.symlink_to(os.path.relpath(target, path.parent))
+
+
+def test_data_that_moves_behind_a_link_is_a_gap_until_its_target_is_saved(
+    either: Any, site: Path, tmp_path: Path
+) -> None:
+    write(site, {"page": "x" * 50_000, "uploads/a": "1", "var/my app.db": "2", "theme/a": "3", "log": "4"})
+    (site / "python").symlink_to("/usr/bin/env")
+    good = either.backup()
+    disk = tmp_path / "disk"
+    move_behind_link(site / "uploads", disk / "uploads")
+    move_behind_link(site / "var/my app.db", disk / "app.db")
+    # None of these hides data that was saved.
+    move_behind_link(site / "theme", site / "var/theme")
+    (site / "log").unlink()
+    (site / "log").symlink_to("/dev/null")
+    (site / "var/new").symlink_to("/usr")
+
+    found = gaps(either)
+
+    assert {key: (gap.lost, gap.last_without) for key, gap in found.items()} == {
+        ("files.symlink", f"{site}/{name}"): (True, good.snapshot) for name in ("uploads", "var/my app.db")
+    }
+    assert gaps(either) == found
+    assert gaps(either, path=(str(site), str(disk))) == {}
+
+
+def test_a_link_into_an_excluded_folder_is_a_gap(either: Any, site: Path) -> None:
+    write(site, {"page": "x" * 50_000, "var/uploads/a": "1", "tmp/a": ""})
+    either.backup(exclude_path=("tmp",))
+    move_behind_link(site / "var/uploads", site / "tmp/uploads")
+
+    assert list(gaps(either, exclude_path=("tmp",))) == [("files.symlink", f"{site}/var/uploads")]
+
+
+def test_a_top_level_folder_that_loses_its_files_pins_the_last_backup(either: Any, site: Path) -> None:
+    write(site, {"page": "x" * 90_000, "up loads/2020/a": "x" * 20_000, "tmp/a": "x" * 30_000})
+    good = either.backup(exclude_path=("tmp",))
+    (site / "up loads/2020/a").unlink()
+    (site / "tmp/a").unlink()
+
+    assert gaps(either, exclude_path=("tmp",)) == {}
+
+    (pinned,) = (entry for entry in entries(either.repository.snapshots()) if entry.pins)
+    assert pinned.snapshot.id == good.snapshot
+    assert pinned.pins[0].reason.startswith(f"{site}/up loads has ")
+    assert "more" not in pinned.pins[0].reason

@@ -65,7 +65,7 @@ class _Folder:
         above = path
         while len(above := above.rpartition("/")[0]) > len(self._root):
             yield self._item(TreeNode(above, "directory", None, None))
-        for node in self._nodes(path, recursive=recursive):
+        for node in saved_nodes(self._saved, self._root, path, recursive=recursive):
             database = sidecar[1] if (sidecar := _SIDECAR.fullmatch(node.path)) else ""
             if database in self._as_files:
                 yield self._item(node, "restored with its database")
@@ -88,19 +88,20 @@ class _Folder:
             offers=() if obstacle else _INTO,
         )
 
-    def _nodes(self, path: str, *, recursive: bool) -> Iterator[TreeNode]:
-        saved, root = self._saved, self._root
-        if saved.tree:
-            stored = saved.place(root)
-            for node in saved.tree.list_path(stored + path.removeprefix(root), recursive=recursive):
-                yield node if stored == root else node._replace(path=root + node.path.removeprefix(stored))
-            return
-        # a tar has no index
-        for _, chunks in saved.read([root]):
-            for entry in saved.entries(root, chunks):
-                name = f"{root}/{entry.path}".rstrip("/")
-                if _is_in(name, path) if recursive else path in {name, name.rpartition("/")[0]}:
-                    yield _node(name, entry.header)
+
+def saved_nodes(saved: Saved, root: str, path: str, *, recursive: bool) -> Iterator[TreeNode]:
+    """`path` and what is in it, as the backup has them. `root` is the saved directory that it is in."""
+    if saved.tree:
+        stored = saved.place(root)
+        for node in saved.tree.list_path(stored + path.removeprefix(root), recursive=recursive):
+            yield node if stored == root else node._replace(path=root + node.path.removeprefix(stored))
+        return
+    # a tar has no index
+    for _, chunks in saved.read([root]):
+        for entry in saved.entries(root, chunks):
+            name = f"{root}/{entry.path}".rstrip("/")
+            if _is_in(name, path) if recursive else path in {name, name.rpartition("/")[0]}:
+                yield _node(name, entry.header)
 
 
 def _node(path: str, header: TarInfo) -> TreeNode:

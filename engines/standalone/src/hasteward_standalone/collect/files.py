@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import posixpath
 import re
 from collections.abc import Iterable, Iterator, Sequence
 
@@ -46,6 +47,7 @@ l=$(ls -A -- "$1") || exit 1
 [ -n "$(printf '%s\\n' "$l" | LC_ALL=C grep -v -e "^$3" -e '^lost+found$')" ] || { echo empty; exit 0; }
 [ -z "$4" ] || { du -sk -- "$1/" | cut -f1; exit; }
 echo 0"""
+_RESOLVE = r"""for p; do printf '%s\0' "$(readlink -f "$p" || readlink "$p")"; done 2>/dev/null"""
 #: so many paths fit into the URL of an exec
 _IN_A_URL = 30
 
@@ -86,6 +88,15 @@ def among(
     for start in range(0, len(paths), _IN_A_URL):
         some = paths[start : start + _IN_A_URL]
         yield from (some[int(number)] for number in ask(context, where, script, folder, *some).split())
+
+
+def resolved(context: EngineContext, where: Place, paths: Sequence[str]) -> Iterator[str]:
+    """Each of these absolute paths with its links resolved, also if it leads to nothing."""
+    for start in range(0, len(paths), _IN_A_URL):
+        some = paths[start : start + _IN_A_URL]
+        targets = ask(context, where, _RESOLVE, *some).split("\0")[:-1]
+        for path, target in zip(some, targets, strict=True):
+            yield posixpath.normpath(posixpath.join(posixpath.dirname(path), target)) if target else path
 
 
 def change(context: EngineContext, where: Place, argv: Sequence[str], failure: str, hint: str = "") -> bytes:

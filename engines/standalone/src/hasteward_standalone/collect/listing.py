@@ -69,13 +69,12 @@ def local_files(
     while waiting:
         below = waiting.pop()
         with contextlib.suppress(OSError), os.scandir(f"{folder}/{below}") as entries:
-            entry = None
             for entry in entries:
                 path = below + entry.name
                 if entry.name.startswith(PREFIX):
                     nested.update([below[:-1]] if below else [])
                     continue
-                if exclude.matches(path):
+                if exclude.relative and exclude.matches(path):
                     excluded.append(path)
                     continue
                 try:
@@ -90,4 +89,5 @@ def local_files(
                     if entry.name in SERVER_FILES:
                         outline.server_files.add(entry.path)
                     yield path, status
-            outline.has_empty |= entry is None and bool(below)
+                elif stat.S_ISLNK(status.st_mode):
+                    outline.links.append(path)

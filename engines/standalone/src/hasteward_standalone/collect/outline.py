@@ -26,8 +26,7 @@ below() {{ find . -name '{PREFIX}*' -prune -o "$@" 2>/dev/null; }}
 date +%s; printf '\\0'
 below -type d -exec stat -c '%d:%i %n' {{}} +; printf '\\0'
 for f in {" ".join(SERVER_FILES)}; do [ ! -f $f ] || echo ./$f; done
-below \\( -name {" -o -name ".join(SERVER_FILES)} \\) -print; printf '\\0'
-below -type d -empty -print
+below \\( -name {" -o -name ".join(SERVER_FILES)} \\) -print
 exit 0"""
 _LINE = re.compile(r"^(?:(\S+) )?\./(.+)$", re.MULTILINE)
 
@@ -36,13 +35,13 @@ _LINE = re.compile(r"^(?:(\S+) )?\./(.+)$", re.MULTILINE)
 class Outline:
     """A directory at `time`, in seconds of its own machine. Paths are absolute, and not excluded.
 
-    `inodes` are those of its subdirectories, and `has_empty` is whether one of them is empty.
+    `inodes` are those of its subdirectories. `links` are relative to it, and only known for a tree.
     """
 
     time: int = 0
     inodes: dict[str, str] = field(default_factory=dict)
     server_files: set[str] = field(default_factory=set)
-    has_empty: bool = False
+    links: list[str] = field(default_factory=list)
     #: the uids and gids of its files, folders and links; only for a directory of this machine
     owners: set[tuple[int, int]] = field(default_factory=set)
 
@@ -54,11 +53,11 @@ def read_outline(
     output, argv = bytearray(), ["sh", "-c", _LIST, "sh", folder]
     download(context, where, argv, output.extend, what=f"the folders of {folder}", algorithm=algorithm)
     time, *lists = output.decode("utf-8", "surrogateescape").split("\0")
-    inodes, server_files, empty = (
+    inodes, server_files = (
         {f"{folder}/{path}": inode for inode, path in _LINE.findall(lines) if not exclude.matches(path)}
         for lines in lists
     )
-    return Outline(int(time or 0), inodes, set(server_files), bool(empty))
+    return Outline(int(time or 0), inodes, set(server_files))
 
 
 def moved_folders(

@@ -46,6 +46,7 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
                 trees=options.trees,
                 may_be_empty=wanted.may_be_empty,
                 earlier=options.earlier,
+                previous=options.previous,
             )
         case DbType.MONGO:
             from hasteward_standalone.dump import mongo

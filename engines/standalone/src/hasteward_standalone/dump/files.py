@@ -25,6 +25,7 @@ from hasteward import (
     Plan,
     Progress,
     Refused,
+    RestoreSource,
     RunFailed,
     SectionWriter,
     Step,
@@ -48,11 +49,11 @@ from hasteward_standalone.collect.saved import EMPTY, FILES, SQLITE
 from hasteward_standalone.collect.search import search
 from hasteward_standalone.collect.tar import GNU, PLAIN, READ, Tar, find_tar, has_special
 from hasteward_standalone.collect.traces import read_traces
+from hasteward_standalone.collect.usage import Usage
+from hasteward_standalone.dump.files_comparison import Comparison
 from hasteward_standalone.dump.files_gaps import (
-    VOLUMES,
     Earlier,
     check_servers,
-    check_volumes,
     excluding,
     last_backup,
 )
@@ -121,8 +122,10 @@ def dump(
     databases: bool = True,
     may_be_empty: Collection[str] = (),
     earlier: Earlier | None = None,
+    previous: Callable[[], RestoreSource | None] | None = None,
 ) -> DumpProof:
     """Save each directory. Without `databases`, it is taken to be at rest: databases are ordinary files.
+    Without `previous`, nothing is measured or compared.
 
     It takes no lock, which would write to the directory, and fails instead if a restore has come between.
     """
@@ -152,10 +155,12 @@ def dump(
         return DumpProof(str(where), "", (), planned_only=True)
     end_orphans(context, where)
     context.reporter.emit(Progress("dump", 0, about=sum(folder.size for folder in found)))
-    volumes = {folder.name: _check_gaps(context, where, folder, may_be_empty, earlier) for folder in found}
+    for folder in found:
+        _check_gaps(context, where, folder)
+    comparison = Comparison(context, where, previous, earlier, may_be_empty) if previous else None
     writer = SectionWriter(context, sink, tar.algorithm)
     for is_last in (False, True):
-        saving = _Saving(context, where, found)
+        saving = _Saving(context, where, found, comparison)
         proof = saving.as_tree(trees, tar.algorithm) if trees else saving.as_stream(writer, tar)
         _require_no_restore(
             context, where, paths + _nested(context, where, found, walked=bool(trees)), before
@@ -169,7 +174,8 @@ def dump(
         _check_empty(context, where, found, may_be_empty, earlier)
     saving.report(moved)
     owners = {OWNERS: named({pair for folder in found for pair in folder.outline.owners})} if trees else {}
-    return replace(proof, catalog={**proof.catalog, VOLUMES: volumes, **owners})
+    proof = replace(proof, catalog={**proof.catalog, **owners})
+    return comparison.conclude(proof) if comparison else proof
 
 
 def _require_no_restore(context: EngineContext, where: Place, paths: Sequence[str], before: set[str]) -> None:
@@ -287,31 +293,15 @@ def _check_empty(
         context.reporter.emit(Warned("files.empty", f"{name} is saved without a file: {hint}"))
 
 
-def _check_gaps(
-    context: EngineContext,
-    where: Place,
-    folder: _Folder,
-    may_be_empty: Collection[str],
-    earlier: Earlier | None,
-) -> list[str]:
-    """Report those that are known before it is read. Returns what `check_volumes` does."""
+def _check_gaps(context: EngineContext, where: Place, folder: _Folder) -> None:
+    """Report the gaps that are known before the directory is read."""
     name = folder.name
-
-    def is_watched(path: str) -> bool:
-        return path not in may_be_empty and not folder.exclude.matches(path.removeprefix(f"{name}/"))
-
     if folder.unsearched:
         text = f"SQLite databases in {name} are saved as files, as they cannot be found: {folder.unsearched}"
         context.reporter.emit(
             Gap("files.sqlite", text, subject=name, hint=f"install stat and awk in {where}")
         )
     check_servers(context, where, name, folder.outline)
-    if earlier is None:
-        return []
-    mounts, has_empty = folder.parts.mounts, folder.outline.has_empty
-    return check_volumes(
-        context, where, name, mounts=mounts, is_watched=is_watched, has_empty=has_empty, earlier=earlier
-    )
 
 
 def _check_patterns(context: EngineContext, folders: Sequence[_Folder], exclude: Sequence[str]) -> None:
@@ -339,8 +329,11 @@ def _plan(cluster: ClusterRef, where: Place, folders: Sequence[_Folder], exclude
 class _Saving:
     """One pass over the directories."""
 
-    def __init__(self, context: EngineContext, where: Place, folders: Sequence[_Folder]) -> None:
+    def __init__(
+        self, context: EngineContext, where: Place, folders: Sequence[_Folder], comparison: Comparison | None
+    ) -> None:
         self._context, self._where, self._folders = context, where, folders
+        self._comparison = comparison
         #: the length of each copy of a database
         self._copies: dict[str, int] = {}
         #: why each of the other databases has no copy
@@ -387,15 +380,26 @@ class _Saving:
             copies = {name: scratch + name for name in self._copies}
             begun = time.time_ns()
             trees.save([*real.values(), *([scratch] if copies else [])], exclude)
-        changed = [
-            f"{one.name}/{path}"
-            for one in self._folders
-            for path, status in local_files(one.name, one.exclude, [], one.nested, self._after[one.name])
-            if status.st_ctime_ns >= begun
-        ]
+        changed = [path for folder in self._folders for path in self._walk_again(folder, begun)]
         return DumpProof(
             str(self._where), "", (), {**self._catalog(changed), "directories": real, "copies": copies}
         )
+
+    def _walk_again(self, folder: _Folder, begun: int) -> list[str]:
+        """Measure a directory that restic has read. Returns the files that have changed since `begun`."""
+        usage = (
+            self._comparison.begin_tree(folder.parts, folder.exclude)
+            if self._comparison
+            else Usage(folder.name, ())
+        )
+        outline = self._after[folder.name]
+        changed = []
+        for path, status in local_files(folder.name, folder.exclude, [], folder.nested, outline):
+            usage.add(path, status.st_size)
+            if status.st_ctime_ns >= begun:
+                changed.append(f"{folder.name}/{path}")
+        usage.links = outline.links
+        return changed
 
     def _copy_to(self, file: Path, name: str, algorithm: Algorithm) -> int:
         try:
@@ -433,6 +437,8 @@ class _Saving:
                 text = f"entries of {folder.name} changed during the backup; moved files may be missing"
                 context.reporter.emit(Warned("files.moved", text))
             self._copy_databases(folder, copy, torn=lambda: writer.torn)
+            if self._comparison:
+                self._comparison.measure_stream(folder.parts, folder.exclude, tar)
         if any(folder.outline.inodes for folder in self._folders):
             self._after = {
                 folder.name: read_outline(context, where, folder.name, folder.exclude, tar.algorithm)

@@ -1,18 +1,22 @@
-"""The gaps that a directory has before it is read: running servers, and volumes that have gone."""
+"""Gaps of a directory: running servers, and volumes that have gone."""
 
 from __future__ import annotations
 
 import shlex
-from collections.abc import Callable, Collection, Iterable, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
+from typing import TypedDict
 
-from hasteward import EngineContext, Gap, HastewardError, Manifest, Place, Warned
+from hasteward import EngineContext, Gap, Manifest, Place
 from hasteward_standalone.collect.files import measure, shown
 from hasteward_standalone.collect.outline import Outline, live_servers
+from hasteward_standalone.collect.usage import Usage
 from hasteward_standalone.facts.patterns import escaped
 from hasteward_standalone.resources import saved_folders
 
 #: in the catalog, by directory: the volumes inside it that have files, or had them and are missed
 VOLUMES = "volumes"
+#: in the catalog, by volume: its ``bytes`` when it last had its files, and whether it is ``missed``
+VOLUME_STATES = "volume_states"
 #: as `DumpOptions.earlier`
 Earlier = Callable[[Sequence[str]], Iterable[Manifest]]
 
@@ -43,37 +47,59 @@ def check_servers(context: EngineContext, where: Place, folder: str, outline: Ou
         context.reporter.emit(Gap("files.live_database", text, subject=shown(path), hint=hint))
 
 
+class VolumeState(TypedDict):
+    """See `VOLUME_STATES`. `bytes` is None if the volume was not measured."""
+
+    bytes: int | None
+    missed: bool
+
+
+def recorded_volumes(last: Manifest | None, folder: str) -> dict[str, VolumeState]:
+    """The volumes that the last backup knew inside `folder`. Backups of 0.2.0 have only their names."""
+    if last is None:
+        return {}
+    states = last.catalog.get(VOLUME_STATES, {})
+    unmeasured = VolumeState(bytes=None, missed=False)
+    return {path: states.get(path, unmeasured) for path in last.catalog.get(VOLUMES, {}).get(folder, ())}
+
+
 def check_volumes(
     context: EngineContext,
     where: Place,
-    folder: str,
     *,
     mounts: Collection[str],
-    is_watched: Callable[[str], bool],
-    has_empty: bool,
-    earlier: Earlier,
-) -> list[str]:
-    """Report the volumes inside `folder` that had files and are empty now. Returns its entry in `VOLUMES`.
+    recorded: Mapping[str, VolumeState],
+    usage: Usage | None,
+) -> dict[str, VolumeState]:
+    """Report the `recorded` volumes whose files are away. Returns the volumes to record now."""
+    states = {}
+    for path in dict.fromkeys((*mounts, *recorded)):
+        _, trouble = measure(context, where, path, sized=False)
+        size = usage.in_volume(path) if usage else None
+        is_mounted = path in mounts
+        if path in recorded and _is_missed(recorded[path], size, trouble, is_mounted=is_mounted):
+            state = "empty or nearly empty" if is_mounted else "not mounted"
+            text = f"the volume {path} had files, and is {state} now"
+            hint = (
+                f"mount the volume that has the files; if all is well, add --may-be-empty {shlex.quote(path)}"
+            )
+            context.reporter.emit(Gap("files.volume", text, subject=path, missing=not is_mounted, hint=hint))
+            states[path] = VolumeState(bytes=recorded[path]["bytes"], missed=True)
+        elif is_mounted and not trouble:
+            states[shown(path)] = VolumeState(bytes=size, missed=False)
+    return states
 
-    An unmounted volume leaves an empty directory. Without one, the last backup need not be read.
-    """
 
-    def state(path: str) -> str:
-        return measure(context, where, path, sized=False)[1]
-
-    states = {path: state(path) for path in filter(is_watched, mounts)}
-    filled = [shown(path) for path, trouble in states.items() if not trouble]
-    try:
-        last = last_backup(earlier, folder) if has_empty or "empty" in states.values() else None
-    except HastewardError as error:
-        text = f"the volumes in {folder} could not be compared with the last backup: {error.message}"
-        context.reporter.emit(Warned("files.not_compared", text))
-        return filled
-    recorded = last.catalog.get(VOLUMES, {}).get(folder, ()) if last else ()
-    missed = [path for path in recorded if path not in filled and is_watched(path) and state(path) == "empty"]
-    for path in missed:
-        unmounted = path not in mounts
-        text = f"the volume {path} had files, and is {'not mounted' if unmounted else 'empty'} now"
-        hint = f"mount the volume that has the files; if all is well, add --may-be-empty {shlex.quote(path)}"
-        context.reporter.emit(Gap("files.volume", text, subject=path, missing=unmounted, hint=hint))
-    return filled + missed
+def _is_missed(before: VolumeState, size: int | None, trouble: str, *, is_mounted: bool) -> bool:
+    """An application goes on writing into a bare mount point, so new files there prove nothing."""
+    if trouble == "absent":
+        return before["missed"]
+    if trouble == "empty":
+        return True
+    if size is None or before["bytes"] is None:
+        return not is_mounted
+    has_halved = 2 * size < before["bytes"]
+    if before["missed"]:
+        return has_halved or not is_mounted
+    # With its size, an unmounted volume was copied to the file system around it.
+    return has_halved and not is_mounted

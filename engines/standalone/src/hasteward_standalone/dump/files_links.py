@@ -1,0 +1,111 @@
+"""Finds the files and folders that were saved before, and are now symbolic links to data outside the backup.
+
+A link is saved as a link. So when a folder moves to a larger disk and a link takes its place, the application
+works as before, and the backups silently lack its data.
+"""
+
+from __future__ import annotations
+
+import hashlib
+import os
+import posixpath
+import re
+import shlex
+from collections.abc import Collection, Mapping, Sequence
+from typing import Any
+
+from hasteward import EngineContext, Gap, HastewardError, Place, RestoreSource, Warned
+from hasteward_standalone.collect.contents import saved_nodes
+from hasteward_standalone.collect.files import resolved, shown
+from hasteward_standalone.collect.listing import is_here
+from hasteward_standalone.collect.saved import Saved
+from hasteward_standalone.dump.files_gaps import excluding
+from hasteward_standalone.facts.patterns import Patterns
+
+#: In the catalog: digests of the ``ordinary`` links, and of those that have ``replaced`` saved data. Only a
+#: link that is in neither has to be looked up in the last backup.
+LINKS = "links"
+#: A manifest is read into memory. Further links are looked up each time.
+_RECORDED = 100_000
+#: a link into these leads to no data: a log that goes to /dev/null, a resolv.conf that is generated
+_NO_DATA = re.compile(r"/(dev/(?!shm/)|proc/|sys/|run/(systemd|resolvconf|NetworkManager)/)")
+
+
+def check_links(
+    context: EngineContext,
+    where: Place,
+    links: Sequence[str],
+    folders: Mapping[str, Patterns],
+    previous: RestoreSource | None,
+) -> dict[str, Any]:
+    """Report a gap for each of the `links` that hides data. Returns the entry for `LINKS`.
+
+    `folders` are the saved directories with their exclusions. All paths are absolute.
+    """
+    digests = {link: _digest(link) for link in links}
+    hiding: dict[str, str] = {}
+    if previous is not None:
+        recorded = previous.manifest.catalog.get(LINKS, {})
+        ordinary, replaced = (set(recorded.get(kind, "").split()) for kind in ("ordinary", "replaced"))
+        outward = _outward(context, where, [link for link in links if digests[link] not in ordinary], folders)
+        new = {link for link in outward if digests[link] not in replaced}
+        harmless = new - _saved_before(context, previous, new)
+        hiding = {link: target for link, target in outward.items() if link not in harmless}
+    for link, target in hiding.items():
+        text = f"{shown(link)} was saved before, and is now a link to {shown(target)}, which is not saved"
+        hint = (
+            f"add a --path that holds {shlex.quote(shown(target))}; if it needs no backup here, add"
+            f" {excluding(link)}"
+        )
+        context.reporter.emit(Gap("files.symlink", text, subject=shown(link), missing=True, hint=hint))
+    others = sorted(digests[link] for link in links if link not in hiding)
+    return {
+        "ordinary": " ".join(others[:_RECORDED]),
+        "replaced": " ".join(sorted(digests[link] for link in hiding)[:_RECORDED]),
+    }
+
+
+def _digest(path: str) -> str:
+    return hashlib.blake2b(path.encode("utf-8", "surrogateescape"), digest_size=5).hexdigest()
+
+
+def _outward(
+    context: EngineContext, where: Place, links: Sequence[str], folders: Mapping[str, Patterns]
+) -> dict[str, str]:
+    """The links whose target is not saved, with that target. It need not exist: its disk may be unmounted."""
+    if not links:
+        return {}
+    paths = [*folders, *links]
+    targets = map(os.path.realpath, paths) if is_here(where) else resolved(context, where, paths)
+    real = dict(zip(paths, targets, strict=True))
+
+    def is_saved(target: str) -> bool:
+        for folder, exclude in folders.items():
+            inside = f"{real[folder]}/"
+            if target == real[folder]:
+                return True
+            if target.startswith(inside) and not exclude.matches(target.removeprefix(inside)):
+                return True
+        return False
+
+    return {link: real[link] for link in links if not is_saved(real[link]) and not _NO_DATA.match(real[link])}
+
+
+def _saved_before(context: EngineContext, previous: RestoreSource, paths: Collection[str]) -> set[str]:
+    """Those of `paths` that are files or folders in the last backup. In doubt they are."""
+    saved = Saved(previous)
+    found: set[str] = set()
+    for folder in saved.sizes:
+        wanted = {path for path in paths if path.startswith(f"{folder}/")}
+        if not wanted:
+            continue
+        try:
+            nodes = saved_nodes(saved, folder, posixpath.commonpath(list(wanted)), recursive=len(wanted) > 1)
+            found.update(
+                node.path for node in nodes if node.path in wanted and node.kind not in {"link", "special"}
+            )
+        except HastewardError as error:
+            text = f"the links in {folder} could not be compared with the last backup: {error.message}"
+            context.reporter.emit(Warned("files.not_compared", text))
+            found |= wanted
+    return found
