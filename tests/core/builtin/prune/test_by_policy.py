@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import threading
 from collections import Counter
-from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
@@ -201,7 +200,7 @@ def test_the_policy_sets_the_period_after_a_loss(
     site.night()
     cli.repository.listed += site.store.listed
     site.world.clock.sleep(45 * 86400)
-    cli.world = replace(cli.world, clock=lambda: site.world.clock)
+    cli.clock = lambda: site.world.clock
 
     done = cli("prune", "--backups-path", "/nowhere/store", *flags, "--dry-run", "-o", "json")
 
