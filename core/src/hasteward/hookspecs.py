@@ -607,6 +607,18 @@ class EngineSpec(PluginSpec):
         raise NotImplementedError
 
     @hookspec
+    def kept_in_use(
+        self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]
+    ) -> Mapping[str, str]:
+        """Tell which of the replaced data in `chosen` is open, or was written to after it was set aside.
+
+        Returns a reason by name, such as "it is open in sqlite3 (process 812)". ``hasteward discard`` asks
+        before and after its plan is confirmed, and skips that data unless it is forced. MUST NOT change
+        anything, and MUST NOT report data that was merely read. Optional.
+        """
+        raise NotImplementedError
+
+    @hookspec
     def discard(self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
         """Remove `chosen`, which `kept` has listed; of `KeptKind.INCOMPLETE` data only the mark.
 

@@ -55,6 +55,7 @@ OptionalHook = (
         "survey",
         "in_container",
         "kept",
+        "kept_in_use",
         "discard",
         "recovery_window",
         "changes",

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from hasteward import ClusterRef, InvalidInput, KeptData, KeptKind, Refused, require_listed
-from hasteward.domain.kept import Unwanted, discard_plan
+from hasteward.domain.kept import Unwanted, discard_plan, still_in_use
 
 NOW = datetime(2026, 3, 11, tzinfo=UTC)
 CLUSTER = ClusterRef("toy", "db", "box")
@@ -90,3 +90,17 @@ def test_a_clean_up_by_age_spares_a_recovered_server_unless_it_is_named() -> Non
     assert Unwanted(older_than=1).choose(servers, NOW) == ()
     assert Unwanted((OLD.name,), older_than=1).choose(servers, NOW) == servers
     assert Unwanted().choose(servers, NOW) == servers
+
+
+@pytest.mark.parametrize(
+    ("of", "database"), [("database my shop", "my shop"), ("schema a", "a"), ("server a", "")]
+)
+def test_kept_data_tells_its_database(of: str, database: str) -> None:
+    assert KeptData("old", of, "", "").database == database
+
+
+def test_skipped_data_is_named_with_the_command_that_removes_it() -> None:
+    error = still_in_use({"my shop": "it is open"})
+
+    assert error.message == "my shop is not discarded: it is open"
+    assert error.hint.endswith("hasteward discard 'my shop' --force")

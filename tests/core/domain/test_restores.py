@@ -6,6 +6,8 @@ import pytest
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.restores import KeptBy, Restores, last_restore
+from hasteward.domain.selection import Selection
+from hasteward.domain.share import RunSubject, Share
 
 FIRST, SECOND, UNDO = (
     KeptBy("1", "first", undo=False),
@@ -92,3 +94,43 @@ def test_a_plan_is_outdated_when_another_run_begins_or_ends() -> None:
     for planned, now in ((Restores(), idle), (idle, begun), (begun, begun.swapped("b", "5"))):
         with pytest.raises(Refused, match="since this plan was made"):
             now.require_unchanged(planned)
+
+
+def test_a_restore_whose_kept_data_is_gone_is_not_said_to_be_undone() -> None:
+    restored = Restores().swapped("a", "1", undo=True).swapped("b", "2").swapped("c", "3").begun("d", "4")
+
+    with pytest.raises(Refused, match="run c cannot be undone"):
+        restored.to_undo()
+    assert restored.swapped("e", "5", undo=True).to_undo() == ""
+
+
+def test_each_cluster_of_a_server_has_its_own_last_restore() -> None:
+    blog = Share("t/blog", Selection(("blog",)))
+    restores = Restores.read("", [FIRST, SECOND]).about("second", RunSubject(("shop",), "t/shop"))
+
+    assert restores.subjects_text == '{"second":[["shop"],"t/shop",false]}'
+    assert restores.within(blog).to_undo() == "first"
+    assert restores == Restores.read("", [FIRST, SECOND])
+
+
+@pytest.mark.parametrize("text", ["", "[]", '{"a": 1}'])
+def test_damaged_subjects_are_unknown(text: str) -> None:
+    assert Restores().with_subjects(text).subjects == {}
+
+
+def test_a_busy_neighbour_pushes_no_last_run_out_of_the_record() -> None:
+    subjects = {
+        "first": RunSubject(("blog",), "t/all"),
+        "last of blog": RunSubject(("blog",), "t/all"),
+        "forgotten": RunSubject(("copy",), "t/all"),
+        "last of wiki": RunSubject(("wiki",), "t/wiki", claimed=True),
+    }
+    subjects |= {str(number): RunSubject(("shop",), "t/all") for number in range(10)}
+    restores = Restores.read("", [FIRST]).swapped("unknown", "0")
+    for run, subject in subjects.items():
+        restores = restores.about(run, subject).swapped(run, "1")
+
+    read = stored(restores, FIRST).with_subjects(restores.subjects_text)
+
+    del subjects["forgotten"]
+    assert (read.after(""), read.subjects) == (tuple(subjects), subjects)

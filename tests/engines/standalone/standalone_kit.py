@@ -13,14 +13,19 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from typing import Any, cast
 
+import pytest
 from local_servers import of_users
 
 from hasteward.adapters.host.processes import HostProcesses
 from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import Refused
 from hasteward.domain.gaps import BackupGap
+from hasteward.domain.kept import Unwanted
 from hasteward.domain.option import Value
 from hasteward.domain.selection import Selection
+from hasteward.domain.share import Share
 from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
+from hasteward.pipelines.kept import DiscardResult, discard_unused, list_kept
 from hasteward.pipelines.repair.run import UndoResult
 from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore
 from hasteward.pipelines.undo import undo
@@ -213,6 +218,20 @@ class Steward:
     on_lease: Callable[[], None] = lambda: None
     runs: int = 0
     tuning: Tuning = field(default_factory=lambda: Tuning(stall_seconds=60, lock_seconds=2))
+    share: Share = field(default_factory=Share)
+
+    def select(self, database: str) -> None:
+        """Act from now on for a cluster that is one database of the server."""
+        self.share = Share(f"t/{database}", Selection((database,)))
+
+    def discard(self, *, force: bool = False) -> DiscardResult:
+        return discard_unused(engine(), self.context(), CLUSTER, Unwanted(), force=force)
+
+    def in_use(self) -> list[str]:
+        """The names of the kept data that a discard would skip."""
+        context = self.context()
+        listed = tuple(list_kept(engine(), context, CLUSTER))
+        return list(engine().hooks.kept_in_use(context=context, cluster=CLUSTER, chosen=listed))
 
     def context(self, **options: Value) -> EngineContext:
         """A new run."""
@@ -229,7 +248,7 @@ class Steward:
             host=self.host,
             via=self.via,
         )
-        return replace(context, check_lease=self.on_lease)
+        return replace(context, check_lease=self.on_lease, share=self.share)
 
     def backup(self, **options: Any) -> BackupResult:
         selection = Selection(**{one.name: options.pop(one.name, ()) for one in fields(Selection)})
@@ -342,3 +361,28 @@ class Watched:
     def locks(self) -> Path:
         """The lock directory, which also identifies this host's streams."""
         return cast("HostProcesses", self.inner).locks
+
+
+def check_shared_server(steward: Steward, ours: str, theirs: str) -> None:
+    """Restore two databases for a cluster each. The first cluster must leave the second one's run alone."""
+    steward.backup()
+    runs = {}
+    for database in (ours, theirs):
+        steward.select(database)
+        steward.restore(database)
+        runs[database] = steward.last
+    steward.select(ours)
+
+    with pytest.raises(Refused, match=f"would change {theirs}"):
+        steward.undo(runs[theirs])
+    assert steward.undo().run == runs[ours]
+    steward.restore(ours, rename="copy")
+    copying = steward.last
+    assert steward.undo().run == copying
+    assert {data.database for data in steward.discard().removed} == {ours, "copy"}
+
+    steward.select(theirs)
+    assert {data.run for data in steward.discard().removed} == {runs[theirs]}
+    with pytest.raises(Refused) as caught:
+        steward.undo()
+    assert caught.value.code == "undo.nothing_kept"

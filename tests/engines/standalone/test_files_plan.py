@@ -94,3 +94,11 @@ def test_a_volume_inside_a_directory_is_swapped_by_itself() -> None:
     assert outer == Scope(("file",), (), Patterns.exactly(["volume"]).relative)
     assert inner == Scope(("file",), ("",), (), "volume")
     assert (outer.partial, inner.partial) == (True, False)
+
+
+def test_without_kept_files_only_a_restore_that_is_undone_leaves_nothing_to_undo() -> None:
+    discarded = replace(after(FIRST), kept=())
+
+    assert last_of({"/a": discarded, "/b": replace(after(FIRST, UNDO), kept=(UNDO,))}) == ""
+    with pytest.raises(Refused, match="run r1 cannot be undone"):
+        last_of({"/a": discarded})

@@ -5,7 +5,9 @@ from __future__ import annotations
 import contextlib
 import itertools
 import json
+import os
 import shutil
+import sqlite3
 import subprocess
 from collections.abc import Callable, Iterator
 from dataclasses import replace
@@ -357,3 +359,67 @@ def test_nothing_is_restored_into_the_folders_of_a_repository(keeper: Any, tmp_p
 
     with pytest.raises(Refused, match="is a part of the repository"):
         keeper.restore(force=True, keep_old=False)
+
+
+@pytest.mark.parametrize("keep_old", [True, False])
+def test_a_program_with_a_replaced_file_open_is_named_and_keeps_it(
+    keeper: Any, site: Path, keep_old: bool
+) -> None:
+    with (site / "sub/two").open():
+        (folder,) = keeper.restore(keep_old=keep_old).outcome.kept
+
+        assert f"(process {os.getpid()}) has sub/two open" in str(keeper.reporter.events)
+        assert keeper.in_use() == [folder]
+    assert keeper.in_use() == []
+
+
+def test_kept_files_are_in_use_once_they_are_written_to_but_not_if_they_are_read(
+    keeper: Any, site: Path
+) -> None:
+    with contextlib.closing(sqlite3.connect(site / "app.db")) as database:
+        database.executescript("PRAGMA journal_mode = WAL; CREATE TABLE orders (id)")
+    os.utime(site / "one", (2**32, 2**32))
+    os.link(site / "one", outside := site.with_name("outside"))
+    (folder,) = keeper.restore().outcome.kept
+    with contextlib.closing(sqlite3.connect(f"file:{folder}/app.db?mode=ro", uri=True)) as database:
+        database.execute("SELECT * FROM orders").fetchall()
+    with outside.open():
+        assert keeper.in_use() == []
+
+    Path(folder, "sub/two").write_text("new work")
+
+    assert keeper.in_use() == [folder]
+
+
+def test_an_undo_after_a_discard_is_refused(keeper: Any) -> None:
+    keeper.restore()
+    keeper.discard()
+
+    with pytest.raises(Refused, match="its kept data was discarded"):
+        keeper.undo()
+
+
+def test_a_restore_of_only_excluded_files_is_another_clusters(keeper: Any) -> None:
+    keeper.restore(include_path=("sub",))
+    keeper.options["exclude_path"] = ("sub",)
+
+    assert keeper.discard().removed == ()
+    with pytest.raises(Refused, match="has replaced only files that"):
+        keeper.undo()
+
+
+def test_an_excluded_volume_is_another_clusters(keeper: Any, site: Path, tmp_path: Path) -> None:
+    write(volume := site.with_name("volume"), SAVED)
+    keeper.options["exclude_path"] = ("sub",)
+    with mounted(volume, site / "sub"):
+        other = another(site / "sub", tmp_path)
+        other.via = keeper.via
+        other.backup()
+        keeper.restore()
+        run = keeper.last
+        (theirs,) = other.restore().outcome.kept
+
+        assert keeper.undo().run == run
+        keeper.discard()
+
+        assert Path(theirs).exists()

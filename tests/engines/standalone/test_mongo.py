@@ -28,7 +28,17 @@ from ls_kit import ls
 from mongo_kit import PREFIX, PROGRAMS, Mongo, connected, mongod, needs_mongo, replica_set
 from pymongo import WriteConcern
 from pymongo.errors import WTimeoutError
-from standalone_kit import CLUSTER, PASSWORD, Death, DyingHost, Steward, Watched, engine, local
+from standalone_kit import (
+    CLUSTER,
+    PASSWORD,
+    Death,
+    DyingHost,
+    Steward,
+    Watched,
+    check_shared_server,
+    engine,
+    local,
+)
 from standalone_kit import running as processes
 
 from hasteward import (
@@ -982,3 +992,19 @@ def test_ls_lists_the_collections_and_offers_only_their_database(keeper: Steward
         ("orders", "collection", 63, "", None),
         ("totals", "collection", None, "saved without rows", None),
     ]
+
+
+def test_two_clusters_share_a_server(server: Mongo, keeper: Steward) -> None:
+    server.client.blog.posts.insert_one({"_id": 1})
+
+    check_shared_server(keeper, "blog", "shop")
+
+
+def test_a_kept_collection_that_was_written_to_is_skipped(server: Mongo, keeper: Steward) -> None:
+    keeper.backup()
+    keeper.restore()
+    (old,) = (name for name in server.client.shop.list_collection_names() if name.endswith("Z_orders"))
+    server.client.shop[old].update_one({"_id": 0}, {"$set": {"n": 7}})
+
+    assert list(keeper.discard().skipped) == [f"shop.{old}"]
+    assert kept_data(keeper) == [("orders", "replaced")]

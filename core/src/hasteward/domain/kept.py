@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import shlex
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from enum import StrEnum
 
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import InvalidInput
+from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.domain.plan import Plan, Reversal, Step, outdated
 from hasteward.domain.units import size, some_of
 
@@ -138,6 +138,16 @@ def discard_plan(cluster: ClusterRef, chosen: Sequence[KeptData], listed: Sequen
     about = (str(cluster), *(f"{data.name} {data.run} {data in chosen}" for data in listed))
     return Plan(
         f"discard kept data of {cluster}", tuple(steps), tuple(gives_up), tuple(notes), about, verb="removes"
+    )
+
+
+def still_in_use(reasons: Mapping[str, str]) -> Refused:
+    """Return the error for the kept data that a discard has skipped. `reasons` are by name."""
+    return Refused(
+        "; ".join(f"{name} is not discarded: {reason}" for name, reason in reasons.items()),
+        hint="stop what uses it, and save what was written to it; to remove it all the same:"
+        f" hasteward discard {shlex.join(reasons)} --force",
+        code="discard.in_use",
     )
 
 

@@ -2,14 +2,24 @@
 
 from __future__ import annotations
 
+from collections.abc import Mapping
+from dataclasses import dataclass, replace
 from typing import Literal
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import InvalidInput
-from hasteward.domain.kept import KeptData, Unwanted, discard_plan
+from hasteward.domain.kept import KeptData, KeptKind, Unwanted, discard_plan, still_in_use
 from hasteward.pipelines.approval import guarded, sharing_host
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
+
+
+@dataclass(frozen=True, slots=True)
+class DiscardResult:
+    """What was `removed`, or would be in a dry run; and by name, why other data was `skipped`."""
+
+    removed: tuple[KeptData, ...]
+    skipped: Mapping[str, str]
 
 
 def list_kept(engine: Engine, context: EngineContext, cluster: ClusterRef) -> list[KeptData]:
@@ -24,14 +34,52 @@ def list_kept(engine: Engine, context: EngineContext, cluster: ClusterRef) -> li
 def discard(
     engine: Engine, context: EngineContext, cluster: ClusterRef, unwanted: Unwanted
 ) -> tuple[KeptData, ...]:
-    """Remove what is `unwanted`, if the plan is approved. Returns what the plan names."""
+    """The released form of `discard_unused`."""
+    return discard_unused(engine, context, cluster, unwanted).removed
+
+
+def discard_unused(
+    engine: Engine, context: EngineContext, cluster: ClusterRef, unwanted: Unwanted, *, force: bool = False
+) -> DiscardResult:
+    """Remove what is `unwanted`, if the plan is approved.
+
+    Data that is open or was written to may be the only copy of new work, so it is skipped without `force`.
+    Raises Refused if that leaves nothing to remove.
+    """
     _require(engine, "discard")
     listed = list_kept(engine, context, cluster)
     chosen = unwanted.choose(listed, context.clock.now())
+    if not chosen:
+        return DiscardResult((), {})
+    used = _in_use(engine, context, cluster, chosen)
+    result = _skip(chosen, {} if force else used)
+    plan = discard_plan(cluster, result.removed, listed)
+    fate = "is removed although" if force else "is skipped, because"
+    notes = [f"{name} {fate} {reason}" for name, reason in used.items()]
     with guarded(sharing_host(engine, context, cluster), lock=cluster) as leased:
-        if chosen and leased.approve(discard_plan(cluster, chosen, listed)):
-            engine.hooks.discard(context=leased, cluster=cluster, chosen=chosen)
-    return chosen
+        if not leased.approve(replace(plan, notes=(*notes, *plan.notes))):
+            return result
+        if not force:
+            # the plan may have waited for a long time
+            result = _skip(chosen, used | _in_use(engine, leased, cluster, result.removed))
+        engine.hooks.discard(context=leased, cluster=cluster, chosen=result.removed)
+    return result
+
+
+def _in_use(
+    engine: Engine, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]
+) -> dict[str, str]:
+    replaced = tuple(data for data in chosen if data.kind is KeptKind.REPLACED)
+    if not replaced or not engine.supports("kept_in_use"):
+        return {}
+    return dict(engine.hooks.kept_in_use(context=context, cluster=cluster, chosen=replaced))
+
+
+def _skip(chosen: tuple[KeptData, ...], reasons: Mapping[str, str]) -> DiscardResult:
+    unused = tuple(data for data in chosen if data.name not in reasons)
+    if not unused:
+        raise still_in_use(reasons)
+    return DiscardResult(unused, reasons)
 
 
 def _require(engine: Engine, hook: Literal["kept", "discard"]) -> None:

@@ -17,6 +17,7 @@ from hasteward import (
 )
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
     from contextlib import AbstractContextManager
 
     from hasteward import (
@@ -335,6 +336,15 @@ class CnpgEngine(EngineSpec):
         from hasteward_cnpg.recover.servers import list_kept
 
         return list_kept(context, cluster)
+
+    @hookimpl
+    def kept_in_use(
+        self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]
+    ) -> Mapping[str, str]:
+        """The kept data that somebody has gone on using."""
+        from hasteward_cnpg.restore import kept_in_use
+
+        return kept_in_use(context, cluster, chosen)
 
     @hookimpl
     def discard(self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:

@@ -17,6 +17,7 @@ from hasteward import (
 )
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
     from contextlib import AbstractContextManager
 
     from hasteward import (
@@ -224,6 +225,15 @@ class GaleraEngine(EngineSpec):
         from hasteward_galera.restore.undo import list_kept
 
         return list_kept(context, cluster)
+
+    @hookimpl
+    def kept_in_use(
+        self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]
+    ) -> Mapping[str, str]:
+        """The kept data that somebody has gone on using."""
+        from hasteward_galera.restore.undo import kept_in_use
+
+        return kept_in_use(context, cluster, chosen)
 
     @hookimpl
     def discard(self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:

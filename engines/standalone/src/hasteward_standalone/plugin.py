@@ -271,6 +271,15 @@ class StandaloneEngine(EngineSpec):
         return all_kept(context, cluster)
 
     @hookimpl
+    def kept_in_use(
+        self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]
+    ) -> Mapping[str, str]:
+        """The kept data that somebody has gone on using."""
+        from hasteward_standalone.restore.undo import keeper_of
+
+        return keeper_of(context, cluster).in_use(chosen)
+
+    @hookimpl
     def discard(self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
         """Remove some of it."""
         from hasteward_standalone.restore.undo import discard_kept

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -39,6 +40,7 @@ def test_the_data_of_one_run_is_discarded_and_then_the_rest(cli: Any, runs: tupl
 
     assert cli("discard", *CLUSTER, "--yes").code == 0
     assert kept_runs(cli) == set()
+    assert cli("undo", *CLUSTER, "--yes").code == 21
 
 
 @pytest.mark.parametrize(
@@ -100,3 +102,63 @@ def test_an_engine_without_the_hook_is_not_said_to_keep_nothing(cli: Any) -> Non
     cli.toy.kept = None
 
     assert cli("get", "kept", *CLUSTER, *JSON).envelope["errors"][0]["code"] == "engine.unsupported"
+
+
+def report_use(cli: Any, run: str, *, only_after_the_plan: bool = False) -> None:
+    questions = []
+
+    @hookimpl
+    def kept_in_use(chosen: tuple[KeptData, ...]) -> dict[str, str]:
+        questions.append(chosen)
+        if only_after_the_plan and len(questions) == 1:
+            return {}
+        return {data.name: "it is open" for data in chosen if data.run == run}
+
+    cli.toy.kept_in_use = kept_in_use
+
+
+@pytest.mark.parametrize("late", [False, True])
+def test_data_in_use_is_skipped_and_the_rest_discarded(cli: Any, runs: tuple[str, str], late: bool) -> None:
+    report_use(cli, runs[0], only_after_the_plan=late)
+
+    done = cli("discard", *CLUSTER, "--yes")
+
+    assert (done.code, kept_runs(cli)) == (5, {runs[0]})
+    assert f"Skipped kept.{runs[0]}.restore: it is open" in done.out
+
+
+def test_only_the_flag_forces_a_discard(
+    cli: Any, runs: tuple[str, str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    report_use(cli, runs[0])
+    monkeypatch.setenv("HASTEWARD_FORCE", "true")
+
+    assert cli("discard", *CLUSTER, "--dry-run").code == 0
+    assert cli("discard", runs[0], *CLUSTER, "--yes").code == 21
+    assert cli("discard", runs[0], *CLUSTER, "--yes", "--force").code == 0
+    assert kept_runs(cli) == {runs[1]}
+
+
+def test_an_engine_that_ignores_the_selection_is_kept_within_it(
+    cli: Any, runs: tuple[str, str], tmp_path: Path
+) -> None:
+    @hookimpl
+    def kept() -> tuple[KeptData, ...]:
+        return KeptData("old_blog", "database blog", runs[0], ""), KeptData(
+            "old_shop", "database shop", runs[1], ""
+        )
+
+    cli.toy.kept = kept
+    config = tmp_path / "shared.toml"
+    config.write_text(
+        'clusters.blog = {engine = "toy", namespace = "db", cluster = "box", database = ["blog"]}'
+    )
+    blog = ("--config", str(config), "-c", "blog")
+
+    listing = cli("get", "kept", *blog).out
+
+    assert ("old_blog" in listing, "old_shop" in listing) == (True, False)
+    assert "--database blog" in listing.splitlines()[-1]
+    assert cli("discard", "old_shop", *blog, "--yes").code == 3
+    assert cli("undo", *blog, "--yes", *JSON).envelope["errors"][0]["code"] == "undo.other_cluster"
+    assert cli("undo", runs[0], *blog, "--yes").code == 0

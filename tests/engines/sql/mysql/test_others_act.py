@@ -340,3 +340,43 @@ def test_what_4866807c_has_left_is_undone(
     assert server.schemas() == [*result.kept, *live]
     assert [server.content(name) for name in live] == [spoilt] * len(live)
     assert [server.sql(f"SELECT n FROM {name}.a") for name in result.kept] == ["1\n2\n"] * kept
+
+
+def test_two_clusters_share_a_server(server: Any, steward: Any) -> None:
+    server.sql("CREATE DATABASE blog; CREATE TABLE blog.posts (n INT)")
+
+    standalone_kit.check_shared_server(steward, "blog", "tiny")
+
+
+def test_a_restore_leaves_the_interrupted_swap_of_another_cluster(server: Any, steward: Any) -> None:
+    server.sql("CREATE DATABASE blog; CREATE TABLE blog.posts (n INT)")
+    steward.backup()
+    kill_restore(steward, server, when=SWAPPED)
+    killed, schemas = steward.last, server.schemas()
+    steward.select("blog")
+
+    steward.restore("blog")
+    steward.undo()
+    steward.discard()
+
+    assert server.schemas() == schemas
+    steward.select("tiny")
+    assert steward.undo().run == killed
+
+
+def test_a_kept_schema_is_in_use_while_it_is_open_and_once_it_is_written_to(
+    server: Any, steward: Any
+) -> None:
+    steward.backup()
+    (old,) = steward.restore().outcome.kept
+    server.sql(f"SELECT * FROM {old}.a; ANALYZE TABLE {old}.a; FLUSH TABLES")
+    assert steward.in_use() == []
+
+    server.sql(f"UPDATE {old}.a SET n = n + 100")
+    with pytest.raises(Refused, match="was written to"):
+        steward.discard()
+    with reading(server, f"{old}.a; USE {old}"), pytest.raises(Refused, match="is open in 1 session"):
+        steward.discard()
+    steward.discard(force=True)
+
+    assert server.schemas() == ["tiny"]

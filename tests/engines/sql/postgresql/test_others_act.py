@@ -10,7 +10,7 @@ from typing import Any
 
 import pytest
 from postgres_kit import Postgres, restore_from
-from standalone_kit import CLUSTER, PASSWORD, Death, Watched, engine, local
+from standalone_kit import CLUSTER, PASSWORD, Death, Watched, check_shared_server, engine, local
 
 from hasteward import KeptKind, Plan, Refused, RestoreOptions, RunFailed
 from hasteward.domain.kept import Unwanted
@@ -377,3 +377,49 @@ def test_a_clone_takes_neither_unrelated_roles_nor_the_function_of_a_pooler(
 
     assert app.psql(ROLES) == "app auditor reader staff web"
     assert restore_from(keeper, RestoreOptions(from_cluster=CLUSTER)).outcome.restored == ("app",)
+
+
+def test_two_clusters_share_a_server(app: Postgres, keeper: Any) -> None:
+    app.psql("CREATE DATABASE blog TEMPLATE app")
+
+    check_shared_server(keeper, "app", "blog")
+
+
+def test_a_restore_leaves_the_leftovers_of_another_cluster(app: Postgres, keeper: Any) -> None:
+    app.psql("CREATE DATABASE blog TEMPLATE app")
+    keeper.backup()
+    kill_after(keeper, LOAD)
+    keeper.select("blog")
+
+    keeper.restore("blog")
+
+    keeper.select("app")
+    assert kept(keeper) == [("database app", KeptKind.LEFTOVER)]
+
+
+def test_a_kept_database_is_in_use_once_it_is_written_to(app: Postgres, keeper: Any) -> None:
+    keeper.backup()
+    (old,) = keeper.restore().outcome.kept
+    app.psql("CREATE TEMP TABLE seen AS TABLE t; VACUUM ANALYZE", old)
+    assert keeper.in_use() == []
+
+    app.psql("DELETE FROM t WHERE id = 1", old)
+    assert keeper.in_use() == [old]
+
+    # as after a failover
+    app.psql("SELECT pg_stat_reset()", old)
+    assert keeper.in_use() == []
+    app.psql("INSERT INTO t VALUES (7)", old)
+    app.psql("SELECT pg_stat_reset()", old)
+    assert keeper.in_use() == [old]
+
+
+def test_a_kept_table_is_in_use_once_it_is_written_to(app: Postgres, keeper: Any) -> None:
+    keeper.backup()
+    keeper.restore("app", table="public.t", rename="earlier")
+    (old,) = keeper.undo().kept
+    assert keeper.in_use() == []
+
+    app.psql(f'UPDATE "{old.rpartition(".")[2]}" SET id = id + 10', "app")  # noqa: S608 - a name of ours
+
+    assert keeper.in_use() == [old]

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from functools import partial
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Argument, Command, Work
 from hasteward.cli.shared import ACCESS, CONFIRM, DRY_RUN, ENGINE, NAME, NAMESPACE, VIA, YES
-from hasteward.cli.shared.cluster import STALL_TIMEOUT
+from hasteward.cli.shared.cluster import FORCE, STALL_TIMEOUT
 from hasteward.cli.shared.selection import SHARE
 from hasteward.config.setting import Kind, per_run
 from hasteward.domain.errors import ExitCode
@@ -27,6 +28,10 @@ _MARK = per_run(
     "Say that this database, which a killed restore has left marked as incomplete, is whole. Only the mark is"
     " removed.",
     metavar="NAME",
+)
+#: HASTEWARD_FORCE may be set for repairs, and must not delete what an application has written
+_FORCE = replace(
+    FORCE, env=(), help="Also remove data that is open, or was written to after it was set aside."
 )
 SERVER_SETTINGS = (ENGINE, NAME, NAMESPACE, VIA, *ACCESS, STALL_TIMEOUT)
 _CLUSTER = (*SERVER_SETTINGS, *SHARE)
@@ -53,7 +58,9 @@ def _discard(inputs: Inputs) -> Work:
     # an empty name, as from an unset variable, must not mean everything
     mark = None if settings.resolved(_MARK.name).value is None else settings.text(_MARK.name)
     unwanted = Unwanted(inputs.words("name"), settings.integer(_OLDER_THAN.name), mark)
-    return Work(DiscardRequest(inputs.selected_cluster(), unwanted), discarded)
+    cluster = inputs.selected_cluster()
+    request = DiscardRequest(cluster, unwanted, force=settings.flag(_FORCE.name))
+    return Work(request, partial(discarded, cluster=cluster))
 
 
 GET = Command(
@@ -68,12 +75,13 @@ GET = Command(
 DISCARD = Command(
     _discard,
     "Removes kept data for good: it may be in no backup, and its run can no longer be undone. NAME is a name"
-    " or a run that `hasteward get kept` lists; without one, all kept data is meant. Live data is"
-    " never removed.",
-    settings=(_OLDER_THAN, _MARK, YES, CONFIRM, DRY_RUN, *_CLUSTER),
+    " or a run that `hasteward get kept` lists; without one, all kept data of the cluster is meant. What is"
+    " open, or was written to after it was set aside, is skipped. Live data is never removed.",
+    settings=(_OLDER_THAN, _MARK, _FORCE, YES, CONFIRM, DRY_RUN, *_CLUSTER),
     exit_codes={
         **_CODES,
-        ExitCode.REFUSED: "it was not confirmed, is still needed, or another run is active",
+        ExitCode.PARTIAL: "some data is in use and was skipped; the rest is removed",
+        ExitCode.REFUSED: "it was not confirmed, is still needed or in use, or another run is active",
     },
     arguments=(Argument("name", required=False, several=True),),
     notes={"yes": "Confirm what the plan removes."},

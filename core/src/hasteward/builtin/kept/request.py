@@ -9,10 +9,12 @@ from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app import rights
 from hasteward.app.document import Result
-from hasteward.app.results import ClusterData, PlanData
+from hasteward.app.report import error_data
+from hasteward.app.results import ClusterData, ErrorData, PlanData
 from hasteward.domain.capability import Capability
-from hasteward.domain.kept import KeptData, KeptKind, Unwanted
-from hasteward.pipelines.kept import discard, list_kept
+from hasteward.domain.errors import ExitCode
+from hasteward.domain.kept import KeptData, KeptKind, Unwanted, still_in_use
+from hasteward.pipelines.kept import discard_unused, list_kept
 from hasteward.ports.request import ClusterRequest
 
 if TYPE_CHECKING:
@@ -49,6 +51,14 @@ class KeptListData(Result):
 
 
 @dataclass(frozen=True, slots=True)
+class SkippedRow(Result):
+    """Kept data that was not discarded, because it is open or was written to."""
+
+    name: str
+    reason: str
+
+
+@dataclass(frozen=True, slots=True)
 class DiscardData(Result):
     """`kept` is what was discarded, or would be in a dry run."""
 
@@ -56,6 +66,19 @@ class DiscardData(Result):
     kept: tuple[KeptRow, ...]
     dry_run: bool
     plan: PlanData | None
+    skipped: tuple[SkippedRow, ...] = ()
+
+    @property
+    def status(self) -> ExitCode:
+        """PARTIAL if some data was skipped."""
+        return ExitCode.PARTIAL if self.errors_within else ExitCode.OK
+
+    @property
+    def errors_within(self) -> tuple[ErrorData, ...]:
+        """Why data was skipped. A dry run says that in its plan."""
+        if self.dry_run:
+            return ()
+        return tuple(error_data(still_in_use({row.name: row.reason})) for row in self.skipped)
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,17 +101,23 @@ class KeptRequest:
 
 @dataclass(frozen=True, slots=True)
 class DiscardRequest:
-    """Remove what restores have left in a cluster."""
+    """Remove what restores have left in a cluster; with `force`, also what is open or was written to."""
 
     command: ClassVar[str] = "discard"
     cluster: ClusterRequest
     unwanted: Unwanted = field(default_factory=Unwanted)
+    force: bool = False
 
     def perform(self, run: Execution) -> DiscardData:
         """Remove it. Raises Refused unless the plan is confirmed."""
         engine, cluster = run.engine(self.cluster), self.cluster.cluster
         rights.require(run, self.cluster, engine, Capability.RESTORE)
-        chosen = discard(engine, run.context(self.cluster), cluster, self.unwanted)
+        result = discard_unused(engine, run.context(self.cluster), cluster, self.unwanted, force=self.force)
+        skipped = tuple(SkippedRow(name, reason) for name, reason in result.skipped.items())
         return DiscardData(
-            ClusterData.of(cluster), _rows(chosen, run.clock.now()), run.dry_run, run.recorder.plan
+            ClusterData.of(cluster),
+            _rows(result.removed, run.clock.now()),
+            run.dry_run,
+            run.recorder.plan,
+            skipped,
         )

@@ -39,8 +39,8 @@ def _cells(row: KeptRow) -> tuple[str, ...]:
     return row.name, row.of, row.kind, row.run or "?", since, size(row.size)
 
 
-def discarded(data: DiscardData, paint: Paint) -> Iterable[str]:
-    """What is gone."""
+def discarded(data: DiscardData, paint: Paint, *, cluster: ClusterRequest) -> Iterable[str]:
+    """What is gone, and what was skipped."""
     if not data.kept:
         yield "There is nothing to discard."
     elif data.dry_run:
@@ -50,3 +50,9 @@ def discarded(data: DiscardData, paint: Paint) -> Iterable[str]:
             marked = row.kind is KeptKind.INCOMPLETE
             what = f"the mark of {row.name}" if marked else f"{row.name} ({size(row.size)})"
             yield f"{paint.good('Discarded')} {what}"
+        for skipped in data.skipped:
+            yield f"{paint.warn('Skipped')} {skipped.name}: {skipped.reason}"
+        if data.skipped:
+            names = [skipped.name for skipped in data.skipped]
+            yield "Stop what uses it, and save what was written to it. To remove it all the same:"
+            yield f"next: {cluster.command('discard', *names, '--force')}"

@@ -63,6 +63,11 @@ def list_kept(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ..
     return kept.list_kept(context, verified_primary(context, cluster, force=True)[0])
 
 
+def kept_in_use(context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> dict[str, str]:
+    """Ask the primary which kept data was written to."""
+    return kept.in_use(context, verified_primary(context, cluster, force=True)[0], chosen)
+
+
 def discard(context: EngineContext, cluster: ClusterRef, chosen: Sequence[KeptData]) -> None:
     """Remove it, also while a replica is down: kept data may be what has filled its volume."""
     kept.discard(context, verified_primary(context, cluster, force=True)[0], chosen)

@@ -15,6 +15,7 @@ from hasteward_galera.collect.replication import on_primary, other_members
 from hasteward_galera.resources import pod_of
 from hasteward_galera.restore.gates import find_target
 from hasteward_sql import mysql
+from hasteward_sql.mysql.kept_use import in_use
 
 
 def undo_restore(context: EngineContext, cluster: ClusterRef, run: str) -> PutBack:
@@ -30,6 +31,12 @@ def list_kept(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ..
     """Ask the member that a restore would use; others may be down."""
     writer = find_writer(context, cluster, force=True)
     return mysql.list_kept(writer.context, writer.server)
+
+
+def kept_in_use(context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> dict[str, str]:
+    """Ask the member that a restore would use. It sees all writes, but only its own sessions."""
+    writer = find_writer(context, cluster, force=True)
+    return in_use(writer.context, writer.server, chosen)
 
 
 def discard(context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:

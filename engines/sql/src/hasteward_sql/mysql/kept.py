@@ -62,7 +62,7 @@ def discard(
     with locked(context, server) as held:
         survey = read_survey(held, server)
         require_listed(chosen, _listed(survey))
-        _check_unneeded(held, server, survey, chosen)
+        check_unneeded(held, server, survey, chosen)
         end_orphans(held, server.place)
         # some runs are known only by what they have kept
         Recorder(held, server, survey).unchanged()
@@ -74,9 +74,10 @@ def discard(
                 drop_ours(held, server, data.name)
 
 
-def _check_unneeded(
+def check_unneeded(
     context: EngineContext, server: Server, survey: Survey, chosen: Sequence[KeptData]
 ) -> None:
+    """Raise Refused if an interrupted swap, a live foreign key or a live view needs any of `chosen`."""
     # each of the server's clusters can have an interrupted swap
     for run in interrupted_runs(survey.kept, survey.loading):
         runs = {run, *(kept.run for kept in survey.kept if kept.of == run)}

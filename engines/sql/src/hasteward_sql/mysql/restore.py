@@ -41,6 +41,7 @@ from hasteward_sql.mysql.gates import (
     local_names,
 )
 from hasteward_sql.mysql.group import Group
+from hasteward_sql.mysql.kept_use import record_baselines
 from hasteward_sql.mysql.leftovers import drop_ours, survey_again
 from hasteward_sql.mysql.load import Item, Loading, load, remove_loaded
 from hasteward_sql.mysql.placeholders import placeholder_sequences
@@ -138,6 +139,7 @@ class _Restore:
         found = _count(context, server, target)
         kept = [item for item in target.items if not item.names.fresh]
         kept = [item for item in kept if self.options.keep_old or not self._drop_old(item, found)]
+        record_baselines(context, server, [item.names.old for item in kept])
         for text in target.lacks:
             context.reporter.emit(Warned("restore.account", text))
         # a server drops an event that has ended

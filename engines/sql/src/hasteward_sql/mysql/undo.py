@@ -38,6 +38,7 @@ from hasteward_sql.mysql.gates import (
     describe_live,
     sessions,
 )
+from hasteward_sql.mysql.kept_use import record_baselines
 from hasteward_sql.mysql.leftovers import leftover_steps, survey_again
 from hasteward_sql.mysql.limits import check_swap
 from hasteward_sql.mysql.record import Recorder, Survey, read_survey
@@ -103,6 +104,7 @@ def undo_restore(
         messages = finish_interrupted(held, server, schemas)
         held.reporter.emit(PhaseStarted("undo", title))
         back = _put_back(held, server, wanted, chosen, read_survey(held, server) if messages else now)
+        record_baselines(held, server, back.kept)
     return replace(back, undone=(*messages, *back.undone))
 
 

@@ -47,6 +47,7 @@ from hasteward_standalone.resources import folder as name_of
 from hasteward_standalone.restore.files_kept import delete, require_unneeded
 from hasteward_standalone.restore.files_site import Site, record_line, store
 from hasteward_standalone.restore.files_swap import Swap, check_rights, recover, swap_all, with_recovery
+from hasteward_standalone.restore.files_use import warn_of_holders
 from hasteward_standalone.restore.ownership import Ownership
 from hasteward_standalone.restore.stage import Arranged, Stage, Target
 
@@ -200,7 +201,9 @@ class _Restore:
             context.reporter.emit(StepDone("restore", f"{files.parts.folder} has the restored files"))
             checks += _changes(files) if self.include else ()
         kept = [f"{swap.part.path}/{self.old}" for swap in swaps]
-        kept = [folder for folder in kept if self.options.keep_old or not _deleted(context, where, folder)]
+        used = warn_of_holders(context, where, kept)
+        if not self.options.keep_old:
+            kept = [folder for folder in kept if folder in used or not _deleted(context, where, folder)]
         return RestoreOutcome(tuple(files.parts.folder for files in arranged), tuple(kept), tuple(checks))
 
     def _require_still_empty(self) -> None:

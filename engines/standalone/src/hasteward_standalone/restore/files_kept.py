@@ -6,10 +6,12 @@ import contextlib
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 
-from hasteward import EngineContext, KeptData, KeptKind, Place, Refused, RunFailed, require_listed
+from hasteward import EngineContext, KeptData, KeptKind, Place, Refused, RunFailed, Unproven, require_listed
 from hasteward_standalone.collect.files import PREFIX, WIPE, ask, change, require_readable, shown
 from hasteward_standalone.collect.search import search
+from hasteward_standalone.facts.traces import Folder
 from hasteward_standalone.restore.files_site import Site, store
+from hasteward_standalone.restore.files_swap import scope_of
 
 _SIZES = 'for d; do size=$(du -skx -- "$d" 2>/dev/null) || size=; echo "${size%%[!0-9]*}"; done'
 #: the mark goes first, so that no undo brings back what a kill leaves
@@ -19,10 +21,12 @@ wipe "$1"
 """
 
 
-def list_kept(context: EngineContext, where: Place, folders: Sequence[str]) -> tuple[KeptData, ...]:
+def list_kept(
+    context: EngineContext, where: Place, folders: Sequence[str], exclude: Sequence[str] = ()
+) -> tuple[KeptData, ...]:
     """Each has its full path as its name. Raises RunFailed if a directory cannot be read."""
     require_readable(context, where, folders)
-    listed = list(_listed(Site.read(context, where, folders)))
+    listed = list(_listed(context, Site.read(context, where, folders, exclude)))
     sizes = ask(context, where, _SIZES, *(data.name for data in listed)).splitlines() if listed else []
     return tuple(
         replace(data, size=int(size) * 1024 if size else None)
@@ -30,10 +34,25 @@ def list_kept(context: EngineContext, where: Place, folders: Sequence[str]) -> t
     )
 
 
-def _listed(site: Site, *, locked: bool = False) -> Iterator[KeptData]:
+def is_excluded(context: EngineContext, site: Site, path: str, folder: Folder) -> bool:
+    """Whether a kept folder in `path` has only files that the cluster excludes, and so is another's."""
+    if not site.exclude or folder.closed or site.traces[path].half:
+        return False
+    try:
+        scope = scope_of(context, site.where, f"{path}/{folder.name}")
+    except Unproven:  # a damaged folder must still be listed, so that it can be discarded
+        return False
+    if scope is None or not scope.paths:
+        return False
+    return all(site.excludes(f"{path}/{name}") for name in scope.paths)
+
+
+def _listed(context: EngineContext, site: Site, *, locked: bool = False) -> Iterator[KeptData]:
     for path, traces in site.traces.items():
         of = f"directory {path}"
         for folder in traces.kept:
+            if is_excluded(context, site, path, folder):
+                continue
             run = folder.run.removeprefix(folder.name) or traces.run_at(folder.job)
             yield KeptData(f"{path}/{folder.name}", of, run, folder.job)
         if locked or not traces.running:
@@ -44,7 +63,7 @@ def _listed(site: Site, *, locked: bool = False) -> Iterator[KeptData]:
 def discard(context: EngineContext, where: Place, folders: Sequence[str], chosen: Sequence[KeptData]) -> None:
     """Delete `chosen`. Nothing is deleted if one of them is still needed."""
     with Site.read(context, where, folders).locked(context) as (locked, site):
-        require_listed(chosen, list(_listed(site, locked=True)))
+        require_listed(chosen, list(_listed(locked, site, locked=True)))
         for data in chosen:
             path, _, name = data.name.rpartition("/")
             traces = site.traces[path]

@@ -27,6 +27,7 @@ from hasteward_standalone.collect.files import LOCK, OLD, RECORD, RECORD_FILE, c
 from hasteward_standalone.collect.mounts import Part, Parts, find_parts
 from hasteward_standalone.collect.search import search
 from hasteward_standalone.collect.traces import HELD, Overlap, lock_held, read_traces
+from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.facts.traces import Traces
 
 #: Arguments: "holds:" and the name of the file, then the directories. Answers each line with "held", "lost",
@@ -90,22 +91,27 @@ _STORE_ALL = STORE + 'while [ $# != 0 ]; do [ ! -w "$1" ] || store "$1" "$2" || 
 
 @dataclass(frozen=True, slots=True)
 class Site:
-    """Directories as they were read. `staying` has for each what hasteward needs in it."""
+    """Directories as they were read. `staying` has for each what hasteward needs in it, and `exclude` the
+    patterns of the files that are not the cluster's.
+    """
 
     where: Place
     folders: Mapping[str, Parts]
     staying: Mapping[str, Sequence[str]]
     overlap: Overlap
+    exclude: Sequence[str] = ()
 
     @classmethod
-    def read(cls, context: EngineContext, where: Place, folders: Sequence[str]) -> Site:
+    def read(
+        cls, context: EngineContext, where: Place, folders: Sequence[str], exclude: Sequence[str] = ()
+    ) -> Site:
         """Changes nothing."""
         found = {folder: search(context, where, folder) for folder in folders}
         staying = {folder: found[folder].staying for folder in folders}
         parts = {folder: find_parts(context, where, folder, staying[folder]) for folder in folders}
         paths = [part.path for folder in folders for part in parts[folder].parts]
         paths += [f"{folder}/{below}" for folder in folders for below in found[folder].nested]
-        return cls(where, parts, staying, read_traces(context, where, paths))
+        return cls(where, parts, staying, read_traces(context, where, paths), exclude)
 
     def reread(self, context: EngineContext) -> Site:
         """With the traces as they are now."""
@@ -118,8 +124,24 @@ class Site:
 
     @property
     def traces(self) -> dict[str, Traces]:
-        """Of each part."""
-        return {path: self.overlap.at[path] for path in self.parts}
+        """Of each part, except excluded volumes that were restored by themselves, for another cluster."""
+        traces = {}
+        for folder, parts in self.folders.items():
+            own_runs = self.overlap.at[folder].restores.after("")
+            for part in parts.parts:
+                of_part = self.overlap.at[part.path]
+                left = (*of_part.kept, *of_part.leftovers)
+                is_own = any(kept.run in own_runs or kept.undoes in own_runs for kept in left)
+                if is_own or not self.excludes(part.path):
+                    traces[part.path] = of_part
+        return traces
+
+    def excludes(self, path: str) -> bool:
+        """Whether the cluster leaves out the file or directory with this full path."""
+        for folder in self.folders:
+            if path.startswith(f"{folder}/"):
+                return Patterns.of(self.exclude, folder).matches(path.removeprefix(f"{folder}/"))
+        return False
 
     @property
     def records(self) -> dict[str, Restores]:
@@ -160,13 +182,13 @@ class Site:
             if isinstance(self.where, HostRef) and not self.where.scratch:
                 ours = sorted(self.parts)
                 context = stack.enter_context(_holding(context, self.where, ours))
-            now = Site.read(context, self.where, list(self.folders))
+            now = Site.read(context, self.where, list(self.folders), self.exclude)
             if now.folders != self.folders:
                 raise outdated(f"the mounts in {', '.join(self.folders)} have changed")
             now.overlap.require_free(ours)
             for path, traces in now.traces.items():
-                traces.restores.require_unchanged(self.traces[path].restores)
-                if traces.half != self.traces[path].half:
+                traces.restores.require_unchanged(self.overlap.at[path].restores)
+                if traces.half != self.overlap.at[path].half:
                     raise outdated(f"another run has moved files of {path}")
             if now.overlap.last != self.overlap.last:
                 raise outdated("a directory above or below was restored")

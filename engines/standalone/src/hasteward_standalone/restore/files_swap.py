@@ -371,6 +371,11 @@ def missing_from(context: EngineContext, where: Place, kept: str) -> int:
     return max(0, int(ask(context, where, _MISSING, kept)))
 
 
+def added_to(context: EngineContext, where: Place, kept: str) -> int:
+    """How many files the folder `kept` has gained since its swap. Files that are moved keep their times."""
+    return max(0, -int(ask(context, where, _MISSING, kept)))
+
+
 def check_rights(context: EngineContext, where: Place, parts: Sequence[Part]) -> list[str]:
     """Notes for the plan. Raises Refused if the moves would stop halfway for lack of rights."""
     notes = []

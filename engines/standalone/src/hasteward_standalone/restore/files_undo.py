@@ -26,6 +26,7 @@ from hasteward_standalone.collect.tar import find_tar
 from hasteward_standalone.facts.traces import NOT_KNOWN, Folder
 from hasteward_standalone.plan import Scope
 from hasteward_standalone.plan.undo import interrupted, last_of, put_back
+from hasteward_standalone.restore.files_kept import is_excluded
 from hasteward_standalone.restore.files_site import Site, store
 from hasteward_standalone.restore.files_swap import (
     Swap,
@@ -37,17 +38,24 @@ from hasteward_standalone.restore.files_swap import (
     swap_all,
     with_recovery,
 )
+from hasteward_standalone.restore.files_use import warn_of_holders
 
 
 def undo_restore(
-    context: EngineContext, cluster: ClusterRef, where: Place, run: str, *, folders: Sequence[str]
+    context: EngineContext,
+    cluster: ClusterRef,
+    where: Place,
+    run: str,
+    *,
+    folders: Sequence[str],
+    exclude: Sequence[str] = (),
 ) -> PutBack:
     """Undo the restore of `run`. Without one: the interrupted restore, else the last one.
 
     An interrupted undo is finished, not undone.
     """
     require_readable(context, where, folders)
-    planned = Site.read(context, where, folders)
+    planned = Site.read(context, where, folders, exclude)
     planned.overlap.require_free()
     half = interrupted(planned.traces.values())
     loading = [folder.run for traces in planned.traces.values() for folder in traces.leftovers]
@@ -57,6 +65,12 @@ def undo_restore(
     if not wanted:
         return PutBack()
     chosen = _kept_by(planned, wanted)
+    if chosen and all(is_excluded(context, planned, path, folder) for path, folder in chosen.items()):
+        raise Refused(
+            f"run {wanted} has replaced only files that {cluster} excludes",
+            hint="name the cluster that has these files",
+            code="undo.other_cluster",
+        )
     if chosen or wanted != half:
         _check(planned, wanted, chosen)
     missing = _missing(context, planned, wanted)
@@ -77,6 +91,7 @@ def undo_restore(
         end_orphans(locked, where)
         recovered = recover(locked, where, site.traces)
         result = _swap_back(locked, site.reread(locked) if recovered else site, wanted, old, missing)
+    warn_of_holders(context, where, result.kept)
     return replace(result, undone=(*recovered, *result.undone))
 
 

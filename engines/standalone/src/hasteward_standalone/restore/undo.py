@@ -24,11 +24,12 @@ from hasteward_standalone.resources import DbType
 
 
 class Keeper(NamedTuple):
-    """The three hooks, for one server or its directories."""
+    """The hooks, for one server or its directories."""
 
     list_kept: Callable[[], tuple[KeptData, ...]]
     discard: Callable[[tuple[KeptData, ...]], None]
     put_back: Callable[[str], PutBack]
+    in_use: Callable[[tuple[KeptData, ...]], dict[str, str]]
 
 
 def all_kept(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
@@ -66,25 +67,34 @@ def keeper_of(context: EngineContext, cluster: ClusterRef) -> Keeper:
     where = place(context, cluster, wanted)
     match wanted.db_type:
         case DbType.FILES:
-            from hasteward_standalone.restore import files_kept, files_undo
+            from hasteward_standalone.restore import files_kept, files_undo, files_use
 
             folders = tuple(wanted.targets.values())
             return Keeper(
-                partial(files_kept.list_kept, context, where, folders),
+                partial(files_kept.list_kept, context, where, folders, wanted.exclude_path),
                 partial(files_kept.discard, context, where, folders),
-                partial(files_undo.undo_restore, context, cluster, where, folders=folders),
+                partial(
+                    files_undo.undo_restore,
+                    context,
+                    cluster,
+                    where,
+                    folders=folders,
+                    exclude=wanted.exclude_path,
+                ),
+                partial(files_use.in_use, context, where),
             )
         case DbType.MONGO:
-            from hasteward_standalone.restore.mongo import kept, undo
+            from hasteward_standalone.restore.mongo import kept, kept_use, undo
 
             client = mongo_client(context, cluster, wanted, where)
             return Keeper(
                 partial(kept.list_kept, context, client),
                 partial(kept.discard, context, client),
                 partial(undo.undo_restore, context, cluster, client),
+                partial(kept_use.in_use, context, client),
             )
         case DbType.POSTGRES:
-            from hasteward_sql.postgresql.restore.kept import discard, list_kept
+            from hasteward_sql.postgresql.restore.kept import discard, in_use, list_kept
             from hasteward_sql.postgresql.restore.undo import undo_restore
             from hasteward_standalone.restore.postgres import destination_of
 
@@ -93,13 +103,16 @@ def keeper_of(context: EngineContext, cluster: ClusterRef) -> Keeper:
                 partial(list_kept, context, target),
                 partial(discard, context, target),
                 partial(undo_restore, context, target, notes_for=lambda _names: []),
+                partial(in_use, context, target),
             )
         case DbType.MYSQL | DbType.MARIADB:
             from hasteward_sql import mysql
+            from hasteward_sql.mysql.kept_use import in_use as schemas_in_use
 
             server = mysql_server(context, cluster, wanted, where)
             return Keeper(
                 partial(mysql.list_kept, context, server),
                 partial(mysql.discard, context, server),
                 partial(mysql.undo_restore, context, cluster, server),
+                partial(schemas_in_use, context, server),
             )

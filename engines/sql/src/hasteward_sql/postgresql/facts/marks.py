@@ -9,7 +9,8 @@ writes that mark in the same transaction as the rename. JSON::
     {"role": "kept", "run", "job", "undo": replaced by an undo, "keep": false if it shall be dropped,
      "database": its former name, "oid": of the database that has this name now (null: none),
      "template": whether it was one, "kept": [all databases that this swap keeps, ...],
-     "free": {NAME: oid of a restored database that replaced none, ...}}
+     "free": {NAME: oid of a restored database that replaced none, ...},
+     "writes", "columns", "started": added after the swap, see `restore.kept_writes`}
 
 What belongs to no kept database is in the same setting for template0, which no dump reads and no restore
 replaces (`Record`)::

@@ -47,6 +47,7 @@ from hasteward_sql.postgresql.restore.gates import (
 )
 from hasteward_sql.postgresql.restore.history import restores_of, with_free_job
 from hasteward_sql.postgresql.restore.in_place import fill
+from hasteward_sql.postgresql.restore.kept_writes import record_writes
 from hasteward_sql.postgresql.restore.load import Loader
 from hasteward_sql.postgresql.restore.owner import owned_only, within_rights
 from hasteward_sql.postgresql.restore.plan import Live, Replacement, RestoreFacts, fill_plan, restore_plan
@@ -115,6 +116,7 @@ def restore(
             outcome = replace(outcome, switched_off=(*outcome.switched_off, *idle))
             if not target.keep_old:
                 outcome = replace(outcome, kept=drop_replaced(held, target.items))
+            record_writes(held, outcome.kept)
     caught_up = standbys_caught_up(context, destination.login)
     return replace(outcome, checks=(*outcome.checks, *filter(None, [caught_up])))
 

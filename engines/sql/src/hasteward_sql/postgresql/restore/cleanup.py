@@ -17,6 +17,7 @@ from hasteward_sql.postgresql.facts.marks import AddedTable, load_mark, read_mar
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.names import NEW_PREFIX
 from hasteward_sql.postgresql.restore.exclusive import Exclusive
+from hasteward_sql.postgresql.restore.kept_writes import database_was_written
 from hasteward_sql.postgresql.restore.role import LoadRole, drop_role
 from hasteward_sql.postgresql.restore.sql import set_aside
 from hasteward_sql.postgresql.restore.survey import leftovers, load_roles, survey
@@ -59,6 +60,10 @@ def drop_leftovers(held: Exclusive, planned: Collection[str], *, phase: str = "r
         **{name: partial(held.script, drop_role(name), f"dropping role {name}") for name in left.roles},
     }
     for name, drop in drops.items():
+        if name in left.unwanted and _may_have_new_rows(held, name):
+            text = f"{name} stays: it may have been written to after it was set aside"
+            held.context.reporter.emit(Warned("restore.left", text))
+            continue
         try:
             drop()
         except RunFailed as error:
@@ -69,6 +74,15 @@ def drop_leftovers(held: Exclusive, planned: Collection[str], *, phase: str = "r
             dropped.append(name)
             held.context.reporter.emit(StepDone(phase, f"dropped {name}, left by an interrupted run"))
     return dropped
+
+
+def _may_have_new_rows(held: Exclusive, name: str) -> bool:
+    """``--no-keep-old`` has given up a database as it was then, not what was written to it since."""
+    database = held.found.databases[name]
+    try:
+        return database.connectable and database_was_written(held.context, held.destination.login, database)
+    except RunFailed:
+        return True
 
 
 def drop_ours(held: Exclusive, name: str) -> None:

@@ -6,12 +6,13 @@ import re
 from collections.abc import Callable, Iterator, Sequence
 from functools import partial
 
-from hasteward import EngineContext, KeptData, KeptKind, Refused, require_listed
+from hasteward import EngineContext, KeptData, KeptKind, Refused, RunFailed, Warned, require_listed
 from hasteward_sql.postgresql.facts.marks import read_kept, read_mark
 from hasteward_sql.postgresql.names import OLD_PREFIX
 from hasteward_sql.postgresql.restore.cleanup import drop_load_roles, drop_loading_table, drop_ours
 from hasteward_sql.postgresql.restore.exclusive import Exclusive, exclusive
 from hasteward_sql.postgresql.restore.history import restores_of
+from hasteward_sql.postgresql.restore.kept_writes import database_was_written, table_was_written
 from hasteward_sql.postgresql.restore.survey import leftovers, survey
 from hasteward_sql.postgresql.restore.table_undo import LiveTable, added_tables
 from hasteward_sql.postgresql.restore.target import Destination, Survey, loading_schema
@@ -24,6 +25,28 @@ _Discard = Callable[[Exclusive], None]
 def list_kept(context: EngineContext, destination: Destination) -> tuple[KeptData, ...]:
     """What our login may remove of the cluster's kept data. Changes nothing."""
     return tuple(data for data, _ in _kept(context, destination, survey(context, destination.login)))
+
+
+def in_use(context: EngineContext, destination: Destination, chosen: Sequence[KeptData]) -> dict[str, str]:
+    """Return the kept data that was written to, by name. A session makes `discard` refuse, even if forced."""
+    login = destination.login
+    found = survey(context, login)
+    tables = {str(table): table for table in added_tables(context, login, found).values()}
+    used = {}
+    for data in chosen:
+        database, table = found.databases.get(data.name), tables.get(data.name)
+        written = False
+        try:
+            if table:
+                written = table_was_written(context, login, table.database, int(table.added.oid))
+            elif database and database.connectable and not (database.sessions or database.strangers):
+                written = database_was_written(context, login, database)
+        except RunFailed as error:
+            text = f"cannot tell whether {data.name} was written to: {error.message}"
+            context.reporter.emit(Warned("discard.unchecked", text))
+        if written:
+            used[data.name] = "it was written to after it was set aside"
+    return used
 
 
 def discard(context: EngineContext, destination: Destination, chosen: Sequence[KeptData]) -> None:

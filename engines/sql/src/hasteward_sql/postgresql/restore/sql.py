@@ -160,7 +160,7 @@ def properties(item: Item, login: Login) -> str:
     return "\n".join([*lines, *_settings(item), "COMMIT;", ""])
 
 
-def _mark(login: Login, superuser: str, database: str, mark: str | None) -> str:
+def store_mark(login: Login, superuser: str, database: str, mark: str | None) -> str:
     """The statement that writes the mark of a database, or removes it."""
     role, setting = (superuser, KEPT) if login.superuser else (login.user, KEPT_BY_OWNER)
     change = f"RESET {setting}" if mark is None else f"SET {setting} TO {literal(mark)}"
@@ -169,7 +169,7 @@ def _mark(login: Login, superuser: str, database: str, mark: str | None) -> str:
 
 def store_record(login: Login, superuser: str, record: Record) -> str:
     """The statement that stores the record of restores."""
-    return _mark(login, superuser, RECORD_IN, record.mark)
+    return store_mark(login, superuser, RECORD_IN, record.mark)
 
 
 def swap(exchanges: Sequence[Exchange], swap_context: SwapContext, noted: Swap) -> str:
@@ -177,7 +177,7 @@ def swap(exchanges: Sequence[Exchange], swap_context: SwapContext, noted: Swap) 
 
     The last statement is the COMMIT, so a stream that is cut changes nothing.
     """
-    lines, mark = ["BEGIN;"], partial(_mark, swap_context.destination.login, swap_context.superuser)
+    lines, mark = ["BEGIN;"], partial(store_mark, swap_context.destination.login, swap_context.superuser)
     # what can fail comes before the first session is ended, which no rollback takes back
     lines += [check for exchange in exchanges for check in _checks(exchange)]
     lines += [mark(RECORD_IN, swap_context.record.mark), *swap_context.more]

@@ -41,7 +41,8 @@ SELECT json_build_object(
     'template', d.datistemplate, 'connectable', d.datallowconn AND d.datconnlimit <> -2
        AND has_database_privilege(d.oid, 'CONNECT'),
     'sessions', (SELECT count(*) FROM pg_stat_activity a WHERE a.datid = d.oid
-       AND a.backend_type = 'client backend' AND a.pid <> pg_backend_pid()),
+       AND a.backend_type = 'client backend' AND a.pid <> pg_backend_pid()
+       AND a.application_name <> current_setting('application_name')),
     'applications', (SELECT coalesce(json_agg(DISTINCT a.application_name), '[]') FROM pg_stat_activity a
        WHERE a.datid = d.oid AND a.application_name <> '' AND a.backend_type = 'client backend'
        AND a.pid <> pg_backend_pid()),

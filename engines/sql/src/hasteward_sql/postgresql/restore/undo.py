@@ -29,6 +29,7 @@ from hasteward_sql.postgresql.restore.cleanup import drop_leftovers
 from hasteward_sql.postgresql.restore.exclusive import exclusive
 from hasteward_sql.postgresql.restore.gates import check_bound, check_commits
 from hasteward_sql.postgresql.restore.history import restores_of, swaps_of, with_free_job
+from hasteward_sql.postgresql.restore.kept_writes import record_writes
 from hasteward_sql.postgresql.restore.plan import activity_notes, leftover_steps, replica_steps
 from hasteward_sql.postgresql.restore.sql import swap_record
 from hasteward_sql.postgresql.restore.survey import leftovers, survey
@@ -102,14 +103,14 @@ def undo_restore(
         with swap_session(context, swap_context, renamed):
             destination.check_unchanged(context)
             swap_all(held.context, swap_context, exchanges, noted)
+        record_writes(held, noted.kept)
     if timescale.NAME in found.extensions:
         returned = [exchange.name for exchange in exchanges if exchange.incoming]
         timescale.resume(context, held.destination.login, returned)
     undone = tuple(_undone(exchange) for exchange in exchanges)
     context.reporter.emit(StepDone("undo", f"in one transaction: {'; '.join(undone)}"))
     standbys_caught_up(context, destination.login)
-    stayed = tuple(exchange.old_name for exchange in exchanges if exchange.outgoing is not None)
-    return PutBack(chosen_run, undone, stayed)
+    return PutBack(chosen_run, undone, noted.kept)
 
 
 def _runs(found: Survey, left: Leftovers) -> set[str]:

@@ -23,7 +23,7 @@ NEW: Final = "hasteward_new_"
 OLD: Final = "hasteward_old_"
 OURS: Final = re.compile(rf"(?P<prefix>{NEW}|{OLD})(?P<job>\d{{8}}T\d{{6}}Z)_")
 #: the fields of a record that are stored beside its JSON
-_LATER_FIELDS = ("copies", "cluster", "claimed")
+_LATER_FIELDS = ("copies", "cluster", "claimed", "digests")
 
 
 class Phase(StrEnum):
@@ -44,7 +44,8 @@ class Record:
     loaded under their own names; of an abandoned run, those that it has not left incomplete.
 
     A run that `copies` cannot rename: its `outgoing` are the copies that it keeps. `home` is the database of
-    its journal. `cluster` and `claimed` are as in `RunSubject`.
+    its journal. `cluster` and `claimed` are as in `RunSubject`. `digests` are those of the kept collections
+    right after the swap, by UUID.
     """
 
     run: str
@@ -61,6 +62,7 @@ class Record:
     home: str = JOURNAL.database
     cluster: str = ""
     claimed: bool = False
+    digests: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def subject(self) -> RunSubject | None:

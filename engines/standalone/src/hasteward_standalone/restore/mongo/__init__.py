@@ -43,6 +43,7 @@ from hasteward_standalone.collect.mongo.journal import (
 from hasteward_standalone.collect.mongo.oplog import Renamer
 from hasteward_standalone.collect.mongo.rights import Rights
 from hasteward_standalone.collect.mongo.selection import saved_databases
+from hasteward_standalone.restore.mongo.kept_use import record_digests
 from hasteward_standalone.restore.mongo.limits import Scope, scope_of
 from hasteward_standalone.restore.mongo.session import Session, exclusive, read_idle
 from hasteward_standalone.restore.mongo.staging import Staging
@@ -125,7 +126,9 @@ def restore(
         )
         before = session.state
         record = swap(session, goal)
-        if not options.keep_old:
+        if options.keep_old:
+            record_digests(session, record.run)
+        else:
             record = _drop_replaced(session, state, before, record)
     checks = (f"the archive verified by digest in {client.place}",)
     return RestoreOutcome(tuple(record.databases), kept_names(record), checks)

@@ -16,6 +16,7 @@ from hasteward_standalone.collect.mongo.journal import (
     require_none,
 )
 from hasteward_standalone.collect.mongo.rights import Rights
+from hasteward_standalone.restore.mongo.kept_use import record_digests
 from hasteward_standalone.restore.mongo.session import exclusive, read_idle
 from hasteward_standalone.restore.mongo.swap import (
     bystanders,
@@ -65,6 +66,7 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, client: Client, ru
             raise outdated("collections were dropped or created")
         goal = swap(session, goal)
         session.clean_up()
+        record_digests(session, goal.run)
     how = "was swapped back" if exceptions else "is as before the restore"
     done = (*(f"database {name} {how}" for name in goal.databases), *exceptions)
     return PutBack(goal.undoes, done, kept_names(goal))

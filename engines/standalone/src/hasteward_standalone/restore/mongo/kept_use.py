@@ -1,0 +1,96 @@
+"""Tells whether a kept collection was written to after it was set aside.
+
+The tools can tell that only by reading it. So the journal gets a digest of the collections that can be read
+in a few seconds.
+"""
+
+from __future__ import annotations
+
+import contextlib
+import zlib
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+from hasteward import EngineContext, HastewardError, KeptData
+from hasteward_standalone.collect.mongo.archive import Collection, Documents, Piece
+from hasteward_standalone.collect.mongo.client import Client
+from hasteward_standalone.collect.mongo.journal import read_state
+from hasteward_standalone.restore.mongo.session import Session
+
+_RECORD_SECONDS = 5
+_MOST_BYTES = 32 * 2**20
+
+
+class _TooLarge(Exception):
+    """The collection has more than `_MOST_BYTES`."""
+
+
+@dataclass(slots=True)
+class _Digest:
+    """The `checksum` is a sum, because the members of a replica set may order documents differently."""
+
+    documents: int = 0
+    size: int = 0
+    checksum: int = 0
+
+    def add(self, piece: Piece) -> None:
+        if isinstance(piece, Documents):
+            for document in piece.each:
+                self.documents += 1
+                self.size += len(document)
+                self.checksum += zlib.crc32(document)
+        if self.size > _MOST_BYTES:
+            raise _TooLarge
+
+    def __str__(self) -> str:
+        return f"{self.documents} {self.checksum}"
+
+
+def record_digests(session: Session, run: str) -> None:
+    """Add the digests to the record of a swap. The swap is done, so a failure only leaves them out."""
+    context = session.context
+    deadline = context.clock.monotonic() + _RECORD_SECONDS
+    record = next(record for record in session.state.runs if record.run == run)
+    digests = {}
+    with contextlib.suppress(HastewardError):
+        for collection in session.state.listing.collections:
+            if collection.uuid in record.outgoing and context.clock.monotonic() < deadline:
+                with contextlib.suppress(_TooLarge):
+                    digests[collection.uuid] = str(_read_digest(context, session.client, collection))
+        if digests:
+            session.write(replace(record, digests=digests))
+
+
+def in_use(context: EngineContext, client: Client, chosen: Sequence[KeptData]) -> dict[str, str]:
+    """Return the kept collections that were written to, by name."""
+    state = read_state(context, client)
+    digests = {record.run: record.digests for record in state.runs}
+    collections = {str(collection.name): collection for collection in state.listing.collections}
+    used = {}
+    for data in chosen:
+        collection = collections.get(data.name)
+        if collection is None:
+            continue  # `discard` refuses
+        recorded = digests.get(data.run, {}).get(collection.uuid)
+        if recorded and _was_written(context, client, collection, recorded):
+            used[data.name] = "it was written to after it was set aside"
+    return used
+
+
+def _was_written(context: EngineContext, client: Client, collection: Collection, recorded: str) -> bool:
+    try:
+        digest = _read_digest(context, client, collection)
+    except _TooLarge:
+        return True
+    # the server goes on deleting the documents that expire
+    definitions = (collection.options, *collection.metadata.get("indexes", ()))
+    expires = any("expireAfterSeconds" in definition for definition in definitions)
+    if expires and digest.documents < int(recorded.partition(" ")[0]):
+        return False
+    return str(digest) != recorded
+
+
+def _read_digest(context: EngineContext, client: Client, collection: Collection) -> _Digest:
+    digest = _Digest()
+    client.dump_collection(context, digest.add, collection.name)
+    return digest
