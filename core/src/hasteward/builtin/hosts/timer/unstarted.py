@@ -60,7 +60,7 @@ def _has_backup_of_job(
 
 def _has_own_scheduler(inputs: Inputs) -> bool:
     """Whether the user has written a cron line or a unit, whose first time may be still to come."""
-    texts = []
+    texts: list[str] = []
     with suppress(HastewardError):
         texts += map(os.fsdecode, Crontab(inputs.environment()).lines())
     for pattern in _SCHEDULER_FILES:
