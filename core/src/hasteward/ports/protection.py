@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 from hasteward.domain.check import Check
 
@@ -18,3 +18,11 @@ class StoreProtection(Protocol):
         """After a prune, lock the remaining files as if they were new, and return their number: a new
         snapshot also needs old files. After a `HastewardError`, the prune ends with exit status 5.
         """
+
+
+@runtime_checkable
+class AppendOnlyStore(Protocol):
+    """A `StoreProtection` that can tell beforehand whether a prune would be denied."""
+
+    def is_append_only(self) -> bool:
+        """Whether the credentials may not remove files. MUST NOT change a file of the repository."""

@@ -27,6 +27,7 @@ from stores import Minio, minio_server, needs
 from hasteward.adapters.stores.credentials import Role, WebIdentity
 from hasteward.app.front import PasswordText, RepositoryRequest
 from hasteward.app.summary import parse
+from hasteward.builtin.hosts.first_config.file import text_of
 from hasteward.builtin.s3.bucket import Bucket, ObjectLock
 from hasteward.builtin.s3.client import credentials_from
 from hasteward.builtin.s3.immutable import protection
@@ -314,6 +315,25 @@ def test_doctor_finds_the_backups_protected(repository: Repository) -> None:
     asked = RepositoryRequest(repository.location, PasswordText(""), repository.store.accounts["backup"])
 
     assert [good for good, _, _ in protection(asked, datetime.now(UTC))] == [True, True, True]
+
+
+def test_doctor_warns_of_a_bucket_without_locks(store: Store, tmp_path: Path) -> None:
+    location = Repository(store, tmp_path, "plain").location
+    asked = RepositoryRequest(location, PasswordText(""), store.accounts["administrator"])
+
+    assert [good for good, _, _ in protection(asked, datetime.now(UTC))] == [False]
+
+
+@pytest.mark.parametrize(("account", "prunes"), [("backup", False), ("administrator", True)])
+def test_a_first_configuration_prunes_only_if_its_account_may(
+    repository: Repository, account: str, prunes: bool
+) -> None:
+    repository.use(account)
+    names = repository.names()
+
+    assert Bucket(repository.location, repository.credentials).may_hide_files() is prunes
+    assert ("[jobs.prune]" in text_of({}, "", [], append_only=not prunes)) is prunes
+    assert repository.names() == names
 
 
 @pytest.mark.parametrize(

@@ -114,6 +114,17 @@ class Bucket:
             return False
         return True
 
+    def may_hide_files(self) -> bool:
+        """Whether these credentials can delete as a prune does. Tested with a file that does not exist."""
+        try:
+            with self._translate_errors("asking what may be removed from"):
+                self._client.delete_object(
+                    Bucket=self.name, Key=f"{self.prefix}probe-{secrets.token_hex(16)}"
+                )
+        except PermissionDenied:
+            return False
+        return True
+
     def versions(self, start: str = "") -> Iterator[FileVersion]:
         """Every version of every file, and the delete markers; only of the names that begin with `start`."""
         with self._translate_errors("listing the versions in"):

@@ -32,6 +32,12 @@ class ObjectLocks:
         for is_good, text, hint in protection(self.request, self.run.clock.now()):
             yield Check("protection", text, Verdict.OK if is_good else Verdict.WARNING, hint)
 
+    def is_append_only(self) -> bool:
+        """Implements `AppendOnlyStore`."""
+        return not Bucket(
+            self.request.location, self.request.credentials, self.request.files
+        ).may_hide_files()
+
     def renew(self) -> int:
         """Extend the locks by the bucket's default retention."""
         bucket = Bucket(self.request.location, self.request.credentials, self.request.files)
@@ -54,9 +60,9 @@ def protection(request: RepositoryRequest, now: datetime) -> Iterator[tuple[bool
         lock = bucket.lock()
         if lock is None:
             yield (
-                True,
+                False,
                 f"bucket {bucket.name} locks no files: anybody who may delete them can destroy all backups",
-                "",
+                "use a bucket with object lock, or keep a copy that these credentials cannot reach",
             )
             return
         yield True, f"new files are locked for {counted(lock.days, 'day')} ({lock.mode})", ""

@@ -32,13 +32,16 @@ default_schedule = "30 4 * * *"
 [jobs.backup]
 
 # Restores each backup into a scratch server below TMPDIR, and compares.
-[jobs.verify]
-
+[jobs.verify]"""
+_PRUNE = """
 [jobs.prune]
 keep_daily = 14
 keep_weekly = 8
-keep_monthly = 12
-
+keep_monthly = 12"""
+_NO_PRUNE = """
+# No job prunes, because these credentials may not remove files. Run `hasteward prune` every week on another
+# machine, with the administrator's credentials: it removes old backups, and extends object locks."""
+_CHECK = """
 # Reads a part of the repository each night, and all of it within a month.
 [jobs.check]"""
 
@@ -55,12 +58,15 @@ def text_of(
     mail: str,
     clusters: Sequence[tuple[ClusterRequest, str]],
     containers: str = "",
+    *,
+    append_only: bool = False,
 ) -> str:
     """The file, with the repository's `values` and a table for each cluster, below its comment."""
     lines = ["# Keep a copy of the password elsewhere: without it, no backup can be read."]
     lines += assignments(values)
     lines += [_CONTAINERS, *assignments({"containers": containers})] if containers else []
     lines += [_MAIL, *assignments({"notify": (mail,)} if mail else {}), _SCHEDULE]
+    lines += [_NO_PRUNE if append_only else _PRUNE, _CHECK]
     for request, comment in clusters:
         cluster, via = request.cluster, shlex.join(request.via.prefix if request.via else ())
         # the namespace is written down, so that a new name of the host does not begin a new series

@@ -28,11 +28,19 @@ from hasteward.builtin.hosts.first_config.survey import survey
 from hasteward.config import password
 from hasteward.domain.check import Verdict
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import ExitCode, InvalidInput, Refused, RepositoryMissing, WrongPassword
+from hasteward.domain.errors import (
+    ExitCode,
+    HastewardError,
+    InvalidInput,
+    Refused,
+    RepositoryMissing,
+    WrongPassword,
+)
 from hasteward.domain.option import Value
 from hasteward.domain.prefix import host_name
 from hasteward.domain.saved import without_passwords
 from hasteward.ports.host import HostRef
+from hasteward.ports.protection import AppendOnlyStore
 from hasteward.ports.request import ClusterRequest, PasswordText, RepositoryRequest
 
 if TYPE_CHECKING:
@@ -73,6 +81,8 @@ class FirstConfigData(Result):
     hosts: tuple[HostData, ...] = ()
     recovery: RecoveryData | None = None
     plan: PlanData | None = None
+    #: the credentials may not remove files, so the file has no job that prunes
+    append_only: bool = False
 
     @property
     def status(self) -> ExitCode:
@@ -199,7 +209,8 @@ class FirstConfigRequest:
                 hint="\n".join(["start the database server, or give --directory", *offers(hosts)]),
                 code="config.nothing_found",
             )
-        text = text_of(self.values, self.mail, found, program)
+        append_only = self._is_append_only(run)
+        text = text_of(self.values, self.mail, found, program, append_only=append_only)
         clusters = tuple(
             ConfiguredCluster(request.cluster.name, about, *_problem(run, request))
             for request, about in found
@@ -212,7 +223,9 @@ class FirstConfigRequest:
         shown = without_passwords(self.repository.location)
         return FirstConfigData(
             str(self.file),
-            text_of({**self.values, "backups_path": shown}, self.mail, found, program),
+            text_of(
+                {**self.values, "backups_path": shown}, self.mail, found, program, append_only=append_only
+            ),
             shown,
             missing,
             self._password_file,
@@ -222,7 +235,19 @@ class FirstConfigRequest:
             tuple(one.name for one in containers if one.table),
             tuple(one.name for one in containers if one.state == "unlabelled"),
             tuple(hosts),
+            append_only=append_only,
         )
+
+    def _is_append_only(self, run: Execution) -> bool:
+        """Whether a prune job would fail every night. In doubt there is one, so that its failure is told."""
+        if run.dry_run:
+            return False  # asking can leave a delete marker in a bucket
+        try:
+            stores = run.plugins.collect("store_protection", run=run, request=self.repository)
+            return any(store.is_append_only() for store in stores if isinstance(store, AppendOnlyStore))
+        except HastewardError as error:
+            run.recorder.detail(f"it is not known whether these credentials may prune: {error.message}")
+            return False
 
     def _survey(self, run: Execution) -> list[tuple[ClusterRequest, str]]:
         """What the engines find, each with its description."""

@@ -74,6 +74,13 @@ def _first(data: FirstConfigData, paint: Paint) -> Iterable[str]:
         return
     where = f" in {data.password_file}" if data.password_file else ""
     yield paint.bold(f"Keep the password{where} somewhere else too: without it, no backup can be read.")
+    yield from _next_steps(data, paint)
+
+
+def _next_steps(data: FirstConfigData, paint: Paint) -> Iterable[str]:
+    if data.append_only:
+        yield f"{paint.warn('No job prunes')}: these credentials may not remove files."
+        yield "  hint: prune every week with the administrator's credentials; that also extends object locks"
     if data.status:
         yield "next: hasteward doctor"
     if data.containers or data.unlabelled:
