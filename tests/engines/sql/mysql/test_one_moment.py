@@ -286,8 +286,12 @@ def test_a_replica_that_is_delayed_and_stopped_has_a_gap_for_each(site: Site) ->
     site.server.sql(f"CHANGE {source} TO {prefix}_HOST = '127.0.0.1', {prefix}_DELAY = 7200")
     try:
         assert list(site.steward.gaps()) == [("dump.stale", "delay"), ("dump.stale", "pause")]
+        site.server.sql(standalone_kit.BACKUP_USER)
+        (site.folder / "of-keeper").write_text("x")
+        keeper = {"db_user": "keeper", "secret_file": str(site.folder / "of-keeper")}
+        assert list(site.steward.gaps(databases=("b",), **keeper)) == [("dump.stale", "pause")]
     finally:
-        site.server.sql("RESET REPLICA ALL")
+        site.server.sql("RESET REPLICA ALL; DROP USER IF EXISTS keeper@localhost")
 
 
 def test_history_is_not_given_up_for_the_one_moment(site: Site) -> None:

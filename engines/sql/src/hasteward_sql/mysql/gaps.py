@@ -14,6 +14,26 @@ from hasteward_sql.mysql.selection import matching
 
 #: MySQL says REPLICA and SOURCE since this version
 _RENAMED = (8, 0, 22)
+#: Needs no privilege. Slave_running and the heartbeat are those of the connection without a name; it has a
+#: heartbeat once it is configured. Slaves_running counts the SQL threads of named connections too.
+_MARIADB_STATE = """
+SELECT CASE WHEN running = 'ON' THEN 'running'
+            WHEN heartbeat > 0 THEN 'stopped'
+            WHEN threads > 0 THEN 'running'
+            WHEN @@gtid_slave_pos <> '' AND CONCAT(@@read_only) NOT IN ('0', 'OFF') THEN 'stopped'
+            ELSE 'none' END AS state
+FROM (SELECT MAX(IF(VARIABLE_NAME = 'SLAVE_RUNNING', VARIABLE_VALUE, NULL)) AS running,
+             MAX(IF(VARIABLE_NAME = 'SLAVE_HEARTBEAT_PERIOD', VARIABLE_VALUE, NULL)) AS heartbeat,
+             MAX(IF(VARIABLE_NAME = 'SLAVES_RUNNING', VARIABLE_VALUE, NULL)) AS threads
+      FROM information_schema.GLOBAL_STATUS) AS status
+"""
+#: Needs SELECT. In a healthy group, the channel for recovery is off.
+_MYSQL_STATE = """
+SELECT IF(receiver.SERVICE_STATE = 'ON' AND applier.SERVICE_STATE = 'ON', 'running', 'stopped') AS state
+FROM performance_schema.replication_connection_status AS receiver
+JOIN performance_schema.replication_applier_status AS applier USING (CHANNEL_NAME)
+WHERE CHANNEL_NAME <> 'group_replication_recovery'
+"""
 
 
 def table_gaps(server: Server, saved: Saved, patterns: Sequence[str]) -> Iterator[Gap]:
@@ -42,21 +62,45 @@ def report_staleness(context: EngineContext, server: Server) -> None:
     """Emit a gap if the server is a replica that does not follow its source."""
     mariadb = server.flavour is Flavour.MARIADB
     replicas = "ALL SLAVES" if mariadb else "REPLICA" if server.release >= _RENAMED else "SLAVE"
-    # with the names of the columns: their order differs between versions
+    channels = _rows(context, server, f"SHOW {replicas} STATUS")
+    if channels is None:
+        _report_without_privilege(context, server)
+        return
+    for channel in channels:
+        renamed = {
+            name.replace("Replica_", "Slave_").replace("Source", "Master"): value
+            for name, value in channel.items()
+        }
+        for gap in staleness(renamed):
+            context.reporter.emit(gap)
+
+
+def _report_without_privilege(context: EngineContext, server: Server) -> None:
+    """A login that may only dump can see that replication has stopped, but not why, nor its lag."""
+    mariadb = server.flavour is Flavour.MARIADB
+    needs = f"{server.user} needs {'SLAVE MONITOR' if mariadb else 'REPLICATION CLIENT'}"
+    rows = _rows(context, server, _MARIADB_STATE if mariadb else _MYSQL_STATE)
+    states = {row["state"] for row in rows or ()}
+    if "stopped" in states:
+        remedy = f"see SHOW REPLICA STATUS; to tell a promoted replica from a broken one, {needs}"
+        context.reporter.emit(stale("pause", "replication is stopped, or has lost its source", remedy))
+    elif "running" in states:
+        text = f"the server is a replica; to see how far behind it is, {needs}"
+        context.reporter.emit(Warned("dump.lag_unknown", text))
+    elif _rows(context, server, "SELECT 1 FROM DUAL WHERE CONCAT(@@read_only) NOT IN ('0', 'OFF')"):
+        text = f"the server is read-only; to see whether it is a stale replica, {needs}"
+        context.reporter.emit(Warned("dump.lag_unknown", text))
+
+
+def _rows(context: EngineContext, server: Server, sql: str) -> list[dict[str, str]] | None:
+    """The rows by column name, because the order differs between versions. None if the query fails."""
     options = [*server.asking(), "--batch", "--column-names"]
-    sql = f"SELECT @@read_only; SHOW {replicas} STATUS"
     argv = server.words(server.client, [*options, "-e", sql], password_file="/dev/stdin")  # noqa: S106 - a path
     answer = capture(context, server.place, argv, feed=server.feed)
-    lines = answer.stdout.decode(errors="replace").split("\n")[:-1]
-    if answer.exit_status == 0:
-        for line in lines[3:]:
-            names = lines[2].replace("Replica_", "Slave_").replace("Source", "Master").split("\t")
-            for gap in staleness(dict(zip(names, line.split("\t"), strict=True))):
-                context.reporter.emit(gap)
-    elif lines[1:2] not in ([], ["0"], ["OFF"]):
-        right = "SLAVE MONITOR" if mariadb else "REPLICATION CLIENT"
-        text = f"the server is read-only; to see whether it is a stale replica, {server.user} needs {right}"
-        context.reporter.emit(Warned("dump.lag_unknown", text))
+    if answer.exit_status != 0:
+        return None
+    lines = [line.split("\t") for line in answer.stdout.decode(errors="replace").split("\n")[:-1]]
+    return [dict(zip(lines[0], values, strict=True)) for values in lines[1:]]
 
 
 def staleness(channel: Mapping[str, str]) -> Iterator[Gap]:
