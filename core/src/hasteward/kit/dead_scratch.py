@@ -11,6 +11,7 @@ import fcntl
 import os
 import re
 from collections.abc import Iterator
+from itertools import chain
 from pathlib import Path
 
 from hasteward.domain.errors import HastewardError
@@ -44,7 +45,10 @@ def in_use(folder: Path) -> Iterator[None]:
 def remove_dead(context: EngineContext, parent: Path | None = None) -> None:
     """Remove this user's dead folders in `parent` or else TMPDIR, with their servers. In doubt one stays."""
     owners = {os.getuid()} if os.getuid() else {0, NOBODY}
-    for folder in (parent or _tmpdir(os.environ.get("TMPDIR"))).glob("hasteward-scratch.*"):
+    parents = {parent or _tmpdir(os.environ.get("TMPDIR"))}
+    if not os.environ.get("TMPDIR"):
+        parents |= {Path("/tmp"), Path("/var/tmp")}  # noqa: S108 - a drill may have taken either
+    for folder in chain.from_iterable(place.glob("hasteward-scratch.*") for place in parents):
         with contextlib.suppress(OSError):
             name = _NAME.fullmatch(folder.name)
             # an empty one may be about to be locked

@@ -35,7 +35,7 @@ class ServerKind:
     `title` describes the server, `databases` is the key of the databases in the manifest's catalog ("" if
     their sizes are not recorded), `programs` returns the folder of the server's programs on this machine, and
     `port` is the server's default port. `as_root` is for servers that run only as root. `takes_settings` is
-    whether `start` applies `DrillOptions.settings`.
+    whether `start` applies `DrillOptions.settings`. `empty_size` is the disk space of a server without data.
 
     `start` starts an empty server in the `ScratchLocation`, and returns it once it answers.
     """
@@ -47,6 +47,7 @@ class ServerKind:
     port: int
     as_root: bool = False
     takes_settings: bool = False
+    empty_size: int = _MIN_SPACE
 
     def check(self, options: DrillOptions) -> None:
         """Raise InvalidInput for an option that would be ignored."""
@@ -61,7 +62,9 @@ class ServerKind:
         """Bytes of disk space that the drill needs."""
         entries = (manifest.catalog.get(self.databases) or {}).values()
         on_disk = sum(int(entry.get("bytes") or 0) for entry in entries)
-        return int(max(manifest.size, on_disk) * _SPACE_FACTOR) + _MIN_SPACE
+        data = int(max(manifest.size, on_disk) * _SPACE_FACTOR)
+        # the log of the load grows with the data, until the server reuses it
+        return data + max(self.empty_size, min(self.empty_size + 2 * data, _MIN_SPACE))
 
     def plan(self, cluster: ClusterRef, manifest: Manifest, where: str) -> Plan:
         """The plan of the drill."""
@@ -109,6 +112,8 @@ def in_a_pod(
     not approved.
     """
     kind.check(options)
+    # the volume is made with just this size, so it gets the whole reserve
+    kind = replace(kind, empty_size=max(kind.empty_size, _MIN_SPACE))
     namespace, image = scratch_namespace(options), options.image or helper.image
     if not context.approve(kind.plan(cluster, manifest, f"in a pod in {namespace}, from {image}")):
         yield None

@@ -27,10 +27,12 @@ from hasteward.ports.kubernetes import Channel, ExecStream, ExitStatus, Output
 _NOBODY = ("setpriv", f"--reuid={NOBODY}", f"--regid={NOBODY}", "--clear-groups")
 #: $1 is a folder to search for programs first, or ""
 _WITH_PATH = 'cd / && PATH=${1:+$1:}$PATH && export PATH && shift && exec "$@"'
-#: $1 is set for a recovery; see `scratch_host`
+#: $1 is set for a recovery; see `scratch_host`. $2 is the KiB that are needed: /tmp is often a small tmpfs.
 _GUARD = f"""umask 077
 trap '' TERM HUP PIPE
-l=/tmp n={TEMPLATE}
+l=/tmp n={TEMPLATE} needed=$2
+fits() {{ set -- $(df -P -k "$1" | tail -n 1); [ "$4" -ge "$needed" ]; }} 2>/dev/null
+if [ -z "$TMPDIR" ] && ! fits /tmp && [ -w /var/tmp ] && fits /var/tmp; then l=/var/tmp; fi
 [ -z "$1" ] || {{ n={RECOVERY}XXXXXXXX; [ ! -w /var/tmp ] || l=/var/tmp; }}
 d=$(cd "${{TMPDIR:-$l}}" && mktemp -d "${{PWD%/}}/$n") || exit 1
 if [ -n "$1" ]; then
@@ -64,7 +66,7 @@ def scratch_folder(
     user: str = "",
 ) -> Iterator[ScratchLocation]:
     """A folder below TMPDIR. Raises Untried unless it has `room` bytes free, because a full disk would
-    affect others.
+    affect others. Without TMPDIR it is in /tmp, or in /var/tmp if only that has the space.
 
     Programs are searched for in `programs` first. They run as the current user; root becomes nobody, unless
     `as_root` is set because the server runs only as root.
@@ -79,7 +81,7 @@ def scratch_folder(
         host = as_user(context, beside, user or str(NOBODY))
     local = beside is None or (is_this_machine(beside.prefix) and stays_here(beside.prefix))
     with_path = ["sh", "-c", _WITH_PATH, "sh", programs]
-    argv = [*with_path, "sh", "-c", _GUARD, "sh", "recovery" if beside else ""]
+    argv = [*with_path, "sh", "-c", _GUARD, "sh", "recovery" if beside else "", str(room // 1024 + 1)]
     with (
         context.host.run(host, argv, stall_seconds=context.tuning.stall_seconds) as guard,
         contextlib.ExitStack() as lock,

@@ -224,4 +224,5 @@ VAULT: Final = ServerKind(
     programs=lambda _manifest: "",
     start=start,
     port=8200,
+    empty_size=128 * 1024**2,
 )

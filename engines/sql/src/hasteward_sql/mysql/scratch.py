@@ -214,4 +214,5 @@ MYSQL: Final = ServerKind(
     start=start,
     port=3306,
     takes_settings=True,
+    empty_size=320 * 1024**2,
 )

@@ -355,4 +355,5 @@ POSTGRESQL: Final = ServerKind(
     start=start,
     port=5432,
     takes_settings=True,
+    empty_size=128 * 1024**2,
 )

@@ -86,4 +86,5 @@ FILES: Final = ServerKind(
     start=start,
     port=0,
     as_root=True,
+    empty_size=8 * 1024**2,
 )

@@ -111,4 +111,5 @@ MONGO: Final = ServerKind(
     programs=lambda _: "",
     start=start,
     port=PORT,
+    empty_size=850 * 1024**2,  # its journal, and the 500 MB without which it builds no index
 )
