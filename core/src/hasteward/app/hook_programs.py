@@ -7,6 +7,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from hasteward.adapters.programs import run_program
+from hasteward.adapters.secrets import Secrets
+from hasteward.domain.command_secrets import masked_text, secrets_in
 from hasteward.domain.errors import ExitCode, Refused, RunFailed
 from hasteward.domain.run import RunInfo, RunOutcome
 from hasteward.hookspecs import ObserverSpec, hookimpl
@@ -16,6 +18,8 @@ _KEPT = ("PATH", "HOME", "USER", "LOGNAME", "SHELL", "LANG", "LC_ALL", "TZ", "TM
 #: set for every program, so that a hasteward which it starts runs no hooks
 MARK = "HASTEWARD_HOOK"
 _SHOWN_LINES = 20
+#: so much of the end of a failed program's output is in the error, and so in messages and the log
+_QUOTED_CHARACTERS = 800
 
 
 class Moment(StrEnum):
@@ -69,7 +73,7 @@ class HookPrograms(ObserverSpec):
         if why:
             raise Refused(
                 f"{why}, so the {'job' if self.job else 'run'} was not started",
-                hint="--verbose shows the output of the program",
+                hint="fix what makes pre_hook fail, and run this again",
                 code="hook.refused",
             )
 
@@ -95,7 +99,7 @@ class HookPrograms(ObserverSpec):
         variables = environment(moment, run, outcome, self.environ) | (
             {"HASTEWARD_JOB": self.job} if self.job else {}
         )
-        name = f"the {moment} hook {argv[0]!r}"
+        name = f"the {moment} hook {masked_text(argv[0])!r}"
         return run_hook(name, argv, variables, self.detail, seconds=self.seconds, stdin=report)
 
 
@@ -109,12 +113,27 @@ def run_hook(
     stdin: bytes = b"",
     chatty: bool = False,
 ) -> str:
-    """Run a program, whose output goes to `detail`. Returns the reason if it failed, otherwise ""."""
+    """Run a program, whose output goes to `detail`. Returns "" if it succeeded, otherwise the reason
+    with the end of its output.
+    """
     try:
         done = run_program(argv, variables, seconds=seconds, stdin=stdin, with_stderr=True, chatty=chatty)
     except OSError as error:
         return f"{name} cannot be started: {error.strerror}"
     detail(f"{name} {done.ending}")
-    for line in done.output.decode("utf-8", "replace").splitlines()[-_SHOWN_LINES:]:
+    output = Secrets(secrets_in(argv))(done.output.decode("utf-8", "replace"))
+    lines = output.splitlines()[-_SHOWN_LINES:]
+    for line in lines:
         detail(f"  {line}")
-    return "" if done.status == 0 else f"{name} {done.ending}"
+    if done.status == 0:
+        return ""
+    quoted = _in_one_line(lines)
+    return f"{name} {done.ending} (output: {quoted})" if quoted else f"{name} {done.ending}"
+
+
+def _in_one_line(lines: Sequence[str]) -> str:
+    text = " | ".join(" ".join(line.split()) for line in lines if line.strip())
+    if len(text) <= _QUOTED_CHARACTERS:
+        return text
+    # cut between words: half of a secret would no longer be recognized and hidden
+    return "… " + text[-_QUOTED_CHARACTERS:].partition(" ")[2]

@@ -12,7 +12,7 @@ from datetime import datetime
 from hasteward.app.results import Envelope
 from hasteward.app.run_parts import Assignment
 from hasteward.app.state import StateFile
-from hasteward.cli.flags import flags
+from hasteward.cli.flags import shown_flags
 from hasteward.cli.render.hints import hint_lines
 from hasteward.cli.shared import ACCESS, REPOSITORY, SELECTION
 from hasteward.config.resolve import Origin, Resolved, Settings, resolve_job
@@ -108,7 +108,7 @@ def _shortened(command: str, cluster: tuple[str, str, str], settings: Settings) 
 
 
 def _option(value: Resolved) -> str:
-    return f" {shlex.join(flags(value))} "
+    return f" {shlex.join(shown_flags(value))} "
 
 
 def _without(command: str, options: Iterable[str]) -> str:

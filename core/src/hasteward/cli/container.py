@@ -67,7 +67,10 @@ class _DockerRun:
         elif given.origin is Origin.FILE:
             return
         elif not (
-            setting.secret or setting.kind is Kind.COMMAND or _ASSIGNED_SECRET.search(str(given.value))
+            setting.secret
+            or (setting.is_command and given.shown != given.value)
+            or setting.kind is Kind.COMMAND
+            or _ASSIGNED_SECRET.search(str(given.value))
         ):
             self._words += joined_flags(given)
         elif setting.env:

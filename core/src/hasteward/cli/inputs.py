@@ -15,13 +15,14 @@ from typing import cast
 
 from hasteward.app.execution import Execution
 from hasteward.app.own_paths import named_in
-from hasteward.cli.flags import flags
+from hasteward.cli.flags import shown_flags, suggested_flags
 from hasteward.cli.shared import secret_variables
 from hasteward.config import password, variables
 from hasteward.config.resolve import Origin, Settings, without_flags
 from hasteward.config.setting import engine_settings
 from hasteward.domain.capability import Capability, EngineInfo, Supported
 from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.command_secrets import secrets_in
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.option import Value
 from hasteward.domain.prefix import host_name, place_name
@@ -151,9 +152,12 @@ class Inputs:
         try:
             words = tuple(shlex.split(str(prefix)))
         except ValueError as error:
-            raise InvalidInput(
-                f"--via {prefix!r} cannot be split into words: {error}", code="via.invalid"
-            ) from None
+            raise InvalidInput(f"--via cannot be split into words: {error}", code="via.invalid") from None
+        # sudo and others repeat the command in their errors. NAME=VALUE is hidden as a whole, because the
+        # value alone may also be the name of a user or a database.
+        for word in words:
+            if secrets_in([word]):
+                self.execution.recorder.hide(word)
         return HostRef(words, place_name(words))
 
     @cached_property
@@ -246,7 +250,7 @@ class Inputs:
                 continue  # other commands would reject it
             is_wanted = setting.engine or setting.name in {*_PLACE, *also}
             if is_wanted and given.origin.is_particular and not setting.secret:
-                words += flags(given)
+                words += suggested_flags(given, self.settings)
         return tuple(words)
 
     def selection(self) -> Selection:
@@ -312,7 +316,7 @@ class Inputs:
         return replace(
             found,
             table=place.table if place.origin is Origin.TABLE else "",
-            flags=tuple(word for one in typed for word in flags(one)),
+            flags=tuple(word for one in typed for word in shown_flags(one)),
             options=_restic_options(chosen, found.options),
             require_mount=chosen.flag("require_mount"),
             stall_seconds=chosen.seconds("stall_timeout"),

@@ -9,7 +9,7 @@ import shlex
 from collections.abc import Sequence
 
 from hasteward.cli.catalog import installed
-from hasteward.cli.flags import flags
+from hasteward.cli.flags import flags, shown_flags, suggested_flags
 from hasteward.cli.render.hints import hint_lines, is_command, verb_of
 from hasteward.cli.shared import BASIC
 from hasteward.cli.shared.selection import SHARE
@@ -57,7 +57,7 @@ def completed(settings: Settings, command: str, *, confirm: bool = False) -> str
         else:
             wanted = setting.name in place
         if wanted and one.origin.is_particular and not setting.secret:
-            more += [] if {setting.flag, setting.short} & named else flags(one)
+            more += [] if {setting.flag, setting.short} & named else suggested_flags(one, settings)
     if confirm and taken.confirm_forced and "--force" in named and named.isdisjoint({"--yes", "--dry-run"}):
         more.append("--yes")
     return f"{command} {shlex.join(more)}" if more else command
@@ -107,5 +107,5 @@ def repeated(command: Sequence[str], settings: Settings, *more: str) -> str:
     given = [one for one in settings.all() if one.origin is Origin.FLAG]
     if any(one.setting.secret for one in given):
         return ""
-    words = [word for one in given for word in flags(one)]
+    words = [word for one in given for word in shown_flags(one)]
     return shlex.join(["hasteward", *command, *words, *more])

@@ -9,6 +9,7 @@ from enum import StrEnum
 from hasteward.config.file import ConfigFile, read, require_in_file
 from hasteward.config.setting import Kind, Setting, Value
 from hasteward.config.values import from_text, from_toml
+from hasteward.domain.command_secrets import masked_text, masked_words
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.saved import without_passwords
 
@@ -59,6 +60,8 @@ class Resolved:
         """The value, or ``***`` for a secret that is set."""
         if self.setting.secret and self.value:
             return HIDDEN
+        if self.setting.is_command and self.value:
+            return masked_words(self.value) if isinstance(self.value, tuple) else masked_text(str(self.value))
         return without_passwords(self.value) if isinstance(self.value, str) else self.value
 
 

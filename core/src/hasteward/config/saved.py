@@ -7,6 +7,7 @@ from typing import Any
 
 from hasteward.config.file import TABLES
 from hasteward.config.setting import Kind, Setting
+from hasteward.domain.command_secrets import secrets_in
 from hasteward.domain.saved import may_hold_secret, without_passwords
 
 #: where messages and pings go; often with a token
@@ -45,7 +46,7 @@ def _value(key: str, value: object, known: Mapping[str, Setting], *, hooks: bool
         return None
     if key in ADDRESSES or (setting.kind is Kind.COMMAND and key not in PREFIXES):
         return value if hooks else None
-    if may_hold_secret(text):
+    if may_hold_secret(text) or secrets_in(text):
         return None
     # an address without its password still tells where a repository is
     masked = without_passwords(text)

@@ -49,6 +49,11 @@ class Setting:
     spelled: str = ""
 
     @property
+    def is_command(self) -> bool:
+        """Whether the value is a command line, which may hold a password."""
+        return self.kind is Kind.COMMAND or self.name == "via"
+
+    @property
     def flag(self) -> str:
         """``--long-name``, "" if there is none."""
         return (self.spelled or "--" + self.name.replace("_", "-")) if self.has_flag else ""

@@ -19,7 +19,7 @@ _ANY_VALUE_IS_TRUE = "NO_COLOR"
 
 
 def _invalid(setting: Setting, place: str, wanted: str, got: object) -> InvalidInput:
-    shown = "the value given" if setting.secret else repr(got)
+    shown = "the value given" if setting.secret or setting.is_command else repr(got)
     return InvalidInput(f"{place}: {shown} is not {wanted}", code="setting.invalid")
 
 

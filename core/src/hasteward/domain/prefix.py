@@ -7,6 +7,7 @@ import shlex
 from collections.abc import Collection, Sequence
 from pathlib import PurePosixPath
 
+from hasteward.domain.command_secrets import masked_words
 from hasteward.domain.saved import may_hold_secret
 
 #: the options that take a value: of ssh, and of `exec` in docker, podman, compose and kubectl
@@ -37,6 +38,7 @@ def command_line(prefix: Sequence[str], argv: Sequence[str]) -> list[str]:
 
 def place_name(prefix: Sequence[str]) -> str:
     """``shop-db on db1`` for ``ssh db1 docker exec -i shop-db``; otherwise the beginning of the prefix."""
+    prefix = masked_words(prefix)
     found = [container_name(prefix), _operand(prefix, "ssh", _OF_SSH).rpartition("@")[2]]
     if any(found):
         return " on ".join(filter(None, found))

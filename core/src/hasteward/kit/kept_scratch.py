@@ -49,7 +49,7 @@ def keep_scratch(context: EngineContext, cluster: ClusterRef, location: ScratchL
 
 def scratch_command(location: ScratchLocation, argv: Sequence[str]) -> str:
     """A line to paste into a shell, which runs `argv` on the host of `location`, as its user."""
-    return shlex.join(command_line(location.host.prefix, argv))
+    return shlex.join(command_line(location.host.shown_prefix, argv))
 
 
 def kept_scratch(context: EngineContext, cluster: ClusterRef, host: HostRef) -> tuple[KeptData, ...]:

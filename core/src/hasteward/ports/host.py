@@ -7,6 +7,7 @@ from contextlib import AbstractContextManager
 from dataclasses import dataclass, field
 from typing import Protocol
 
+from hasteward.domain.command_secrets import masked_words
 from hasteward.domain.errors import DependencyError
 from hasteward.ports.kubernetes import ExecStream, PodRef
 
@@ -25,8 +26,13 @@ class HostRef:
     scratch: bool = field(default=False, compare=False)
     reader: str = field(default="", compare=False)
 
+    @property
+    def shown_prefix(self) -> tuple[str, ...]:
+        """The prefix with ``***`` for passwords, for commands that are shown to people."""
+        return masked_words(self.prefix)
+
     def __str__(self) -> str:
-        return self.name or " ".join(self.prefix) or "this host"
+        return self.name or " ".join(self.shown_prefix) or "this host"
 
 
 #: Where a program runs: a container in a pod, or the host of ``context.via``.

@@ -199,6 +199,24 @@ def test_a_backup_by_hand_has_the_hooks_of_its_cluster(
     assert machine.logged() == ["stop", "start"]
 
 
+@pytest.mark.parametrize("key", ["before_backup", "after_backup", "[jobs.backup]\npre_hook"])
+def test_the_end_of_a_failed_hooks_output_is_in_the_log_and_the_message(
+    key: str, machine: Machine, inbox: Inbox
+) -> None:
+    script = "seq -s, 999; echo no login with $TOKEN >&2; exit 1"
+    jobs = "" if "jobs" in key else "[jobs.backup]"
+    machine.configured(
+        f'notify = ["json://{inbox.address}"]\n[clusters.box]\n'
+        f'{key} = ["env", "TOKEN=plum-7741", "sh", "-c", "{script}"]\n{jobs}\n'
+    )
+
+    done = machine("run", "--quiet")
+
+    for text in (done.out + done.err, str(inbox.received)):
+        assert "no login with ***" in text
+        assert "plum-7741" not in text
+
+
 def test_a_program_that_fills_a_directory_may_print_much(machine: Machine) -> None:
     machine.configured('[clusters.box]\nbefore_backup = "seq 100000"\n')
 

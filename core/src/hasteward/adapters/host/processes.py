@@ -12,6 +12,7 @@ from pathlib import Path
 from hasteward.adapters.files import try_lock
 from hasteward.adapters.host.command_line import child_environment, command_line
 from hasteward.adapters.host.stream import ProcessStream
+from hasteward.domain.command_secrets import masked_text
 from hasteward.domain.errors import DependencyError, Refused
 from hasteward.ports.host import HostRef
 
@@ -43,7 +44,7 @@ class HostProcesses:
         except OSError as error:
             os.close(ours)
             raise DependencyError(
-                f"{words[0]} cannot be started: {error.strerror}",
+                f"{masked_text(words[0])} cannot be started: {error.strerror}",
                 hint="check the value of --via",
                 code="via.program",
             ) from error

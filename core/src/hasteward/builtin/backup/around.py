@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from hasteward.adapters.ping import checked_url, ping, ping_url
 from hasteward.app.hook_programs import MARK, Moment, environment
 from hasteward.builtin.backup.closing import HookProgram, closing
+from hasteward.domain.command_secrets import masked_text
 from hasteward.domain.errors import ExitCode, Refused, RunFailed
 from hasteward.domain.events import PhaseStarted
 from hasteward.domain.run import RunInfo
@@ -43,7 +44,9 @@ class Surrounded:
         """Carry out the backup. If a program fails, so does the run."""
         if run.dry_run:
             named = (("before", self.before), ("after", self.after))
-            run.notes += tuple(f"{argv[0]} runs {when} the backup" for when, argv in named if argv)
+            run.notes += tuple(
+                f"{masked_text(argv[0])} runs {when} the backup" for when, argv in named if argv
+            )
             return run.perform(self.request)
         self._ping(run, "/start")
         ending = "/fail"
@@ -67,11 +70,11 @@ class Surrounded:
                     closing(run, self.cluster.cluster, self._program(run, "after", self.after))
                 )
             if self.before:
-                run.recorder.emit(PhaseStarted("hook", f"before_backup: {self.before[0]}"))
+                run.recorder.emit(PhaseStarted("hook", f"before_backup: {masked_text(self.before[0])}"))
                 if why := self._program(run, "before", self.before).run(run.recorder.detail):
                     raise Refused(
                         f"{why}, so no backup was made",
-                        hint=f"to see its output: {self.cluster.command('backup', '--verbose')}",
+                        hint=f"when that is fixed: {self.cluster.command('backup')}",
                         code="hook.refused",
                     )
             yield
@@ -80,7 +83,9 @@ class Surrounded:
         ref = self.cluster.cluster
         info = RunInfo(run.run.id, self.command, run.begun, ref.engine, ref.namespace, ref.name)
         variables = environment(Moment.PRE, info, None, os.environ) | {MARK: f"{when}_backup"}
-        return HookProgram(f"{when}_backup {argv[0]!r} of {ref.name}", argv, variables, self.seconds)
+        return HookProgram(
+            f"{when}_backup {masked_text(argv[0])!r} of {ref.name}", argv, variables, self.seconds
+        )
 
     def _ping(self, run: Execution, ending: str) -> None:
         try:

@@ -22,6 +22,7 @@ from hasteward.config.file import TABLES
 from hasteward.config.resolve import HIDDEN
 from hasteward.config.saved import ADDRESSES, JOB_KEYS
 from hasteward.config.setting import Kind, KnownSettings, engine_settings
+from hasteward.domain.command_secrets import masked_text, masked_words, secrets_in
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.prefix import host_name, is_this_machine
 from hasteward.domain.saved import without_passwords
@@ -39,6 +40,7 @@ _SENDING = {"kubeconfig", "backups_path", "credentials_file", "to"}
 _PLAIN_PASSWORD = re.compile(r"(://[^/@\s:]*):[\w%.,:~+=!*^#?/@-]*@")
 #: in the URLs of other services, the place of the host can hold a token
 _SERVER = re.compile(r"((?:http|json|form|xml|mailto)s?://)(?:[^/?#]*@)?([\w.-]+(?::\d+)?)(/[^?@]*)?(\?.*)?")
+_PLAIN_SECRET = re.compile(r"[\w%.,:~+=!^#@-]+")
 _OPENING = (password.WAYS, password.CREDENTIALS)
 
 
@@ -203,9 +205,19 @@ def words_of(command: str | list[str]) -> list[str]:
 def _shown(key: str, value: Value) -> Value:
     """Of an address only where it leads: a token can be in any other part."""
     if key not in ADDRESSES or not value:
-        return value
+        return _without_plain_secrets(value)
     if isinstance(value, list | tuple):
         return tuple(str(_shown(key, address)) for address in value)
     if server := _SERVER.fullmatch(str(value)):
         return f"{server[1]}{server[2]}/{HIDDEN}"
     return f"{''.join(str(value).partition('://')[:2])}{HIDDEN}" if "://" in str(value) else HIDDEN
+
+
+def _without_plain_secrets(value: Value) -> Value:
+    """Mask the passwords in a command, unless the mask could hide what it runs: the person agrees to that."""
+    if not isinstance(value, str | list | tuple) or "|" in str(value):
+        return value
+    secrets = secrets_in(value)
+    if not secrets or not all(map(_PLAIN_SECRET.fullmatch, secrets)):
+        return value
+    return masked_text(value) if isinstance(value, str) else masked_words(value)

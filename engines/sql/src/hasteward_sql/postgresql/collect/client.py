@@ -134,7 +134,7 @@ class Login:
                 way = ["kubectl", "exec", *(["-it"] if terminal else []), "-n", pod.namespace, pod.name]
                 way += [*(["-c", pod.container] if pod.container else []), "--"]
             case host:
-                way = list(host.prefix)
+                way = list(host.shown_prefix)
         variables = ["env", *self.connection_variables] if self.connection_variables else []
         return shlex.join([*way, *variables, "psql", *self.options[1:], *more])
 
