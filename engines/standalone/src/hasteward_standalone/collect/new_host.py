@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from hasteward import Manifest, Value
-from hasteward_standalone.collect.owners import OWNERS
+from hasteward_standalone.collect.owners import OWNERS, changed_owners
 from hasteward_standalone.resources import DbType, layout, saved_folders
 
 #: all that is in these belongs to the installed system, or to a server that is running already
@@ -35,7 +35,8 @@ def restores(settings: Mapping[str, Value], manifest: Manifest) -> list[dict[str
     if settings.get("db_type") != DbType.FILES or "exec" in prefix:  # a container's /etc is a volume
         return [{}]
     paths = layout(settings).selection or saved_folders(manifest)
-    has_names = OWNERS in manifest.catalog and not prefix and os.geteuid() == 0
+    ids_differ = bool(changed_owners(manifest.catalog.get(OWNERS, {})))
+    by_name = ids_differ and not prefix and os.geteuid() == 0
     system = [path for path in paths if is_system_directory(path)]
     volumes = [path for path in paths if path not in system and _is_container_storage(path)]
     data = [path for path in paths if path not in system and path not in volumes]
@@ -44,7 +45,7 @@ def restores(settings: Mapping[str, Value], manifest: Manifest) -> list[dict[str
         options: dict[str, Value] = {}
         if len(selected) < len(paths):
             options["path"] = tuple(selected)
-        if has_names and not any(map(_is_container_storage, selected)):
+        if by_name and not any(map(_is_container_storage, selected)):
             options["ownership_by_name"] = True
         return options
 
