@@ -29,7 +29,7 @@ def test_only_the_secret_is_masked(template: str) -> None:
     command = template.format("plum")
 
     assert secrets_in(command) == secrets_in(shlex.split(command)) == {"plum"}
-    assert shlex.split(masked_text(command)) == shlex.split(template.format("***"))
+    assert masked_text(command) == template.format("***")
 
 
 @pytest.mark.parametrize(
@@ -51,5 +51,5 @@ def test_no_part_of_an_awkward_secret_is_left() -> None:
     assert masked_words(["env", "PGPASSWORD=two words\nmore"]) == ("env", "PGPASSWORD=***")
     assert masked_words(["sh", "-c", "sshpass -p a\\$b ssh"]) == ("sh", "-c", "***")
     assert masked_words(["psql", "postgres://me:plum@db"]) == ("psql", "postgres://me:***@db")
-    assert masked_text("sshpass -p 'plum ssh") == "sshpass -p '***' ssh"
+    assert masked_text("sshpass -p 'plum ssh") == "sshpass -p *** ssh"
     assert masked_text("sh -c 'echo -n plum | su'") == "sh -c 'echo -n *** | su'"

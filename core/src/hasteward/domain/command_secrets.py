@@ -44,7 +44,13 @@ def masked_text(command: str) -> str:
     """`masked_words` for a command in one text. A command without secrets keeps its spelling."""
     words = _split(command)
     masked = masked_words(words)
-    return command if masked == words else shlex.join(masked)
+    return command if masked == words else " ".join(map(_quoted, masked))
+
+
+def _quoted(word: str) -> str:
+    """The mask alone gets no quotes: quoted again as the value of a flag, they would be hard to read."""
+    unmasked = word.replace(_MASK, "x")
+    return word if shlex.quote(unmasked) == unmasked else shlex.quote(word)
 
 
 def _split(command: str) -> tuple[str, ...]:
