@@ -158,7 +158,7 @@ class PluginSpec:
         raise NotImplementedError
 
     @hookspec
-    def remind(self, inputs: Inputs, standing: frozenset[str], parts: Sequence[RunPart]) -> None:
+    def remind(self, inputs: Inputs, standing: frozenset[str], parts: Sequence[RunPart] = ()) -> None:
         """Tell again what is still wrong. If ``notify`` is set, it is called whenever the timer or ``serve
         --local`` finds no job due. `standing` is as in `RunOutcome`. Once an hour, `parts` has what ``get
         status`` reports about this host. MUST be cheap, and MUST NOT raise.

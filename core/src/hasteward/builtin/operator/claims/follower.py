@@ -25,7 +25,20 @@ from hasteward.builtin.operator.claims.messages import (
 from hasteward.builtin.operator.claims.older_prune import ANY_PRUNE, with_one_policy
 from hasteward.builtin.prune.request import PruneRequest
 from hasteward.domain.errors import DependencyError, HastewardError, Interrupted, InvalidInput, Unproven
+from hasteward.domain.selection import WHOLE
 from hasteward.ports.request import Access, ClusterRequest, Confirmation, PasswordText, RepositoryRequest
+
+
+def for_an_older_job(run: Execution, request: Any) -> Any:
+    """Return the request as earlier releases would have sent it, or None if it has no such form."""
+    if getattr(request, "by_hand", None):
+        return with_one_policy(run, request, request.by_hand)
+    cluster = getattr(request, "cluster", None)
+    # By identity, as in the codec: a selection that only equals the default is sent too.
+    if isinstance(cluster, ClusterRequest) and cluster.selection is not WHOLE:
+        # The databases to restore are named elsewhere in the request, so the same data comes back.
+        return replace(request, cluster=replace(cluster, selection=WHOLE))
+    return None
 
 
 class Follower:
@@ -46,9 +59,12 @@ class Follower:
             return self._order(request)
         except DependencyError as error:
             # without a cause it is the Job's own: it could not read the order, and has done nothing
-            if error.code == "claim.release" and not error.__cause__ and getattr(request, "by_hand", None):
-                return self._order(with_one_policy(self._run, request, request.by_hand))
-            raise
+            if error.code != "claim.release" or error.__cause__:
+                raise
+            older_request = for_an_older_job(self._run, request)
+            if older_request is None:
+                raise
+            return self._order(older_request)
 
     def _order(self, request: Any) -> Any:
         run = self._run
