@@ -1,4 +1,4 @@
-"""What the releases c10b297 (0.1.0), c8f2157f and 4866807c offered and stored keeps working."""
+"""What the releases c10b297 (0.1.0), c8f2157f, 4866807c and 985aa077 offered and stored keeps working."""
 
 from __future__ import annotations
 

@@ -6,6 +6,8 @@ import importlib
 from pathlib import Path
 from pkgutil import resolve_name
 
+import pytest
+
 from hasteward.deprecated import released_name
 
 #: parts of the command line that `Inputs` has replaced before 4866807c
@@ -17,8 +19,9 @@ def classes(release: str) -> list[str]:
     return [f"{module}:{name}" for module, *names in rows for name in names]
 
 
-def test_the_classes_of_c8f2157f_import_from_their_modules() -> None:
-    assert all(isinstance(resolve_name(name), type) for name in set(classes("c8f2157f")) - GONE)
+@pytest.mark.parametrize("release", ["c8f2157f", "985aa077"])
+def test_the_classes_import_from_their_modules(release: str) -> None:
+    assert all(isinstance(resolve_name(name), type) for name in set(classes(release)) - GONE)
 
 
 def test_the_classes_of_4866807c_are_read_and_sent_under_their_names() -> None:

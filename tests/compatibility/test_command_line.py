@@ -19,7 +19,7 @@ from hasteward.cli.main import main
 HERE = Path(__file__).parent
 RECORDS = {
     release: tomllib.loads((HERE / release / "command_line.toml").read_text())
-    for release in ("c8f2157f", "4866807c")
+    for release in ("c8f2157f", "4866807c", "985aa077")
 }
 SCHEMAS = Path(__file__).parents[2] / "docs" / "reference" / "schema"
 pytestmark = pytest.mark.usefixtures("no_settings")
@@ -99,7 +99,7 @@ def unpacked(archive: Path) -> dict[str, bytes]:
         return {name: file.read() for name, file in files.items() if file}
 
 
-@pytest.mark.parametrize(("release", "commands"), [("c8f2157f", 31), ("4866807c", 43)])
+@pytest.mark.parametrize(("release", "commands"), [("c8f2157f", 31), ("4866807c", 43), ("985aa077", 48)])
 def test_the_json_of_every_command_has_only_grown(release: str, commands: int) -> None:
     released = {name: json.loads(text) for name, text in unpacked(HERE / release / "schemas.tar.xz").items()}
 
@@ -117,7 +117,8 @@ def broken(before: set[str], today: set[str], *, sent: str) -> set[str]:
     return (before - today - demands) | (demands - before)
 
 
-def test_the_console_has_its_pages_and_its_api_has_only_grown() -> None:
+@pytest.mark.parametrize("release", ["4866807c", "985aa077"])
+def test_the_console_has_its_pages_and_its_api_has_only_grown(release: str) -> None:
     def offered(console: Any) -> Iterator[str]:
         yield from console["pages"]
         definitions = console["api"]["components"]["schemas"]
@@ -133,20 +134,21 @@ def test_the_console_has_its_pages_and_its_api_has_only_grown() -> None:
                     for media, content in body.get("content", {}).items():
                         yield from promises(content.get("schema", {}), definitions, f"{route} {part} {media}")
 
-    before = set(offered(json.loads(lzma.decompress((HERE / "4866807c/console.json.xz").read_bytes()))))
+    before = set(offered(json.loads(lzma.decompress((HERE / release / "console.json.xz").read_bytes()))))
 
     assert {"GET /runs/{run}", "post /api/v1/runs request application/json has plan"} <= before
     assert not broken(before, set(offered(routes())), sent=" request ")
 
 
-def test_the_custom_resources_have_only_grown() -> None:
+@pytest.mark.parametrize("release", ["4866807c", "985aa077"])
+def test_the_custom_resources_have_only_grown(release: str) -> None:
     def offered(text: bytes) -> Iterator[str]:
         spec = yaml.safe_load(text)["spec"]
         yield from (f"{spec['scope']} {spec['group']} {key} {name}" for key, name in spec["names"].items())
         for version in spec["versions"]:
             yield from promises(version["schema"]["openAPIV3Schema"], {}, version["name"])
 
-    released = unpacked(HERE / "4866807c/crds.tar.xz")
+    released = unpacked(HERE / release / "crds.tar.xz")
 
     assert len(released) == 5
     for name, before in released.items():

@@ -1,6 +1,6 @@
-"""Galera repairs that 4866807c died in, which stopped servers by scaling the StatefulSet to 0.
+"""Galera repairs that a release died in. 4866807c stopped servers by scaling the StatefulSet to 0.
 
-That commit wrote a line in every act of the repairs of `galera_busy`: the API server's objects, what the
+Each release wrote a line in every act of the repairs of `galera_busy`: the API server's objects, what the
 members held, and what it had captured.
 """
 
@@ -34,8 +34,9 @@ class _Addressed(EngineConformance):
 
 @pytest.mark.wide
 @pytest.mark.parametrize("undo_first", [False, True])
-def test_it_is_finished_or_undone_and_no_row_is_lost(undo_first: bool) -> None:
-    packed = (Path(__file__).parent / "4866807c" / "galera-journals.jsonl.xz").read_bytes()
+@pytest.mark.parametrize("release", [pytest.param("4866807c", marks=pytest.mark.long), "985aa077"])
+def test_it_is_finished_or_undone_and_no_row_is_lost(release: str, undo_first: bool) -> None:
+    packed = (Path(__file__).parent / release / "galera-journals.jsonl.xz").read_bytes()
     engine, types = _Addressed().addressed(), get_type_hints(galera_busy.Busy)
     lines = [json.loads(line) for line in lzma.decompress(packed).splitlines()]
     assert {line["state"] for line in lines} == set(REQUESTS)

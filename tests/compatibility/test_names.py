@@ -10,7 +10,12 @@ from pathlib import Path
 import pytest
 from public_names import described
 
-RECORDS = {"c10b297": "names.txt", "c8f2157f": "c8f2157f/names.txt", "4866807c": "4866807c/names.txt"}
+RECORDS = {
+    "c10b297": "names.txt",
+    "c8f2157f": "c8f2157f/names.txt",
+    "4866807c": "4866807c/names.txt",
+    "985aa077": "985aa077/names.txt",
+}
 #: they began early what is asked of a store later, which it does by itself now. No hook is handed a store
 GONE = re.compile(r"hasteward\.\w+\.repository\.(Fake)?Repository\.(opening|listing|reading_small)\(.*")
 LINE = re.compile(r"(?P<path>[\w.]+)(?:\((?P<taken>.*)\)|: (?P<members>.*))?")

@@ -2,6 +2,8 @@
 
 They run from their own source, out of git. The repository has backups of four and three days ago, and a
 recovered snapshot of today. Their ``diff`` and ``get repositories`` do show it as the newest.
+
+`985aa077/recovered.tar.xz` has a backup and a recovered snapshot of that release, and its list of them.
 """
 
 from __future__ import annotations
@@ -16,6 +18,7 @@ from typing import Any
 import pytest
 from own_machine import Machine
 from real_restic import PASSWORD, write_repository
+from released_files import unpack
 from toy_cli import CLUSTER
 
 pytestmark = pytest.mark.wide
@@ -85,3 +88,18 @@ def test_a_copy_keeps_its_expiry_and_a_prune_the_last_backup(release: Release, s
     left = Release(release.machine, ROOT)("get", "backups", *CLUSTER, repository="second")["backups"]
     assert [row["run"] for row in left] == [row["run"] for row in snapshots[:2]]
     assert left[0]["expires"]
+
+
+def test_a_recovered_snapshot_of_985aa077_keeps_its_expiry_and_is_restored_only_by_name(
+    tmp_path: Path,
+) -> None:
+    unpack("985aa077", "recovered.tar.xz", tmp_path)
+    recovered, backup = json.loads((tmp_path / "backups.json").read_text())["backups"]
+    today = Release(Machine(tmp_path), ROOT)
+
+    listed = today("get", "backups", *CLUSTER)["backups"][0]
+    by_name = today("restore", *CLUSTER, "--snapshot", recovered["id"], "--yes")
+    latest = today("restore", *CLUSTER, "--yes")
+
+    assert {field: listed[field] for field in recovered} == recovered
+    assert (by_name["snapshot"], latest["snapshot"]) == (recovered["id"], backup["id"])

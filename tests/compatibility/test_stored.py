@@ -1,22 +1,23 @@
-"""What c8f2157f and 4866807c have stored is read as it was meant.
+"""What c8f2157f, 4866807c and 985aa077 have stored is read as it was meant.
 
 `office.tar.xz` holds the repository after ``hasteward run`` of that commit with `config.toml` (backup,
-verdict, record of the check), and its answers to ``get``; of 4866807c also the state of its jobs and runs.
+verdict, record of the check), and its answers to ``get``; since 4866807c also the state of its jobs and runs.
 `operator.json` holds the objects of the API server. The operator of c8f2157f had looked after the toy cluster
-for two hours, and the second backup failed. That of 4866807c had a DatabaseBackup and two DatabaseRestores.
+for two hours, and the second backup failed. The later ones had a DatabaseBackup and two DatabaseRestores.
+In `operator-with-a-gap.json`, a further backup has shrunk.
 """
 
 from __future__ import annotations
 
 import hashlib
 import json
-import tarfile
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
 import pytest
 from fast_operator import FastOperator
+from released_files import unpack
 from toy_cli import Cli
 
 from hasteward.builtin.operator.policies.kinds import BACKUPS, RESTORES
@@ -27,11 +28,11 @@ from hasteward.scheduling.tasks import TaskKind
 from hasteward.testing import VirtualClock
 
 HERE = Path(__file__).parent
-only_4866807c = pytest.mark.parametrize("release", ["4866807c"])
+since_4866807c = pytest.mark.parametrize("release", ["4866807c", "985aa077"])
 pytestmark = pytest.mark.usefixtures("no_settings")
 
 
-@pytest.fixture(params=["c8f2157f", "4866807c"])
+@pytest.fixture(params=["c8f2157f", "4866807c", "985aa077"])
 def release(request: pytest.FixtureRequest) -> str:
     return str(request.param)
 
@@ -39,13 +40,14 @@ def release(request: pytest.FixtureRequest) -> str:
 @pytest.fixture
 def office(release: str, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> Any:
     """Runs a command with the configuration file, and returns the data of its answer."""
-    with tarfile.open(HERE / release / "office.tar.xz") as packed:
-        packed.extraction_filter = getattr(tarfile, "data_filter", None)  # Debian 12's Python has none
-        packed.extractall(tmp_path)  # noqa: S202  our own archive
+    unpack(release, "office.tar.xz", tmp_path)
     (tmp_path / "password").write_text("released")
     (tmp_path / "password").chmod(0o600)
     config = tmp_path / "config.toml"
     config.write_text((HERE / release / "config.toml").read_text().replace("/tmp/office", str(tmp_path)))
+    known_repositories = tmp_path / ".local/state/hasteward/repositories.json"
+    if known_repositories.exists():
+        known_repositories.write_text(known_repositories.read_text().replace("/tmp/office", str(tmp_path)))
 
     def answer(*argv: str) -> Any:
         status = main([*argv, "--config", str(config), "--output", "json"])
@@ -66,14 +68,14 @@ def test_a_backup_is_listed_with_its_verdict(office: Any, tmp_path: Path) -> Non
 
 
 def test_the_last_check_is_known(office: Any, release: str) -> None:
-    checked = {"c8f2157f": "2026-12-26T23:20", "4866807c": "2026-12-29T08:29"}
+    checked = {"c8f2157f": "2026-12-26T23:20", "4866807c": "2026-12-29T08:29", "985aa077": "2026-12-31T03:33"}
 
     (repository,) = office("get", "repositories")["repositories"]
 
     assert (repository["backups"], repository["checked"][:16]) == (1, checked[release])
 
 
-@only_4866807c
+@since_4866807c
 def test_a_tree_with_a_selection_is_restored(office: Any, tmp_path: Path) -> None:
     (backup,) = json.loads((tmp_path / "backups.json").read_text())["data"]["backups"]
     into = tmp_path / "restored"
@@ -86,7 +88,7 @@ def test_a_tree_with_a_selection_is_restored(office: Any, tmp_path: Path) -> Non
     assert files == {"start.txt": "welcome\n", "index": "welcome\n", "hours.txt": "hours\n"}
 
 
-@only_4866807c
+@since_4866807c
 def test_the_last_run_and_the_ends_of_its_jobs_are_known(office: Any, tmp_path: Path) -> None:
     def state_file(folder: str, job: Any) -> Path:
         """Its name depends on the path of the configuration, which has moved."""
@@ -168,9 +170,12 @@ def test_the_tasks_are_known_so_that_none_is_run_twice(operated: Cli) -> None:
     }
 
 
-def test_finished_backups_and_restores_are_not_repeated_and_a_planned_one_can_be_confirmed() -> None:
+@since_4866807c
+def test_finished_backups_and_restores_are_not_repeated_and_a_planned_one_can_be_confirmed(
+    release: str,
+) -> None:
     operator = FastOperator(start=datetime(2026, 3, 1, 12, 20, tzinfo=UTC))
-    objects = json.loads((HERE / "4866807c" / "operator.json").read_text())
+    objects = json.loads((HERE / release / "operator.json").read_text())
     operator.api.objects |= {tuple(key): body for key, body in objects}
     operator.restart()
     operator.wait(5)
@@ -185,3 +190,18 @@ def test_finished_backups_and_restores_are_not_repeated_and_a_planned_one_can_be
     operator.wait(1)
 
     assert f"--confirm={token}" in operator.jobs[-1]["spec"]["template"]["spec"]["containers"][0]["args"]
+
+
+def test_a_gap_that_the_operator_has_published_stays_open_until_it_is_accepted() -> None:
+    operator = FastOperator(start=datetime(2026, 3, 1, 12, 32, tzinfo=UTC))
+    objects = json.loads((HERE / "985aa077" / "operator-with-a-gap.json").read_text())
+    operator.api.objects |= {tuple(key): body for key, body in objects}
+    operator.restart()
+    operator.wait(5)
+
+    assert [row.obstacle for row in operator.status().broken] == ["backup.shrunk"]
+
+    (gap,) = operator.api.get(BACKUPS, "db", "emptied")["status"]["gaps"]
+    operator.annotate(accept_gaps=gap["id"])
+
+    assert operator.status().reasons == ()

@@ -1,6 +1,6 @@
-"""A workstation and a claim's Job understand each other if one of them is of 4866807c.
+"""A workstation and a claim's Job understand each other if one of them is of 4866807c or 985aa077.
 
-`wire.json` has that release's messages, events, errors, requests on a repository, and all that they hold.
+`wire.json` has a release's messages, events, errors, requests on a repository, and all that they hold.
 """
 
 from __future__ import annotations
@@ -21,22 +21,34 @@ from hasteward.app.clusters import Search
 from hasteward.app.execution import Execution
 from hasteward.app.world import World
 from hasteward.builtin.operator.claims.codec import decoded, encoded
-from hasteward.builtin.operator.claims.older_prune import with_one_policy
+from hasteward.builtin.operator.claims.follower import for_an_older_job
 from hasteward.builtin.prune.configured import ByHand
 from hasteward.builtin.prune.request import PruneRequest
+from hasteward.builtin.restore.request import RestoreRequest
 from hasteward.deprecated import released_name
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import DependencyError, HastewardError
 from hasteward.domain.events import Event
 from hasteward.domain.retention_policy import ConfiguredRetention, Policy
-from hasteward.ports.request import Access, Confirmation, PasswordText, RepositoryRequest
+from hasteward.domain.selection import Selection
+from hasteward.ports.request import Access, ClusterRequest, Confirmation, PasswordText, RepositoryRequest
 
 ROOT = Path(__file__).parents[2]
-RELEASED: dict[str, dict[str, str]] = json.loads((Path(__file__).parent / "4866807c/wire.json").read_text())
+RECORDS: dict[str, dict[str, dict[str, str]]] = {
+    release: json.loads((Path(__file__).parent / release / "wire.json").read_text())
+    for release in ("4866807c", "985aa077")
+}
+#: the classes that every release knows
+RELEASED = RECORDS["4866807c"]
+#: each class with the fields of the first release that had it
+FIRST_RELEASED = RECORDS["985aa077"] | RELEASED
 #: An old Job refuses a request in which a new field is set, and an old workstation drops it from an event.
 #: Each is here with the reason why the commands of that release work nevertheless.
 ADDED = {
+    "ByHand.after_loss_given": "only with --keep-after-loss",
     "ClusterRequest.own_paths": "only with --via, which never goes to a Job",
+    "ClusterRequest.selection": "for_an_older_job removes it",
+    "ContinuedBackup.may_shrink": "only with --may-shrink",
     "Plan.after": "the token of the result is made in the Job",
     "Plan.verb": "only wording",
     "Policy.after_loss": "only with --keep-after-loss",
@@ -46,11 +58,17 @@ ADDED = {
     "RepositoryRequest.needed": "only with --manifest",
     "SnapshotFilter.required": "set in the Job",
     "SnapshotFilter.table": "set in the Job",
+    "SnapshotTags.pin": "only in results",
 }
 
 
-def test_fields_keep_their_defaults_and_new_ones_can_be_left_out() -> None:
-    for name, released in RELEASED.items():
+def test_classes_are_sent_under_their_released_names() -> None:
+    assert [released_name(resolve_name(name)) for name in FIRST_RELEASED] == list(FIRST_RELEASED)
+
+
+@pytest.mark.parametrize("release", RECORDS)
+def test_fields_keep_their_defaults_and_new_ones_can_be_left_out(release: str) -> None:
+    for name, released in RECORDS[release].items():
         now = fields_of(resolve_name(name))
         needed = {key: now[key] for key in now if key in released or now[key] in {REQUIRED, ALWAYS_SENT}}
 
@@ -60,7 +78,7 @@ def test_fields_keep_their_defaults_and_new_ones_can_be_left_out() -> None:
 def test_each_new_field_of_a_request_or_event_was_considered() -> None:
     added = {
         f"{name.partition(':')[2]}.{field}"
-        for name, released in RELEASED.items()
+        for name, released in FIRST_RELEASED.items()
         for field in fields_of(resolve_name(name)).keys() - released.keys()
         if not name.endswith("Data")
     }
@@ -119,11 +137,24 @@ def test_an_old_job_is_told_to_keep_what_is_configured_for_any_cluster_of_the_pr
     store = RepositoryRequest(str(tmp_path / "store"), PasswordText(PASSWORD))
     run = Execution("prune", World(), Confirmation())
 
-    sent = with_one_policy(run, PruneRequest(store, Policy(last=2), by_hand=by_hand), by_hand)
+    sent = for_an_older_job(run, PruneRequest(store, Policy(last=2), by_hand=by_hand))
     run.release()
 
     assert sent == PruneRequest(store, Policy(last=2, daily=90, yearly=5))
     assert "job shop and job wiki" in str(run.recorder.warnings)
+
+
+@pytest.mark.parametrize("selection", [Selection(), Selection(("shop",))])
+def test_an_old_job_gets_a_restore_without_the_selection_of_its_cluster(selection: Selection) -> None:
+    cluster = ClusterRef("cnpg", "db", "pg")
+    near = RepositoryRequest("/on/a/claim", PasswordText("canary"), name="kubernetes:near", claim="near")
+    run = Execution("restore", World(), Confirmation())
+
+    sent = for_an_older_job(run, RestoreRequest(ClusterRequest(cluster, selection=selection), near))
+
+    name, fields = json.loads(encoded(sent.cluster))
+    assert fields.keys() <= RELEASED[name].keys()
+    assert for_an_older_job(run, sent) is None
 
 
 def test_the_token_that_an_old_job_gives_to_every_prune_confirms_none() -> None:

@@ -1,4 +1,4 @@
-"""A class as `4866807c/wire.json` records it. This module also runs with that release."""
+"""A class as the `wire.json` of a release records it. This module also runs with the releases."""
 
 from __future__ import annotations
 

@@ -1,18 +1,18 @@
 """Types "Bring back a server" on a new machine, which has only the repository and its password.
 
-`web1.tar.xz` is the repository that `lose` leaves when 4866807c is installed.
+`web1.tar.xz` is the repository that `lose` leaves when that release is installed.
 """
 
 from __future__ import annotations
 
 import json
 import shutil
-import tarfile
 from pathlib import Path
 
 import pytest
 from own_machine import NOBODY, Machine
 from pages import Step, steps, untrue
+from released_files import unpack
 
 from hasteward_lab.repository import write_repository
 
@@ -60,6 +60,7 @@ def lose(folder: Path, **variables: str) -> Path:
     [
         ("today", "web2"),
         ("4866807c", "web1"),
+        ("985aa077", "web2"),
         pytest.param("today", "web1", marks=pytest.mark.long),
         pytest.param("4866807c", "web2", marks=pytest.mark.long),
     ],
@@ -69,9 +70,7 @@ def test_the_data_comes_back_and_the_backups_go_on(release: str, name: str, tmp_
     if release == "today":
         shutil.move(lose(tmp_path / "old"), new.folder / "mnt")
     else:
-        with tarfile.open(TESTS / "compatibility" / release / "web1.tar.xz") as packed:
-            packed.extraction_filter = getattr(tarfile, "data_filter", None)  # Debian 12's Python has none
-            packed.extractall(new.folder / "mnt")  # noqa: S202  our own archive
+        unpack(release, "web1.tar.xz", new.folder / "mnt")
     init, *restores, timer = steps(PAGE.partition("\n## Bring back a server\n")[2].partition("\n##")[0])
     asked = [line.rpartition(" ") for line in init.shown if line.endswith((": yes", ": web1"))]
     answers = {f"{question} ": answer for question, _, answer in asked} | {f"{init.shown[0]} ": PASSWORD}
@@ -92,4 +91,4 @@ def test_the_data_comes_back_and_the_backups_go_on(release: str, name: str, tmp_
     series = [(row["cluster"]["namespace"], row["host"], row["state"]) for row in fleet]
     assert series == [("web1", name, "on-time")] * 2
     file = (new.home / ".config/hasteward/config.toml").read_text()
-    assert ("[jobs.prune]" in file) is (release == "today"), "an unknown retention must not be guessed"
+    assert ("[jobs.prune]" in file) is (release != "4866807c"), "an unknown retention must not be guessed"

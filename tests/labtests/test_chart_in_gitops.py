@@ -144,17 +144,19 @@ def test_its_output_can_be_applied_twice_and_replaces_no_lost_repository(
 
 @pytest.mark.servers
 @pytest.mark.long
-def test_an_installation_of_4866807c_upgrades_in_place(
-    chart: Path, bare: Lab, there: Callable[..., str]
+@pytest.mark.parametrize("release", ["4866807c", "985aa077"])
+def test_the_installation_of_a_release_upgrades_in_place(
+    release: str, chart: Path, bare: Lab, there: Callable[..., str]
 ) -> None:
-    released = ROOT / "tests/compatibility/4866807c/chart.tgz"
+    released = ROOT / "tests/compatibility" / release / "chart.tgz"
     definitions = run("helm", "show", "crds", released)
     there("kubectl", "apply", "--server-side", "--force-conflicts", "-f", "-", stdin=definitions)
     there("helm", "install", "hasteward", released, *IDLE, "--create-namespace", "--take-ownership")
-    # The lab runs today's program. That of the release left no record, and its operator counted the backups.
-    there("kubectl", "delete", "configmap", "hasteward-repository-local-backups")
-    counted = ("--subresource=status", "--type=merge", "-p", '{"status": {"snapshotCount": 0}}')
-    there("kubectl", "patch", "br/local-backups", *counted)
+    if release == "4866807c":
+        # The lab runs today's program. The release left no record, and its operator counted the backups.
+        there("kubectl", "delete", "configmap", "hasteward-repository-local-backups")
+        counted = ("--subresource=status", "--type=merge", "-p", '{"status": {"snapshotCount": 0}}')
+        there("kubectl", "patch", "br/local-backups", *counted)
     kept = ("secret/restic-password", "pvc/local-backups", "-o", "jsonpath={..uid} {..password}")
     before = there("kubectl", "get", *kept)
 
