@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 import signal
+from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 
@@ -22,6 +23,21 @@ from hasteward.domain.errors import (
 
 _NO_REPOSITORY, _LOCKED, _WRONG_PASSWORD = 10, 11, 12
 _DENIED = re.compile(r"40[13] |Access ?Denied|Unauthorized|Forbidden|permission denied", re.IGNORECASE)
+#: how stores say that they do not accept the credentials: S3, Azure, Google, B2, Swift, and any HTTP server
+REJECTED = re.compile(
+    r"signature we calculated|SignatureDoesNotMatch|Signature validation failed|InvalidAccessKeyId"
+    r"|Access Key Id you provided|Malformed Access Key|The key '\w+' is not valid|account is disabled"
+    r"|(Expired|Invalid)Token\b|provided token (has expired|is malformed)|security token included in"
+    r"|AuthenticationFailed\b|InvalidAuthenticationInfo|failed to authenticate|invalid_client"
+    r"|invalid_grant|Invalid Credentials|bad_auth_token|Authorization Failed|\b401:? Unauthorized|Error 401",
+    re.IGNORECASE,
+)
+#: A request that is rejected this often, which takes about seven seconds, is given up. Temporary credentials
+#: that have expired are renewed sooner.
+_REJECTIONS = 4
+#: ``Stat(<config/>) returned error, retrying after 1.2s: The request signature we calculated …``
+_FAILED_REQUEST = re.compile(r"(\w+\(.*?\)) returned error, retrying after [^:]*: (.*)")
+_RETRY_SUCCEEDED = "operation successful after"
 #: messages of restic if the backend cannot be reached or does not answer
 UNREACHABLE = re.compile(
     r"dial tcp|connection (refused|reset)|no such host|i/o timeout|network is unreachable|no route to host"
@@ -90,6 +106,26 @@ class ResticExit:
         found: list[str] = _RETRYING.findall(self.stderr)
         return found[-1] if found else ""
 
+    @property
+    def lasting_rejection(self) -> str:
+        """The store's answer if it keeps rejecting the credentials, otherwise ""."""
+        since_last_success = self.stderr.rpartition(_RETRY_SUCCEEDED)[2]
+        rejections: Counter[str] = Counter()
+        request = ""
+        for line in since_last_success.splitlines():
+            # The answers of Azure and Google continue on the following lines.
+            answer = line
+            if failed := _FAILED_REQUEST.search(line):
+                request, answer = failed.groups()
+            # Other files may be denied to valid credentials, as in an append-only repository.
+            cannot_open = "config" in request and _DENIED.search(answer) and not UNREACHABLE.search(answer)
+            if request and (cannot_open or REJECTED.search(answer)):
+                rejections[request] += 1
+                if rejections[request] == _REJECTIONS:
+                    return answer
+                request = ""
+        return ""
+
 
 def _plain_reason(stderr: str) -> str:
     """The error in output that is not JSON: why Go has crashed, or the last message before a stack trace."""
@@ -132,6 +168,14 @@ def failure(
     outcome: ResticExit, *, doing: str, location: str, redact: Redactor, named: Sequence[str] = ()
 ) -> HastewardError:
     """The error for a restic that failed. `named` are the flags that lead to the repository."""
+    if answer := outcome.lasting_rejection:
+        return _rejected(doing, redact(answer))
+    return _by_status(outcome, doing=doing, location=location, redact=redact, named=named)
+
+
+def _by_status(
+    outcome: ResticExit, *, doing: str, location: str, redact: Redactor, named: Sequence[str]
+) -> HastewardError:
     where = redact_location(location)
     # restic only says that the session has not started; ssh or rclone has said why
     said_before = _OF_PROGRAM.findall(outcome.stderr)[-1:] if _NO_SESSION.search(outcome.stderr) else []
@@ -173,7 +217,15 @@ def failure(
         )
     message = f"{doing} failed: {words or f'restic exited with {outcome.status}'}"
     explain = _full if _FULL.search(words) else index_missing
-    return explain(message, location, named) or _by_words(message, words)
+    return explain(message, location, named) or _by_words(message, words, doing)
+
+
+def _rejected(doing: str, answer: str) -> HastewardError:
+    return PermissionDenied(
+        f"{doing} failed: the store rejects the credentials: {answer}",
+        hint="check the backend's credentials: a key or secret may have been rotated, or may have expired",
+        code="restic.denied",
+    )
 
 
 def _full(message: str, location: str, named: Sequence[str]) -> HastewardError:
@@ -205,10 +257,12 @@ def index_missing(message: str, location: str, named: Sequence[str]) -> Hastewar
     )
 
 
-def _by_words(message: str, words: str) -> HastewardError:
+def _by_words(message: str, words: str, doing: str) -> HastewardError:
     """The error for exit code 1, which can mean anything; only the message tells whether the backend was the
     reason.
     """
+    if REJECTED.search(words):
+        return _rejected(doing, words)
     if _DENIED.search(words):
         return PermissionDenied(
             message,
@@ -232,6 +286,8 @@ def stalled(
     named: Sequence[str] = (),
 ) -> HastewardError:
     """The error for a restic that was ended because it made no progress."""
+    if REJECTED.search(outcome.last_retry) and _RETRY_SUCCEEDED not in outcome.stderr:
+        return _rejected(doing, redact(outcome.last_retry))
     if location and (disk := disk_of(location)) and (reason := redact(outcome.last_retry)):
         # restic retries over a quota, and if there is no room for the folder of a new file
         if _FULL.search(reason):

@@ -19,7 +19,7 @@ from pathlib import Path
 
 from hasteward.adapters.descriptors import exit_descriptor, memory_descriptor
 from hasteward.adapters.restic.environment import cache_usable, child_environment, temporary_directory
-from hasteward.adapters.restic.failures import Redactor, ResticExit, Retries, failure, stalled
+from hasteward.adapters.restic.failures import REJECTED, Redactor, ResticExit, Retries, failure, stalled
 from hasteward.adapters.restic.password import Password, password_descriptor
 from hasteward.adapters.restic.program import ResticProgram
 from hasteward.adapters.stores.files import launching
@@ -91,14 +91,18 @@ class ResticProcess:
 
     def _listen(self, ended: int) -> None:
         """Until restic has ended, pass on its output, and the reasons for its retries, which can take
-        minutes.
+        minutes. End it if the store rejects the credentials, which no retry changes.
         """
         poller = select.poll()
         poller.register(ended, select.POLLIN)
         try:
             while not poller.poll(_LOOK_SECONDS * 1000):
-                if reason := ResticExit(0, b"", self.stderr_end()).last_retry:
-                    self._launcher.retries.heard(self.redact(reason))
+                so_far = ResticExit(0, b"", self.stderr_end())
+                if so_far.last_retry and not REJECTED.search(so_far.last_retry):
+                    self._launcher.retries.heard(self.redact(so_far.last_retry))
+                if so_far.lasting_rejection:
+                    # It cannot remove its lock with these credentials, and would try that for a minute.
+                    self._kill()
                 if self._launcher.listen is not None:
                     self._launcher.listen(_content(self._stdout))
         finally:
