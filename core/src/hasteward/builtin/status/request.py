@@ -44,12 +44,14 @@ if TYPE_CHECKING:
 
 #: how long the triage of a named cluster may take
 _TRIAGE_SECONDS = 120
+_PAUSED = "it is hibernated: its servers were stopped on purpose"
 
 
 @dataclass(frozen=True, slots=True)
 class ClusterStatusData(Result):
     """A cluster. `state` is healthy, unhealthy or split-brain; unknown if triage could not tell, unread if it
-    has failed, untriaged if the engine does not support it. `reason` is empty for a healthy cluster.
+    has failed, untriaged if the engine does not support it or the cluster is hibernated. `reason` is empty
+    for a healthy cluster.
 
     `members` and `healthy` are numbers, null without a triage. `policy` is null if the cluster has none; for
     backups that a job or a crontab makes, it has the times and no name. `table` is the name that the
@@ -295,6 +297,8 @@ def _published(found: FoundCluster) -> ClusterStatusData:
     state, reason = ours.get("last-triage-result", ""), ours.get("last-triage-reason", "")
     if found.problem:
         state, reason = TriageState.UNREAD, found.problem
+    elif found.paused:
+        state, reason = TriageState.UNTRIAGED, _PAUSED
     elif state not in set(TriageState):
         state, reason = TriageState.UNTRIAGED, found.untriaged or "no operator has triaged it"
     triaged = annotated_time(found, "last-triage")
@@ -327,6 +331,8 @@ def _triaged(
     about = ClusterData.of(found.cluster)
     if found.problem:
         return ClusterStatusData(about, TriageState.UNREAD, found.problem)
+    if found.paused:
+        return ClusterStatusData(about, TriageState.UNTRIAGED, _PAUSED)
     if found.untriaged:
         return ClusterStatusData(about, TriageState.UNTRIAGED, found.untriaged)
     try:

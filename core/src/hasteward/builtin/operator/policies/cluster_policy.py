@@ -45,6 +45,8 @@ def policy_data(found: FoundCluster, policies: Reading[Policies], now: datetime)
     """The policy of a cluster; None if it has none and never had one."""
     policy = policies.value.of(found) if isinstance(policies, Known) else None
     if policy is not None:
+        if found.paused:
+            policy = replace(policy, suspended=True)
         tasks = tuple(_tasks(found, policy, now))
         kinds = ((task.next, TaskKind(task.command)) for task in tasks)
         times = ((time, _COMMANDS[kind]) for time, kind in kinds if time and kind in _COMMANDS)
