@@ -39,6 +39,7 @@ TESTS = {
         "builtin/policies/test_promise.py",
         "builtin/policies/test_rules.py",
     ],
+    "scheduling.census": ["builtin/policies/test_census.py"],
     "scheduling.promise": ["builtin/policies/test_promise.py"],
     "scheduling.schedule": ["builtin/policies/test_schedule.py"],
     "scheduling.verdict": ["builtin/status/test_verdict.py", "builtin/status/test_reasons.py"],

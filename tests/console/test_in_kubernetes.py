@@ -126,6 +126,8 @@ def console(lab: Lab) -> Iterator[Console]:
     kubectl(lab, "annotate", "clusters.postgresql.cnpg.io", "pg", "-n", "db", f"{GROUP}/policy=default")
     selected = ("pods", *own, "-l", "app.kubernetes.io/component=console")
     lab.wait(lambda: "1/1" in kubectl(lab, "get", *selected), 400)
+    # The first backup does not wait for the schedule, and must not become `latest` in the middle of a test.
+    lab.wait(lambda: f"{GROUP}/last-backup" in lab.cluster_object()["metadata"]["annotations"], 400)
     pod = kubectl(lab, "get", *selected, "-o", "name").strip()
     argv = ["kubectl", "--kubeconfig", str(lab.kubeconfig), "port-forward", *own, pod, f"{port}:8095"]
     with subprocess.Popen(argv, stdout=subprocess.PIPE, text=True) as forward:
@@ -175,7 +177,7 @@ def test_it_acts_by_objects_and_shows_what_the_operator_publishes(lab: Lab, cons
 
     backup = console.carry_out(console.plan("backup", cluster=key))
     console.clusters(lambda found: found[key]["protection"]["days"][-1] == "proven")
-    assert backup["data"]["snapshot"][:8] in console.page(f"/cluster?name={key}")
+    console.clusters(lambda _: backup["data"]["snapshot"][:8] in console.page(f"/cluster?name={key}"))
 
     assert "hasteward ls --engine cnpg --namespace db --cluster pg" in console.page(f"/browse?source={key}")
     assert backup["data"]["snapshot"][:8] in console.page(f"/restore?source={key}")

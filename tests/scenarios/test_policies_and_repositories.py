@@ -73,11 +73,12 @@ def test_objects_in_the_cluster_decide_where_backups_go_and_how_many_stay(declar
         declared.told("backup", *ON_PG, *MAIN)
 
     policies, _ = declared.told("get", "policies")
-    status, _ = declared.told("get", "status", "-A")
+    status, _ = declared.told("get", "status", "-A", status=20)
     pruned, _ = declared.told("prune", "--by-policy", *MAIN)
     repositories, _ = declared.told("get", "repositories")
 
     assert policies.splitlines()[1].split()[-2:] == ["main", "1"]
     assert "backup in " in status
+    assert "no operator has taken over" in status
     assert "Pruned: 1 removed, 1 stays\n" in pruned
     assert repositories.splitlines()[1].split()[0::2][:2] == ["kubernetes:main", "ready"]

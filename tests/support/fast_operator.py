@@ -56,6 +56,19 @@ from hasteward.testing.toy.world import CLUSTER
 ALERTS = Path(__file__).parents[2] / "deploy" / "monitoring" / "alerts.yaml"
 START = datetime(2026, 3, 1, 12, tzinfo=UTC)
 NAMESPACE = "hasteward"
+#: the annotation `promises` of a cluster that has backups everywhere, and so waits for its schedule
+BACKED_UP = json.dumps(
+    [
+        promise | {"storedSince": "2026-03-01T11:00:00Z"}
+        for promise in (
+            {"kind": "backup", "repository": "near"},
+            {"kind": "backup", "repository": "far"},
+            {"kind": "copy", "repository": "near", "target": "far"},
+            {"kind": "copy", "repository": "near", "target": "third"},
+            {"kind": "native"},
+        )
+    ]
+)
 
 
 @dataclass(frozen=True)
@@ -103,13 +116,15 @@ class FastOperator:
         start: datetime = START,
         notify: Path | None = None,
         triages: int = 0,
+        backed_up: bool = False,
+        fate: Callable[[TaskKind, Json], Fate] = lambda _kind, _job: Fate(),
         **spec: Any,
     ) -> None:
         self.toy, self.clock = ToyWorld(), VirtualClock(start)
         self.api = self.toy.kubernetes
         self.api.clock = None
         self.entries = [FakeEntryPoint("toy", self.toy.toy)]
-        self.fate: Callable[[TaskKind, Json], Fate] = lambda _kind, _job: Fate()
+        self.fate = fate
         self.errors: dict[str, HastewardError] = {}
         #: the Jobs that were created, and the metrics of each minute
         self.jobs: list[Json] = []
@@ -126,6 +141,8 @@ class FastOperator:
             self.repository(name)
         self.policy(**spec)
         self.cluster(CLUSTER.name, policy="default")
+        if backed_up:
+            self.annotate(promises=BACKED_UP)
         self.restart()
 
     # -- user actions --

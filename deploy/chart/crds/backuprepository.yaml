@@ -164,6 +164,12 @@ spec:
                 ready:
                   description: Whether the repository could be opened, and is not full.
                   type: boolean
+                repositoryId:
+                  description: Restic's id of the repository. Another repository at the same location is refused.
+                  type: string
+                locationDigest:
+                  description: Stands for the location at which that id was read.
+                  type: string
                 lastCheck:
                   description: When the last check that found no damage ended.
                   type: string

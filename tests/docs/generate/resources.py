@@ -59,6 +59,8 @@ WRITTEN = {
     "last-native-backup": "The last backup that the database's own operator made for the policy.",
     "last-verify": "The last time that a backup was restored into a scratch server and did not differ.",
     "last-native-verify": "The last time that the database's own archive was recovered and read.",
+    "native-verify-failure": "JSON: why `verify --method native` has failed. That command writes it, and"
+    " removes it when it succeeds.",
     "last-triage": "The last triage.",
     "last-triage-result": "`healthy`, `unhealthy`, `split-brain` or `unknown`.",
     "last-triage-reason": "Why it is not healthy.",

@@ -149,7 +149,8 @@ def restic(request: RepositoryRequest, secret: Secret) -> Repository:
         witness=known.witness(request.location),
         needed=request.needed,
     )
-    check, require_new = (partial(one, named=request.words) for one in (known.check, known.require_new))
+    check = partial(known.check, named=request.words, expected=request.expected_ids)
+    require_new = partial(known.require_new, named=request.words)
     return cast("Repository", PinnedRepository(repository, request.location, check, require_new))
 
 

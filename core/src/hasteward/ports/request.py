@@ -99,7 +99,7 @@ class RepositoryRequest:
     ``--backups-path`` if that is not the location (``kubernetes:NAME``). `table` is its name in the
     configuration file, and `flags` are the other flags that lead to it; suggested commands use them. `claim`
     is the PersistentVolumeClaim that holds it. If the snapshots with the full ids in `needed` all exist,
-    the others need not be listed.
+    the others need not be listed. With `expected_ids`, a repository with any other id is refused.
     """
 
     location: str
@@ -116,6 +116,7 @@ class RepositoryRequest:
     #: the contents of certificates and keys, by the keys of a BackupRepository's ``filesSecretRef``
     files: Mapping[str, str] = field(default_factory=dict, repr=False, hash=False)
     needed: tuple[str, ...] = ()
+    expected_ids: tuple[str, ...] = ()
 
     @property
     def words(self) -> tuple[str, ...]:

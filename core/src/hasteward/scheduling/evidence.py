@@ -25,11 +25,14 @@ class Triaged:
 
 @dataclass(frozen=True, slots=True)
 class Promised:
-    """The operator's record of something that it does again and again."""
+    """The operator's record of something that it does again and again. With `missing`, it is a backup or a
+    copy that is not there.
+    """
 
     promise: Promise
     record: PromiseRecord
     next: str
+    missing: bool = False
 
 
 @dataclass(frozen=True, slots=True)

@@ -47,6 +47,8 @@ class TaskKind(StrEnum):
 
 #: the kinds that are promised for a repository, not for a cluster
 UPKEEP = (TaskKind.PRUNE, TaskKind.CHECK)
+#: the kinds that put backups into a repository
+WRITES = (TaskKind.BACKUP, TaskKind.COPY)
 
 
 @dataclass(frozen=True, slots=True, order=True)
@@ -77,6 +79,8 @@ class PromiseRecord:
     failure since the last success, `hint` is its advice, and `retry` the end of the delay after it.
 
     `gaps` were open in the last backup that was saved, and `baseline` is what the next one compares with.
+    The repository has had backups of the cluster at least since `stored_since`. With `missing`, the backup of
+    the last successful run is not there any more.
     """
 
     due: datetime | None = None
@@ -90,11 +94,20 @@ class PromiseRecord:
     retry: datetime | None = None
     gaps: tuple[BackupGap, ...] = ()
     baseline: str = ""
+    stored_since: datetime | None = None
+    missing: bool = False
+
+    @property
+    def last_stored(self) -> datetime | None:
+        """The time of the last backup or copy; None if there was none, or it has gone."""
+        return None if self.missing else self.succeeded or self.stored_since
 
     def after_success(self, ended: datetime, seconds: float, due: datetime | None) -> PromiseRecord:
         """A run has succeeded, and the next one is `due`. That alone closes no gap."""
         usual = round(max(seconds, _DECAY * (self.seconds or 0)))
-        return PromiseRecord(due, ended, usual, gaps=self.gaps, baseline=self.baseline)
+        return PromiseRecord(
+            due, ended, usual, gaps=self.gaps, baseline=self.baseline, stored_since=self.stored_since
+        )
 
     def after_failure(self, ended: datetime, error: str, obstacle: str, hint: str = "") -> PromiseRecord:
         """A run has failed, or could not start."""

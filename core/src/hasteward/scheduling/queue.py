@@ -10,7 +10,8 @@
   the delay, and so are other tasks if the error may be temporary; `ledger` queues the rest again. A backup
   that was saved with a gap is not repeated: the next would have it too.
 - STATS is retried soon, because a new BackupRepository may refer to a repository that is created later. When
-  it succeeds and finds room, the tasks that have failed because of the repository are not delayed any longer.
+  it succeeds and finds room, unlike the one before, the tasks that have failed because of the repository are
+  not delayed any longer.
 """
 
 from __future__ import annotations
@@ -67,6 +68,8 @@ class Queue:
         self._dropped: set[Series] = set()
         #: delayed series whose last task has failed because of its repository
         self._refused: set[Series] = set()
+        #: the series of STATS whose last task has opened the repository and found room
+        self._usable: set[Series] = set()
 
     @property
     def running(self) -> Collection[Task]:
@@ -119,6 +122,7 @@ class Queue:
         if series in self._running:
             self._dropped.add(series)
         self._delays.cancel(series)
+        self._usable.discard(series)
         self._refused.discard(series)
         del self._failures[series]
 
@@ -163,11 +167,19 @@ class Queue:
         self._dropped.discard(series)
         if outcome.succeeded or (task.kind is TaskKind.BACKUP and outcome.status is ExitCode.PARTIAL):
             self._end_delay(series)
-            if task.kind is TaskKind.STATS and not outcome.facts.get("shortage"):
-                self._repository_opened(task.repository, outcome.ended)
         # `auto_repair` has delays of its own
         elif task.kind is not TaskKind.REPAIR and not dropped:
             self._failed(task, outcome)
+        if task.kind is TaskKind.STATS:
+            self._stats_ended(task, outcome)
+
+    def _stats_ended(self, task: Task, outcome: Outcome) -> None:
+        """A repository that can be read all along may still refuse writes, whose delay must then grow."""
+        if not outcome.succeeded or outcome.facts.get("shortage"):
+            self._usable.discard(task.series)
+        elif task.series not in self._usable:
+            self._usable.add(task.series)
+            self._repository_opened(task.repository, outcome.ended)
 
     def _end_delay(self, series: Series) -> None:
         self._refused.discard(series)
@@ -202,6 +214,9 @@ class Queue:
             self._leave_line(series)
         self._delays.set(series, retry)
         if series not in self._waiting and is_retried(task.kind, outcome):
+            if task.kind is TaskKind.STATS:
+                # after several edits in one minute it is dated ahead, and the earlier names are taken
+                retry = max(retry, task.due + _STATS_DELAY)
             self.put(replace(task, due=retry))
 
     def _in_order(self, now: datetime) -> Iterator[Series]:

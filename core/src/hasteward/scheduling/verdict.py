@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 
 from hasteward.domain.gaps import SAVED_WITH_GAP, SHRUNK
+from hasteward.scheduling.census import VANISHED
 from hasteward.scheduling.evidence import (
     Damaged,
     Fact,
@@ -32,6 +33,7 @@ _SUMMARIES = {
     DAMAGED: "backups are damaged",
     DIFFERS: "backup differs when restored",
     SHRUNK: "backup has shrunk",
+    VANISHED: "backups have vanished",
 }
 _WORST_FIRST = (HEALTH, "timer", TaskKind.BACKUP, TaskKind.NATIVE, "policy", GAP)
 
@@ -42,7 +44,7 @@ class Reason(Breach):
     `last_good` is the time of the last run that succeeded, or of the last backup without the gap. `item`
     tells reasons apart that are about the same thing: it is the id of a gap, or names a series.
 
-    With `unread`, evidence is missing. With `retrying`, the operator's first retry is still to come.
+    With `unread`, evidence is missing. With `retrying`, the operator still has time to put it right.
     """
 
     summary: str
@@ -60,7 +62,7 @@ def verdict(facts: Iterable[Fact], now: datetime) -> list[Reason]:
     found = [(fact, reason) for fact in facts for reason in _reasons(fact, now)]
     reasons: dict[tuple[str, ...], Reason] = {}
     for fact, reason in found:
-        if not _is_outdated(reason, facts) and not _follows(fact, found):
+        if not _is_outdated(reason, facts) and not _follows(fact, found) and not _repeats_job(fact, facts):
             reasons.setdefault((reason.promise, reason.repository, reason.obstacle, reason.item), reason)
     return sorted(reasons.values(), key=rank)
 
@@ -85,6 +87,14 @@ def _is_outdated(reason: Reason, facts: Sequence[Fact]) -> bool:
     """A backup that ended with 5 is saved. Its gaps say more, and may have been accepted since."""
     saved = reason.promise == TaskKind.BACKUP and reason.obstacle in SAVED_WITH_GAP
     return saved and any(isinstance(fact, Gaps) and fact.repository == reason.repository for fact in facts)
+
+
+def _repeats_job(fact: Fact, facts: Sequence[Fact]) -> bool:
+    """A failed test of an archive is remembered for its cluster, and also for the job that ran it, if any."""
+    if not isinstance(fact, FailedRun) or fact.command != TaskKind.NATIVE_VERIFY or fact.repository:
+        return False
+    of_jobs = [other for other in facts if isinstance(other, FailedRun) and other.repository]
+    return any((other.command, other.code) == (fact.command, fact.code) for other in of_jobs)
 
 
 def _follows(fact: Fact, found: Sequence[tuple[Fact, Reason]]) -> bool:
@@ -147,6 +157,27 @@ def _unkept(fact: Promised, now: datetime) -> Iterator[Reason]:
         summary = _failed(what, record.error) if record.error else f"{what} is late"
         said = breach.promise, breach.repository, breach.since, breach.obstacle, breach.text
         yield Reason(*said, summary, fact.next, record.hint, record.succeeded, retrying=broken is None)
+    elif fact.missing:
+        yield _missing(fact, now)
+
+
+def _missing(fact: Promised, now: datetime) -> Reason:
+    """Status shows it at once. Nobody is notified unless the operator's run fails or is late."""
+    promise = fact.promise
+    if fact.record.missing:
+        summary, text = f"last {promise.kind} is gone", f"the last {promise} is not there any more"
+    else:
+        summary, text = f"no {promise} yet", f"no {promise} is known yet"
+    return Reason(
+        promise=promise.kind.value,
+        repository=promise.target or promise.repository,
+        since=now,
+        obstacle=f"{promise.kind}.missing",
+        text=f"{text}; the operator makes one without waiting for the schedule",
+        summary=summary,
+        next=fact.next,
+        retrying=True,
+    )
 
 
 def _late(fact: Scheduled, now: datetime) -> Iterator[Reason]:

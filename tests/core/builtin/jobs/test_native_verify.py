@@ -8,6 +8,8 @@ from typing import Any
 import pytest
 from job_machine import TOP, Machine
 
+from hasteward.domain.reading import Known
+
 DUMPS = '[clusters.box]\n[jobs.backup]\nmethod = "dump"\n[jobs.verify]\nscratch_namespace = "drills"\n'
 NATIVE = 'verify_method = "native"\n'
 ARCHIVE = f'[jobs.archive]\ncommand = "verify"\n{NATIVE}'
@@ -78,3 +80,16 @@ def test_the_method_of_the_backups_does_not_change_a_verify(
     backup, drill = (job["answer"]["data"] for job in machine("run", "--output", "json").data["jobs"])
 
     assert (drill["snapshot"], drill["verdict"]) == (backup["snapshot"], "verified")
+
+
+def test_a_failure_by_hand_is_remembered_also_without_an_object(machine: Machine) -> None:
+    toy, verify = machine.cli.toy, ("verify", "-c", "box", "--method", "native")
+    machine.configured("[clusters.box]\n")
+    toy.clusters = Known((), "the test")
+    log, toy.log = toy.log, {}
+
+    machine(*verify)
+    assert reasons(machine) == [("native-verify", "recovery.window")]
+    toy.log = log
+    machine(*verify)
+    assert reasons(machine) == []

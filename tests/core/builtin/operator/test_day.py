@@ -101,14 +101,18 @@ class Day:
         return {name.removeprefix(PREFIX): text for name, text in found if name.startswith(PREFIX)}
 
     def begin(self, serving: Serving) -> None:
-        self.site.clock.jump(self.midnight - timedelta(minutes=5))
+        self.site.clock.jump(self.midnight - timedelta(minutes=45))
         for one in self.databases:
             named = {f"{PREFIX}policy": one.policy}
             if not one.verified:
                 named[f"{PREFIX}verify-schedule"] = "never"
             self.api.patch(one.declared, one.ref.namespace, one.name, {"metadata": {"annotations": named}})
-        until(lambda: all("managed-since" in self.annotations(one) for one in self.databases), 60)
-        until(serving.idle, 100, self.site.runs)
+        until(lambda: all(map(self.has_first_backups, self.databases)), PATIENCE, self.site.runs)
+        until(serving.idle, PATIENCE, self.site.runs)
+
+    def has_first_backups(self, database: Database) -> bool:
+        """Whether both repositories have one."""
+        return self.annotations(database).get("promises", "").count("storedSince") == 2
 
     def hour(self, hour: int, serving: Serving) -> None:
         """Set the clock to an hour, and wait until all due tasks have ended."""
@@ -312,7 +316,8 @@ def live(day: Day, hours: Collection[int], backups: list[int], *, broken: int = 
                         one.break_it()
         measured = serving.metrics()
     begun = Counter(name.partition("-")[0] for name in day.api.created)
-    whole, times = hours == WHOLE_DAY, len(backups)
+    # the first backups do not wait for the schedule
+    whole, times = hours == WHOLE_DAY, 1 + len(backups)
     copied = sum(one.policy == "copied" for one in day.databases)
     expected = {
         "backup": times * (2 * len(day.databases) - copied),
@@ -358,7 +363,7 @@ def restore_all(day: Day, hours: list[int]) -> None:
     """
     for number, repository in enumerate(("near", "far")):
         for one in day.databases:
-            left = day.snapshots(one, repository)
+            left = [snapshot for snapshot in day.snapshots(one, repository) if snapshot.time >= day.midnight]
             before_repair = day.hours([each for each in left if each.tags.reason == "escrow"])
             assert day.hours(left) == sorted(hours + before_repair)[-2:], (one.ref, repository)
             day.restores(one, repository, left[number])

@@ -6,7 +6,7 @@ import time
 from pathlib import Path
 
 import pytest
-from fast_operator import FastOperator, Fate
+from fast_operator import BACKED_UP, FastOperator, Fate
 from receivers import Inbox, Mailbox
 
 from hasteward import ClusterRef
@@ -28,8 +28,8 @@ def test_one_message_tells_of_all_that_fail_together_and_one_that_they_are_well(
 ) -> None:
     (tmp_path / "default.notify").write_bytes(f"\ufeff# on call\r\n{mailbox.url}\r\n".encode())
     (tmp_path / "other.notify").write_text(mailbox.url.replace("ada", "grace"))
-    operator = FastOperator(notify=tmp_path, backupSchedule=HOURLY)
-    operator.cluster("crate", policy="default")
+    operator = FastOperator(backed_up=True, notify=tmp_path, backupSchedule=HOURLY)
+    operator.cluster("crate", policy="default", promises=BACKED_UP)
     operator.fate = lambda _kind, _job: BROKEN
     operator.wait(70)
     operator.fate = lambda _kind, _job: Fate()

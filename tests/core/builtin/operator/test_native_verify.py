@@ -36,7 +36,7 @@ def test_neither_verify_counts_as_the_other_also_after_a_restart(failing: TaskKi
 
 
 def test_each_verify_waits_for_the_first_backup_of_its_kind() -> None:
-    site = FastOperator(backupSchedule="20 * * * *", method="both", **BOTH)
+    site = FastOperator(backed_up=True, backupSchedule="20 * * * *", method="both", **BOTH)
 
     site.wait(30)
 
@@ -44,7 +44,7 @@ def test_each_verify_waits_for_the_first_backup_of_its_kind() -> None:
 
 
 def test_it_delays_no_backup() -> None:
-    site = FastOperator(backupSchedule="3 * * * *")
+    site = FastOperator(backed_up=True, backupSchedule="3 * * * *")
     site.fate = lambda kind, _: Fate(None if kind is NATIVE_VERIFY else 1)
     site.annotate(native_verify_schedule="2 * * * *")
 

@@ -179,7 +179,7 @@ def reason(status: Json) -> tuple[str, str]:
 
 
 def test_a_backup_shows_its_snapshot_and_counts_as_the_last_one_of_its_cluster(summary: Path) -> None:
-    site = Site(summary, copyTo=["far"], backupSchedule="0 2 * * *")
+    site = Site(summary, backed_up=True, copyTo=["far"], backupSchedule="0 2 * * *")
     status = site.state("first", BACKUPS)
     annotations = site.api.get(BOXES, "db", "box")["metadata"]["annotations"]
     (stored,) = (one for one in site.toy.repository.snapshots() if one.tags.type == "backup")
@@ -365,7 +365,8 @@ def test_restores_start_before_the_backups_that_have_waited_longer(summary: Path
     site.restart()
     site.wait(3)
 
-    assert [one["metadata"]["labels"][f"{PREFIX}kind"] for one in site.jobs[-2:]] == ["restore", "backup"]
+    kinds = [job["metadata"]["labels"][f"{PREFIX}kind"] for job in site.jobs]
+    assert [kind for kind in kinds if kind != "stats"][-2:] == ["restore", "backup"]
 
 
 def test_deleting_the_object_stops_a_restore_that_is_still_loading(site: Site) -> None:
@@ -608,6 +609,8 @@ def test_no_field_reaches_another_tenant(site: Site) -> None:
 
     for job in site.jobs[before:]:
         arguments = job["spec"]["template"]["spec"]["containers"][0]["args"]
+        if arguments[0] == "stats":
+            continue
         assert {"--namespace=db", "--cluster=box"} <= set(arguments)
         assert not {"--from-cluster=prod/shop", "--backups-path=kubernetes:far"} & set(arguments)
     assert (site.servers.files["shop-1"], site.servers.live) == (theirs, BAD)

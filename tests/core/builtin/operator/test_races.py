@@ -15,6 +15,7 @@ from typing import Any
 
 import pytest
 import sweeps
+from fast_operator import BACKED_UP
 
 from hasteward.app.execution import Execution
 from hasteward.app.world import World
@@ -96,7 +97,7 @@ class Race:
             spec = {"restic": {"repository": f"/srv/{name}", "passwordSecretRef": secret}}
             self.api.add(REPOSITORIES, {"metadata": {"name": name}, "spec": spec})
         self.api.add(POLICIES, {"metadata": {"name": "default"}, "spec": SPEC})
-        named = {"metadata": {"annotations": {f"{PREFIX}policy": "default"}}}
+        named = {"metadata": {"annotations": {f"{PREFIX}policy": "default", f"{PREFIX}promises": BACKED_UP}}}
         self.api.patch(BOXES, CLUSTER.namespace, CLUSTER.name, named)
         #: the replicas that are in the middle of a step
         self.acting: list[int] = []

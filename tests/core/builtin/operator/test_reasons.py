@@ -147,7 +147,7 @@ def test_a_gap_with_a_spoilt_time_does_not_stop_the_operator() -> None:
     site.annotate(promises=json.dumps([{"kind": "backup", "repository": "near", "gaps": [gap]}]))
 
     site.restart()
-    site.wait(1)
+    site.wait(5)
 
     assert codes(site) == []
 
@@ -263,6 +263,8 @@ def test_a_repository_that_fills_up_is_a_reason_and_then_not_ready_until_it_is_e
     assert "prune --dry-run --by-policy" in site.status().reasons[0].next
 
     jobs(site, stats=short, **{kind: Fate(1, ExitCode.FAILED, "restic.full", "no space left")})
+    when_full = site.fate
+    site.fate = lambda kind, job: when_full(kind, job) if f"/srv/{name}" in str(job["spec"]) else Fate(1)
     site.wait(5)
     site.restart()
     site.wait(55)
@@ -291,7 +293,7 @@ def test_snapshots_are_added_up_and_counted_again_after_a_prune() -> None:
     site.wait(30)
     site.restart()
     site.wait(29)
-    assert counts() == [8, 8]
+    assert counts() == [9, 9]
     site.wait(5)
     assert counts() == [2, 2]
 

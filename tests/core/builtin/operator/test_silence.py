@@ -185,6 +185,7 @@ def test_an_obstacle_shows_for_every_kind_of_task_and_after_a_restart(name: str,
 def test_a_week_without_an_obstacle_raises_no_alarm(tmp_path: Path) -> None:
     """Runs take different times and wait for each other, and the operator is replaced every day."""
     site = FastOperator(
+        backed_up=True,
         backupSchedule="0 */6 * * *",
         method="both",
         copyTo=["far"],
@@ -249,17 +250,18 @@ def test_protection_that_is_ended_on_purpose_ends_its_alarms(name: str, tmp_path
 
     ON_PURPOSE[name](site)
     site.wait(2)
-    jobs_before = len(site.jobs)
+    jobs_before = len(site.jobs) - len(site.started(TaskKind.STATS))
     site.wait(30)
     site.restart()
     site.wait(30)
 
-    assert (site.status().status, len(site.jobs)) == (ExitCode.OK, jobs_before)
+    jobs_after = len(site.jobs) - len(site.started(TaskKind.STATS))
+    assert (site.status().status, jobs_after) == (ExitCode.OK, jobs_before)
     promtool(tmp_path, [alerts(name, site.scrapes, {f"absent(max_over_time({FIRING}[60m]))": [111]})])
 
 
 def test_a_cluster_that_is_resumed_after_days_is_not_overdue() -> None:
-    site = FastOperator(backupSchedule="0 13 * * *")
+    site = FastOperator(backed_up=True, backupSchedule="0 13 * * *")
     site.wait(70)
     site.annotate(suspend="true")
     site.wait(2)
@@ -274,7 +276,7 @@ def test_a_cluster_that_is_resumed_after_days_is_not_overdue() -> None:
 
 
 def test_backups_go_on_while_the_status_cannot_be_written_and_each_is_counted_once() -> None:
-    site = FastOperator(limit=1, backupSchedule="0 * * * *")
+    site = FastOperator(backed_up=True, limit=1, backupSchedule="0 * * * *")
     site.errors |= {"patch boxes": WEBHOOK, "patch jobs": WEBHOOK}
 
     site.wait(3 * 60 + 5)
@@ -302,7 +304,7 @@ def test_how_long_a_backup_is_overdue_survives_a_restart_although_the_status_was
 
 
 def test_the_history_counts_although_the_clusters_could_not_be_listed_at_the_start() -> None:
-    site = FastOperator(backupSchedule="10 12 * * *")
+    site = FastOperator(backed_up=True, backupSchedule="10 12 * * *")
     site.errors["patch boxes"] = WEBHOOK
     site.wait(30)
     site.errors["list boxes"] = FORBIDDEN
@@ -316,7 +318,7 @@ def test_the_history_counts_although_the_clusters_could_not_be_listed_at_the_sta
 
 
 def test_a_promise_that_was_never_kept_is_judged_from_its_first_time_also_without_an_operator() -> None:
-    site = FastOperator(backupSchedule="0 13 * * *")
+    site = FastOperator(backed_up=True, backupSchedule="0 13 * * *")
     site.kill()
 
     site.wait(71)
@@ -409,7 +411,7 @@ def test_a_deleted_repository_gets_no_jobs() -> None:
 
 
 def test_a_verify_waits_for_the_first_backup() -> None:
-    site = FastOperator(backupSchedule="0 14 * * *", verifySchedule="0 13,14 * * *")
+    site = FastOperator(backed_up=True, backupSchedule="0 14 * * *", verifySchedule="0 13,14 * * *")
     site.fate = lambda _kind, _job: Fate(20)
 
     site.wait(170)
@@ -445,7 +447,7 @@ def test_a_backup_that_has_shrunk_is_named_and_not_repeated() -> None:
 
     site.wait(90)
 
-    assert site.started(TaskKind.BACKUP) == ["12:10"]
+    assert site.started(TaskKind.BACKUP) == ["12:02", "12:10"]
     assert "has 1.0 KiB instead of the usual 1.0 MiB" in site.events("BackupFailed")[0]
     assert [one.obstacle for one in site.status().broken] == ["backup.shrunk"]
 
@@ -456,7 +458,7 @@ def test_a_backup_with_an_incomplete_database_is_named_and_not_repeated() -> Non
 
     site.wait(90)
 
-    assert site.started(TaskKind.BACKUP) == ["12:10"]
+    assert site.started(TaskKind.BACKUP) == ["12:02", "12:10"]
     assert [breach.obstacle for breach in site.status().broken] == ["backup.incomplete"]
 
 
@@ -529,7 +531,7 @@ def test_a_job_has_the_time_zone_of_its_policy() -> None:
 )
 def test_records_that_somebody_has_spoilt_are_written_again(text: str) -> None:
     site = FastOperator(backupSchedule="0 13 * * *")
-    site.wait(1)
+    site.wait(5)
     site.kill()
     site.annotate(promises=text)
     assert site.status().status is ExitCode.OK

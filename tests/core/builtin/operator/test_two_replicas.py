@@ -134,7 +134,8 @@ def running(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Stage]:
         try:
             made.replicas.start()
             made.replicas.start()
-            made.until(lambda: bool(made.annotation("managed-since")))
+            # the first backup and its copy do not wait for the schedule
+            made.until(lambda: any(made.tasks("copy").values()))
             yield made
         finally:
             made.replicas.end()
@@ -269,8 +270,6 @@ def test_databases_of_a_kind_that_is_installed_later_and_a_namespace_that_is_del
     )
     stage.api.create(SPACES, "", {"metadata": {"name": "wikis"}})
     wiki(stage)
-    stage.until(lambda: "managed-since" in str(stage.api.get(DATABASES, "wikis", "wiki")["metadata"]))
-    stage.next(0)
 
     def ours() -> list[Snapshot]:
         return [one for one in stage.site.snapshots("near") if "wiki" in one.path]
@@ -294,6 +293,7 @@ def wiki(stage: Stage) -> None:
         "securityContext": {"runAsUser": 26},
     }
     stage.api.create(PODS, "wikis", {"metadata": {"name": "wiki"}, "spec": {"containers": [container]}})
+    stage.until(lambda: stage.api.get(PODS, "wikis", "wiki").get("status", {}).get("phase") == "Running")
     named = {"name": "wiki", "annotations": {f"{PREFIX}policy": "default"}}
     spec = {"dbType": "files", "paths": ["/tmp/wiki"]}
     about = {"apiVersion": f"{DATABASES.group}/{DATABASES.version}", "kind": "StandaloneDatabase"}

@@ -33,12 +33,12 @@ def test_backups_are_made_and_the_outdated_status_is_reported(tmp_path: Path) ->
             return {one.promise for one in site.do(StatusRequest(engine="cnpg")).result().broken}
 
         with Serving(site, site.world) as serving:
-            until(lambda: f"{PREFIX}promises" in lab.cluster_object()["metadata"]["annotations"], 120)
+            until(lambda: f"{PREFIX}last-backup" in lab.cluster_object()["metadata"]["annotations"], 120)
             assert broken() == set()
             lab.operator_down()
             for hour in (0, 1):
                 site.clock.jump(midnight + timedelta(hours=hour))
-                until(lambda: made(serving) > hour and serving.idle(), 400)  # noqa: B023  called at once
+                until(lambda: made(serving) > hour + 1 and serving.idle(), 400)  # noqa: B023  called at once
             until(lambda: "status" in broken(), 60)
             assert [
                 name for name in serving.metrics() if "promise_broken" in name and "status" not in name
@@ -47,7 +47,7 @@ def test_backups_are_made_and_the_outdated_status_is_reported(tmp_path: Path) ->
             lab.operator_up()
             site.clock.jump(midnight + timedelta(hours=1, minutes=20))
             until(lambda: not broken(), 120, broken)
-        assert [one.tags.zone for one in site.snapshots("near")] == ["+0900[Asia/Tokyo]"] * 2
+        assert [one.tags.zone for one in site.snapshots("near")] == ["+0900[Asia/Tokyo]"] * 3
         (pruned,) = site.api.get(REPOSITORIES, "", "near")["status"]["promises"]
         assert pruned["succeeded"] < pruned["due"]
     # a program that has run the operator keeps none of its threads

@@ -166,3 +166,12 @@ def test_times_are_in_utc_whatever_the_zone_of_the_machine(monkeypatch: pytest.M
     time.tzset()
     assert breach is not None
     assert SINCE in breach.text
+
+
+def test_a_backup_counts_while_it_is_stored() -> None:
+    first, last = datetime(2026, 3, 1, tzinfo=UTC), datetime(2026, 3, 2, tzinfo=UTC)
+    gone = PromiseRecord(succeeded=first, stored_since=first, missing=True)
+    replaced = gone.after_success(last, 1, None)
+
+    assert (gone.last_stored, replaced.last_stored, replaced.stored_since) == (None, last, first)
+    assert PromiseRecord(stored_since=first).last_stored == first

@@ -99,3 +99,32 @@ def test_a_failure_needs_attention_at_once_and_breaks_the_promise_after_its_retr
     (first,), (later,) = verdict([failed], NOW), verdict([failed], NOW + GRACE)
 
     assert (first.summary, breaks_promise(first), breaks_promise(later)) == ("backup failed", False, True)
+
+
+@pytest.mark.parametrize(
+    ("was_made", "summary", "text"),
+    [
+        (False, "no copy to far yet", "no copy to far is known yet"),
+        (True, "last copy is gone", "the last copy to far is not there any more"),
+    ],
+)
+def test_what_is_missing_is_a_reason_before_it_is_late(was_made: bool, summary: str, text: str) -> None:
+    fact = Promised(
+        Promise(TaskKind.COPY, "near", "far"), PromiseRecord(NOW, missing=was_made), RUN, missing=True
+    )
+
+    (reason,) = verdict([fact], NOW)
+
+    assert (reason.obstacle, reason.repository, reason.summary) == ("copy.missing", "far", summary)
+    assert reason.text == f"{text}; the operator makes one without waiting for the schedule"
+    assert not breaks_promise(reason)
+    assert [late.obstacle for late in verdict([fact], NOW + GRACE)] == ["task.unrecorded"]
+
+
+def test_a_broken_archive_that_a_job_has_found_is_one_reason() -> None:
+    of_job = replace(FAILED, command="native-verify")
+    remembered = replace(of_job, repository="")
+
+    assert [reason.repository for reason in verdict([remembered, of_job, PROMISED], NOW)] == ["near"]
+    assert len(verdict([remembered, replace(of_job, code="job.killed")], NOW)) == 2
+    assert len(verdict([FAILED, replace(FAILED, repository="")], NOW)) == 2

@@ -60,21 +60,25 @@ class KnownRepositories:
     def __init__(self, file: Path | None) -> None:
         self._file = file
 
-    def check(self, location: str, repository_id: str, named: Sequence[str] = ()) -> None:
-        """Record a new location. Refuse a known one that now contains another repository."""
+    def check(
+        self, location: str, repository_id: str, named: Sequence[str] = (), expected: Sequence[str] = ()
+    ) -> None:
+        """Record a new location. Refuse a known one that now contains another repository.
+
+        The `expected` ids count instead of what this machine remembers, which in a pod is nothing.
+        """
         key = place_of(location)
         known = self.all()
-        before = known.get(key)
-        if before == repository_id:
-            return
-        if before is not None:
+        allowed = expected or [known.get(key, repository_id)]
+        if repository_id not in allowed:
             raise Refused(
-                f"the repository at {key} is {repository_id[:8]}, but it was {before[:8]} when last used",
+                f"the repository at {key} is {repository_id[:8]}, but it was {allowed[0][:8]} when last used",
                 hint="check that the right volume is mounted and the URL is correct; if it is intended: "
                 + command_for(location, named, "init", "--force"),
                 code="repository.changed",
             )
-        self._store(known | {key: repository_id})
+        if known.get(key) != repository_id:
+            self._store(known | {key: repository_id})
 
     def require_new(self, location: str, named: Sequence[str] = ()) -> None:
         """Refuse to create a repository at a known location, because its volume may only be unmounted."""

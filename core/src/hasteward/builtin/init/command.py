@@ -27,6 +27,7 @@ IF_MISSING = per_run(
 
 
 def _work(inputs: Inputs) -> Work:
+    from hasteward.builtin.init.anew import InitAnew
     from hasteward.builtin.init.request import InitRequest
     from hasteward.builtin.init.text import init
     from hasteward.cli.repositories import named_repository
@@ -34,7 +35,12 @@ def _work(inputs: Inputs) -> Work:
     name = inputs.settings.text("from")
     like = named_repository(inputs, name) if name else None
     flag = inputs.settings.flag
-    return Work(InitRequest(inputs.repository(), flag("force"), like, flag("if_missing")), init)
+    request = InitRequest(inputs.repository(), flag("force"), like, flag("if_missing"))
+    # A deployment runs --if-missing at every sync; only a person may replace a repository.
+    is_deliberate = request.force or not request.if_missing
+    if request.repository.expected_ids and is_deliberate:
+        return Work(InitAnew(request), init)
+    return Work(request, init)
 
 
 COMMAND = Command(

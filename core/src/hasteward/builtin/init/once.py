@@ -23,7 +23,9 @@ if TYPE_CHECKING:
 
 #: not imported from the operator, which is optional
 DECLARED = "kubernetes:"
-_REPOSITORIES = Resource("clinic.hasteward.prplanit.com", "v1alpha1", "backuprepositories")
+REPOSITORIES = Resource("clinic.hasteward.prplanit.com", "v1alpha1", "backuprepositories")
+#: the annotation of a BackupRepository that accepts a repository with another id than the one in its status
+ACCEPTED_ID = "clinic.hasteward.prplanit.com/accept-id"
 
 
 class CreationRecord:
@@ -32,7 +34,7 @@ class CreationRecord:
     def __init__(self, run: Execution, request: RepositoryRequest) -> None:
         self._run, self._access, self._api = run, request.access, run.kubernetes(request.access)
         name = request.name.removeprefix(DECLARED)
-        self._declared = self._api.get(_REPOSITORIES, "", name)
+        self._declared = self._api.get(REPOSITORIES, "", name)
         restic = self._declared["spec"]["restic"]
         self._namespace, self._name = restic["passwordSecretRef"]["namespace"], f"hasteward-repository-{name}"
         self._key = hashlib.sha256(restic["repository"].encode()).hexdigest()

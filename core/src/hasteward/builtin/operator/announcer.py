@@ -27,6 +27,7 @@ from hasteward.builtin.operator.outcomes import (
     camel_case,
     event_of,
     recent_backups,
+    remaining_backups,
     triage_report,
     with_hint,
 )
@@ -296,7 +297,7 @@ class Announcer:
             self._annotate(managed.found, {ANNOTATION: text})
         backups = (TaskKind.BACKUP, TaskKind.NATIVE)
         failed = (one.due for promise, one in records.items() if promise.kind in backups and one.error)
-        late = (reason.since for reason in reasons if promise_of(reason) in backups)
+        late = (reason.since for reason in reasons if promise_of(reason) in backups and not reason.retrying)
         self._metrics.backup_due(cluster, min(filter(None, (*failed, *late)), default=None))
 
     def is_recorded(self, managed: ManagedCluster) -> bool:
@@ -407,6 +408,15 @@ class Announcer:
             changes[RECENT], changes[DAYS] = self._recent[cluster]
         if changes:
             self._annotate(managed.found, changes)
+
+    def vanished(self, managed: ManagedCluster, repository: str, before: datetime) -> None:
+        """Stop listing the cluster's backups in a repository from `before` that time."""
+        found = managed.found
+        recent, days = self._recent.get(found.cluster, (found.annotation(RECENT), found.annotation(DAYS)))
+        recent = remaining_backups(recent, repository, before)
+        days = days if recent else ""
+        self._recent[found.cluster] = recent, days
+        self._annotate(found, {RECENT: recent or None, DAYS: days or None})
 
     def _measure(self, task: Task, outcome: Outcome, managed: ManagedCluster | None) -> None:
         succeeded, ended = outcome.succeeded, outcome.ended

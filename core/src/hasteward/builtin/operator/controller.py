@@ -21,6 +21,7 @@ from hasteward.builtin.operator.repositories import NO_ROOM, Repositories
 from hasteward.builtin.operator.runner import Runner
 from hasteward.builtin.operator.timetable import Timetable, copy_tasks
 from hasteward.builtin.operator.triage_schedule import TriageSchedule
+from hasteward.builtin.verify.memory import FAILURE
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
 from hasteward.ports.context import Clock
@@ -112,6 +113,7 @@ class Controller:
             self._ledger.put(task)
         self._objects.review(self._clusters, self._repositories, self._queue, now)
         self._triages.start(now)
+        self._ledger.queue_missing(now)
         for task in self._queue.start(now):
             self._start(task, now)
         self._ledger.mark(*self._announcer.health_changed())
@@ -340,7 +342,9 @@ class Controller:
         stale = self._clusters_stale if discover else self._policies_stale
         stale.begin()
         repositories = set(self._repositories.names)
-        self._repositories.refresh(now)
+        for name in self._repositories.refresh(now):
+            # the edit may have removed the cause of a failure, so its delay ends
+            self._queue.drop(Task(TaskKind.STATS, now, repository=name).series)
         managed, unseen = self._clusters.refresh(discover=discover), self._clusters.unseen()
         self._ledger.mark(*(unseen.keys() ^ self._ledger.unseen.keys()))
         if changed := repositories.symmetric_difference(self._repositories.names):
@@ -358,7 +362,8 @@ class Controller:
             elif before.found.annotation("last-triage") and not one.found.annotation("last-triage"):
                 # the object was replaced, and its triage would count as overdue until the next one
                 self._triages.set_policy(cluster, one.policy, now)
-            if not self._announcer.is_recorded(one):
+            was_verified = before and before.found.annotation(FAILURE) != one.found.annotation(FAILURE)
+            if was_verified or not self._announcer.is_recorded(one):
                 self._ledger.mark(cluster)
             # the next leader needs the time to determine which tasks were missed
             self._announcer.adopted(one, self._since[cluster])

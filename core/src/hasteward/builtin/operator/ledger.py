@@ -12,12 +12,14 @@ from datetime import datetime, timedelta
 
 from hasteward.app.gaps import gaps_of
 from hasteward.builtin.operator.announcer import Announcer
+from hasteward.builtin.operator.censuses import Censuses, census_of
 from hasteward.builtin.operator.clusters import ManagedCluster
 from hasteward.builtin.operator.outcomes import failure_of
 from hasteward.builtin.operator.policies.facts import (
     SHOW_RIGHTS,
     cluster_facts,
     not_carried_out,
+    open_gaps,
     policy_facts,
     repository_facts,
     unlisted,
@@ -27,16 +29,19 @@ from hasteward.builtin.operator.policies.promised import promises
 from hasteward.builtin.operator.policies.promises import (
     awaits_first_backup,
     cluster_records,
+    is_missing,
     paused,
     records_of,
     rows_of,
 )
 from hasteward.builtin.operator.repositories import Repositories
 from hasteward.builtin.operator.timetable import Timetable
+from hasteward.builtin.verify.memory import failure_on_object
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.gaps import SAVED_WITH_GAP
+from hasteward.scheduling.census import VANISHED, Census, reconcile
 from hasteward.scheduling.evidence import Fact
-from hasteward.scheduling.promise import UPKEEP, Promise, PromiseRecord
+from hasteward.scheduling.promise import UPKEEP, WRITES, Promise, PromiseRecord
 from hasteward.scheduling.queue import Queue
 from hasteward.scheduling.schedule import Schedule
 from hasteward.scheduling.tasks import Outcome, Series, Subject, Task, TaskKind
@@ -47,6 +52,8 @@ from hasteward.scheduling.verdict import verdict
 _LATE = timedelta(minutes=5)
 #: how often a subject is judged while something is late
 _AGAIN = timedelta(minutes=1)
+#: the time that a person has to restore a cluster that was created again
+_TO_RESTORE = timedelta(hours=1)
 
 _Promised = Mapping[Promise, Collection[Schedule]]
 
@@ -73,6 +80,9 @@ class Ledger:
         self._unapplied: dict[Subject, list[tuple[Task, Outcome]]] = {}
         #: verifies that wait for the first backup
         self._held: dict[Subject, dict[Promise, Task]] = {}
+        self._censuses = Censuses()
+        #: when the last task of each series was due that has ended
+        self._last_due: dict[Subject, dict[Promise, datetime]] = {}
 
     def mark(self, *subjects: Subject) -> None:
         """Judge these in the next review, because something about them has changed."""
@@ -101,12 +111,16 @@ class Ledger:
     def ended(self, task: Task, outcome: Outcome, now: datetime) -> bool:
         """Record an outcome. False if it is not about a promise, or a later one was recorded before."""
         begun = self._begun.pop(task.series, outcome.begun)
+        if task.kind is TaskKind.STATS and not outcome.published:
+            self._counted(task.repository, census_of(task, outcome))
+        self._censuses.ended(task, outcome)
         if task.cluster in self.unseen:
             self._unapplied.setdefault(task.subject, []).append((task, outcome))
         if task.kind in {TaskKind.REPAIR, TaskKind.STATS} or (
             task.cluster and task.cluster not in self.managed
         ):
             return False
+        self._last_due.setdefault(task.subject, {})[task.promise] = task.due
         records = self._load(task.subject)
         record, ended = records.get(task.promise, PromiseRecord()), outcome.ended.replace(microsecond=0)
         due = _next(self._promised(task.subject).get(task.promise, ()), task.due)
@@ -120,13 +134,76 @@ class Ledger:
         if not outcome.is_done:
             records[task.promise] = record.after_failure(ended, *failure_of(task, outcome), outcome.hint)
             return True
-        if task.kind is TaskKind.BACKUP and (facts := outcome.facts):
-            record = replace(record, gaps=gaps_of(facts), baseline=str(facts.get("baseline", "")))
+        if task.cluster and task.kind in WRITES:
+            record = _after_write(record, outcome, self.managed[task.cluster])
         seconds = (outcome.ended - min(begun, outcome.begun)).total_seconds()
         records[task.promise] = record.after_success(ended, seconds, due)
         for held in filter(self._timetable.contains, self._held.pop(task.subject, {}).values()):
             self.put(held)
         return True
+
+    def _counted(self, repository: str, census: Census | None) -> None:
+        """Correct the records of all clusters that use a repository."""
+        previous = self._censuses.previous.get(repository)
+        for cluster, managed in self.managed.items():
+            records = self._load(cluster)
+            for promise, before in records.items():
+                if promise.kind not in WRITES or (promise.target or promise.repository) != repository:
+                    continue
+                if census:
+                    records[promise] = reconcile(
+                        before, census, cluster=str(cluster), promise=promise, previous=previous
+                    )
+                if records[promise] != before or is_missing(promise, records):
+                    self.mark(cluster)
+                if census and len(records[promise].gaps) > len(before.gaps):
+                    span = census.span_of(str(cluster))
+                    self._announcer.vanished(managed, repository, before=span.oldest if span else census.time)
+
+    def queue_missing(self, now: datetime) -> None:
+        """Queue the backups and copies that marked clusters lack, without waiting for their schedules."""
+        # the records of a cluster with unapplied outcomes are outdated until the review
+        clusters = self.managed.keys() & (self._marked - self._unapplied.keys())
+        for cluster in sorted(clusters, key=str):
+            for promise, schedules in self._promised(cluster).items():
+                if is_missing(promise, self._load(cluster)):
+                    self._make_up(cluster, promise, schedules, now)
+
+    def _make_up(
+        self, cluster: ClusterRef, promise: Promise, schedules: Collection[Schedule], now: datetime
+    ) -> None:
+        record = self._records[cluster].get(promise, PromiseRecord())
+        task = Task(promise.kind, min(record.due or now, now), cluster, promise.repository, promise.target)
+        # after a failure, the queue decides when to try again
+        if record.error or task.series in self._queue or self._restore_time(cluster, promise, now):
+            return
+        if not all(self._repositories.is_ready(name) for name in (task.repository, task.target) if name):
+            return
+        newest = self._censuses.newest_backup(cluster, promise.repository)
+        if newest and not record.missing and newest >= (self._created(cluster) or newest):
+            # A backup that the operator has no record of counts, if it is recent enough for the schedule.
+            due = _next(schedules, min(newest, now))
+            if due and due > now:
+                self._records[cluster][promise] = replace(record, stored_since=newest, due=due)
+                return
+        if last := self._last_due.get(cluster, {}).get(promise):
+            # A later minute gives it a name of its own.
+            task = replace(task, due=max(task.due, last + _AGAIN))
+        self._queue.put(task)
+
+    def _restore_time(self, cluster: ClusterRef, promise: Promise, now: datetime) -> datetime | None:
+        """Until when a cluster that was created again gets no extra backup; None if that does not apply.
+
+        It is probably about to be restored from its predecessor, and its own backup would become ``latest``.
+        """
+        created, newest = self._created(cluster), self._censuses.newest_backup(cluster, promise.repository)
+        if promise.kind is TaskKind.BACKUP and created and newest and newest < created:
+            return created + _TO_RESTORE if now < created + _TO_RESTORE else None
+        return None
+
+    def _created(self, cluster: ClusterRef) -> datetime | None:
+        declared = self.managed[cluster].found.declared_by
+        return declared.created if declared else None
 
     def review_engines(self, failures: Mapping[str, str], now: datetime) -> None:
         """Publish why the clusters of these engines cannot be listed."""
@@ -142,7 +219,7 @@ class Ledger:
                     self.ended(task, replace(outcome, published=True), now)
                 self._review(subject, now)
                 continue
-            for known in (self._records, self._held):
+            for known in (self._records, self._held, self._last_due):
                 known.pop(subject, None)
             why = self.unseen.get(subject)
             unseen = [not_carried_out("cluster.unseen", why, SHOW_RIGHTS)] if why else []
@@ -161,6 +238,7 @@ class Ledger:
             facts += self._announcer.health(managed)
             facts += policy_facts(managed.policy, self._repositories.names, now)
             facts += cluster_facts(managed.found, managed.policy, records)
+            facts += failure_on_object(managed.found)
             reasons, about = verdict(facts, now), managed.found.declared_by
             self._announcer.recorded(managed, records, reasons)
         else:
@@ -200,6 +278,8 @@ class Ledger:
         record = replace(record, retry=retry)
         if series in self._queue or record.error:
             due = min(due or second, second)
+        elif cluster and is_missing(promise, self._load(subject)):
+            due = self._restore_time(cluster, promise, now) or min(due or second, second)
         if due is None or now < due + _LATE:
             return replace(record, due=due, queued=None, begun=None)
         if series not in self._queue and record.error not in SAVED_WITH_GAP:
@@ -237,6 +317,16 @@ class Ledger:
             else:
                 self._records[subject] = cluster_records(self.managed[subject].found)
         return self._records[subject]
+
+
+def _after_write(record: PromiseRecord, outcome: Outcome, managed: ManagedCluster) -> PromiseRecord:
+    """Take the gaps of a new backup. Only the operator knows of vanished backups, so that gap stays."""
+    record = replace(record, stored_since=record.stored_since or outcome.ended.replace(microsecond=0))
+    if not outcome.facts:
+        return record
+    vanished = [gap for gap in open_gaps(record.gaps, managed.policy) if gap.code == VANISHED]
+    gaps = (*vanished, *gaps_of(outcome.facts))
+    return replace(record, gaps=gaps, baseline=str(outcome.facts.get("baseline", "")))
 
 
 def _next(schedules: Collection[Schedule], after: datetime) -> datetime | None:

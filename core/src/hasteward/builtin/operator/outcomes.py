@@ -8,7 +8,7 @@ import re
 import shlex
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
-from datetime import date
+from datetime import date, datetime, timedelta
 from functools import partial
 
 from hasteward.app.document import dumps, stamp
@@ -80,7 +80,21 @@ def recent_backups(before: str, task: Task, outcome: Outcome) -> str:
     rows = sorted(
         (new, *(one for one in rows if one != new)), key=lambda one: str(one.get("time")), reverse=True
     )
-    return "[" + ",\n ".join(map(json.dumps, rows[:_MAX_RECENT])) + "]"
+    return _lines(rows[:_MAX_RECENT])
+
+
+def remaining_backups(recent: str, repository: str, before: datetime) -> str:
+    """The annotation `RECENT` without a repository's backups from `before` that time; "" if none remains."""
+    # a run begins a moment before the time of its snapshot
+    border = stamp(before - timedelta(seconds=2))
+    rows = [
+        row for row in _rows(recent) if row.get("repository") != repository or str(row.get("time")) >= border
+    ]
+    return _lines(rows) if rows else ""
+
+
+def _lines(rows: Sequence[Mapping[str, object]]) -> str:
+    return "[" + ",\n ".join(map(json.dumps, rows)) + "]"
 
 
 def backup_days(before: str, day: date) -> str:

@@ -2,19 +2,23 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterable
 from datetime import datetime, timedelta
 
 from hasteward.adapters.restic.location import command_for
 from hasteward.app.document import stamp
+from hasteward.builtin.init.once import ACCEPTED_ID
 from hasteward.builtin.operator import statuses
+from hasteward.builtin.operator.censuses import GONE
 from hasteward.builtin.operator.outcomes import failure_of, number_in
 from hasteward.builtin.operator.policies.kinds import REPOSITORIES, location_of
 from hasteward.builtin.operator.policies.rules import PREFIX, belongs_to
-from hasteward.domain.errors import ExitCode, RepositoryMissing
+from hasteward.domain.errors import ExitCode
 from hasteward.ports.discovery import ClusterObject
 from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes
 from hasteward.scheduling.metrics import Metrics
+from hasteward.scheduling.promise import WRITES
 from hasteward.scheduling.tasks import Outcome, Task, TaskKind
 from hasteward.scheduling.timers import Timers
 from hasteward.scheduling.verdict import DAMAGED
@@ -23,12 +27,14 @@ from hasteward.scheduling.verdict import DAMAGED
 NO_ROOM = "restic.full"
 #: a failed write is repeated at least daily; after this time, nothing writes there any more
 _FULL_FOR = timedelta(days=2)
-_WRITES = (TaskKind.BACKUP, TaskKind.COPY)
+_MINUTE, _HOUR, _DAY = timedelta(minutes=1), timedelta(hours=1), timedelta(days=1)
+#: a large repository rests this many times as long as its STATS has taken
+_REST = 20
 _INIT_TIME = timedelta(minutes=1)
 
 
 class Repositories:
-    """Schedules a STATS task for each BackupRepository once a day, after it was created or changed, after
+    """Schedules a STATS task for each BackupRepository every hour, after it was created or changed, after
     its first backup, after a prune, and when space runs short. In between, new backups are added up.
 
     `cached` is used to read the objects, and `api` to write them. What this leader has set in a status counts
@@ -56,6 +62,13 @@ class Repositories:
         """The status of a BackupRepository; empty if it does not exist."""
         return (self._bodies.get(name, {}).get("status") or {}) | self._own.get(name, {})
 
+    def is_ready(self, name: str) -> bool:
+        """Whether a run has opened the repository since its BackupRepository was last changed."""
+        status = self.status(name)
+        if not status.get("ready"):
+            return False
+        return bool(status.get("observedGeneration") == self._bodies[name]["metadata"].get("generation"))
+
     def object(self, name: str) -> ClusterObject | None:
         """The object of a BackupRepository, for Events."""
         body = self._bodies.get(name)
@@ -67,8 +80,9 @@ class Repositories:
             if task.kind is TaskKind.STATS:
                 self._last[task.repository] = max(task.due, self._last.get(task.repository, task.due))
 
-    def refresh(self, now: datetime) -> None:
-        """Read all BackupRepositories."""
+    def refresh(self, now: datetime) -> list[str]:
+        """Read all BackupRepositories. Returns the names of those that a person has edited."""
+        edited = []
         try:
             bodies = {
                 str(one["metadata"]["name"]): one
@@ -85,23 +99,30 @@ class Repositories:
                 self._metrics.forget_repository(name)
         for name, body in bodies.items():
             before = self._bodies.get(name)
-            if before is None or before["metadata"].get("generation") != body["metadata"].get("generation"):
+            if before is None:
                 observed = (body.get("status") or {}).get("observedGeneration")
                 last = self._last.get(name) if observed == body["metadata"].get("generation") else None
-                interval = _stats_interval(body.get("status") or {})
-                self._timers.set(name, last + interval if last else _first_stats(body, now))
-            if before is None:
+                self._timers.set(name, last + _HOUR if last else _first_stats(body, now))
                 self._measure(name, body.get("status") or {})
+            elif _is_edited(before, body):
+                edited.append(name)
+                self._timers.set(name, _first_stats(body, now))
             if self._own.get(name, {}).keys() - (body.get("status") or {}).keys():
                 self._changed.add(name)
         self._bodies = bodies
+        return edited
 
     def due(self, now: datetime) -> list[Task]:
         """The STATS tasks that are due."""
-        names = self._timers.expired(now)
-        for name in names:
-            self._timers.set(name, now + _stats_interval(self.status(name)))
-        return [Task(TaskKind.STATS, now, repository=name) for name in names]
+        tasks = []
+        for name in self._timers.expired(now):
+            self._timers.set(name, now + _HOUR)
+            due, last = now, self._last.get(name)
+            if last and now - _MINUTE < last < now + _HOUR:
+                due = last + _MINUTE  # two tasks of the same minute would have the same name
+            self._last[name] = due
+            tasks.append(Task(TaskKind.STATS, due, repository=name))
+        return tasks
 
     def ended(self, task: Task, outcome: Outcome, now: datetime) -> None:
         """Update the status of a task's repository with what the outcome shows."""
@@ -111,6 +132,12 @@ class Repositories:
         self._note_damage(task, outcome)
         if outcome.published:
             return
+        if task.kind is TaskKind.STATS:
+            self._note_stats(task, outcome, now)
+        elif outcome.error in GONE or (task.kind is TaskKind.COPY and not outcome.is_done):
+            # STATS tells whose backups are gone, and which repository of a copy has failed
+            for suspect in filter(self.is_ready, (task.repository, task.target)):
+                self._timers.set(suspect, now)
         self._count(name, task, outcome, now)
         full = self._note_space(name, task, outcome, now)
         # every error of STATS is about the repository, for example a missing Secret
@@ -119,7 +146,7 @@ class Repositories:
         failed = outcome.error == NO_ROOM or (outcome.is_repository_error and task.kind is not TaskKind.COPY)
         if outcome.is_done or stats or failed:
             problem = full if outcome.is_done else failure_of(task, outcome)[1]
-            if outcome.error == RepositoryMissing.code and "snapshotCount" in self.status(name):
+            if outcome.error in GONE and "snapshotCount" in self.status(name):
                 anew = command_for(location_of(name), (), "init", "--force")
                 problem += f"; if it is lost, bring it back, or give up its backups and begin anew: {anew}"
             found = outcome.facts if task.kind is TaskKind.STATS and outcome.succeeded else None
@@ -143,6 +170,19 @@ class Repositories:
         if name in self._own:
             statuses.write(self._api, REPOSITORIES, {"metadata": {"name": name}}, self._own[name])
 
+    def _note_stats(self, task: Task, outcome: Outcome, now: datetime) -> None:
+        """Record the repository's id, which every later run checks."""
+        name, facts = task.repository, outcome.facts
+        self.restore([task])
+        # the id is incomplete if a short password occurs in it
+        if re.fullmatch("[0-9a-f]{64}", str(facts.get("id"))):
+            self.update(
+                name, {"repositoryId": facts["id"], "locationDigest": facts.get("locationDigest", "")}
+            )
+        planned, rest = self._timers.get(name), min(_REST * (outcome.ended - outcome.begun), _DAY)
+        if outcome.succeeded and rest > _HOUR and planned and planned > now + _INIT_TIME:
+            self._timers.set(name, now + rest)
+
     def _note_damage(self, task: Task, outcome: Outcome) -> None:
         """A check that could not read the repository says nothing about damage. STATS reports what the
         repository has recorded, also of checks that a person has run.
@@ -165,7 +205,7 @@ class Repositories:
     def _count(self, name: str, task: Task, outcome: Outcome, now: datetime) -> None:
         """Add what a run has written, because STATS reads the whole repository."""
         status, facts = self.status(name), outcome.facts
-        wrote = outcome.is_done and task.kind in _WRITES
+        wrote = outcome.is_done and task.kind in WRITES
         if facts.get("removed") or (wrote and status.get("snapshotCount") == 0):
             self._timers.set(name, now)
         elif wrote:
@@ -187,10 +227,11 @@ class Repositories:
             if enlarged or (full and now - datetime.fromisoformat(full) > _FULL_FOR):
                 full = ""
             if shortage := facts.get("shortage", ""):
-                self._timers.set(name, now + _stats_interval(dict(facts)))
+                # nobody tells the operator that a volume was enlarged
+                self._timers.set(name, now + _HOUR)
         if outcome.error == NO_ROOM or facts.get("free") == 0:
             full = stamp(outcome.ended)
-        elif outcome.is_done and task.kind in _WRITES:
+        elif outcome.is_done and task.kind in WRITES:
             full = ""
         fields = {"shortage": shortage, "lastFull": full}
         self.update(name, {key: text for key, text in fields.items() if text or key in status})
@@ -209,9 +250,12 @@ class Repositories:
             )
 
 
-def _stats_interval(status: Json) -> timedelta:
-    """Nobody tells the operator that a volume was enlarged."""
-    return timedelta(hours=1) if status.get("shortage") else timedelta(days=1)
+def _is_edited(before: Json, after: Json) -> bool:
+    """Whether its spec has changed, or another id was accepted."""
+    old, new = before["metadata"], after["metadata"]
+    if old.get("generation") != new.get("generation"):
+        return True
+    return (old.get("annotations") or {}).get(ACCEPTED_ID) != (new.get("annotations") or {}).get(ACCEPTED_ID)
 
 
 def _first_stats(body: Json, now: datetime) -> datetime:

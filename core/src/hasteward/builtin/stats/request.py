@@ -4,17 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, ClassVar
 
 from hasteward.app.document import Result, stamp
 from hasteward.app.execution import Execution, launcher_of
 from hasteward.builtin.stats.rules import growth, sizes
+from hasteward.domain.gaps import digest
 from hasteward.domain.records import known_damage
 from hasteward.domain.snapshot import Snapshot, SnapshotFilter, SnapshotType, entries
 from hasteward.domain.space import expected_growth, shortage
 from hasteward.ports.request import RepositoryRequest
+from hasteward.scheduling.census import Span, encode_census
 
 if TYPE_CHECKING:
     from hasteward.adapters.restic.disk import Disk
@@ -58,7 +60,8 @@ class StatsData(Result):
 
     So do `damageFound`, the time when a check found damage that is still there, else null, and `damaged`, the
     number of backups that it hurts. `free` is the room in its file system, null if the storage does not tell;
-    `shortage` says why the next backups may not fit, and is empty if they do.
+    `shortage` says why the next backups may not fit, and is empty if they do. `oldest` and `newest` have the
+    times of the backups of every cluster that had any at `time`, by its full name.
     """
 
     repository: str
@@ -71,6 +74,9 @@ class StatsData(Result):
     damaged: int = 0
     free: int | None = None
     shortage: str = ""
+    oldest: dict[str, datetime] | None = field(default=None, hash=False)
+    newest: dict[str, datetime] | None = field(default=None, hash=False)
+    time: datetime | None = None
 
     @property
     def matches_nothing(self) -> bool:
@@ -79,7 +85,12 @@ class StatsData(Result):
 
     def summarize(self) -> dict[str, Any]:
         """The facts for the operator."""
+        oldest, newest = self.oldest or {}, self.newest or {}
+        spans = {cluster: Span(oldest[cluster], newest[cluster]) for cluster in oldest}
         return {
+            "id": self.repository,
+            "locationDigest": digest(self.location),
+            "census": encode_census(spans, self.time) if self.time else None,
             "backups": self.backups,
             "total": self.total,
             "stored": self.stored,
@@ -105,6 +116,7 @@ class StatsRequest:
         """Calculate it. Only proven snapshots count as backups."""
         from hasteward.builtin.stats.restic import stored
 
+        before_listing = run.clock.now()
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
         info, launcher = repository.open(), launcher_of(repository)
@@ -122,6 +134,7 @@ class StatsRequest:
             whole, *taken = pool.map(lambda one: stored(launcher, one), [(), *tags])
         disk: Disk | None = getattr(repository, "disk", None)
         space = disk.space() if disk else None
+        backup_times = _backup_times(every)
         return StatsData(
             repository=info.id,
             location=info.location,
@@ -133,7 +146,19 @@ class StatsRequest:
             damaged=sum(entry.damaged for entry in listed),
             free=space.free if space else None,
             shortage=shortage(space, expected_growth(snapshots, run.clock.now())) if space else "",
+            oldest={cluster: min(times) for cluster, times in backup_times.items()},
+            newest={cluster: max(times) for cluster, times in backup_times.items()},
+            time=before_listing,
         )
+
+
+def _backup_times(snapshots: Iterable[Snapshot]) -> dict[str, list[datetime]]:
+    times: dict[str, list[datetime]] = {}
+    for snapshot in snapshots:
+        tags = snapshot.tags
+        if tags.type == SnapshotType.BACKUP:
+            times.setdefault(f"{tags.engine}/{tags.namespace}/{tags.cluster}", []).append(snapshot.time)
+    return times
 
 
 def _total(snapshots: Iterable[Snapshot]) -> int:

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import shlex
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import replace
 
@@ -10,6 +11,7 @@ from hasteward.app.results import ClusterData
 from hasteward.builtin.fleet.contents import Listings, RepositoryContents, contents_of
 from hasteward.builtin.fleet.settings import repositories_of, stall_seconds
 from hasteward.builtin.repositories.command import configured
+from hasteward.builtin.verify.memory import failure_on_machine
 from hasteward.cli.clusters import cluster_inputs, named_clusters
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.unknown import no_cluster
@@ -42,6 +44,10 @@ class LocalMachine:
         for plugin in self._run.plugins.loaded:
             if plugin.name not in unasked:
                 self._evidence += plugin.call("evidence", inputs=inputs, listings=self._listings) or ()
+        for name, request in self.named.items():
+            flags = shlex.join(["-c", name]) if name else request.cluster.flags
+            if failure := failure_on_machine(request.cluster, flags):
+                self._evidence.append(Evidence(request.cluster, failure))
         self._needed = {contents.name for contents in self._listings}
 
     def _read_file(self, inputs: Inputs) -> None:

@@ -21,6 +21,7 @@ from hasteward.builtin.status.promises import BrokenData, ClusterPolicyData, rea
 from hasteward.builtin.status.reasons import UNLISTED, ReasonData, UncoveredData, reasons_of
 from hasteward.builtin.triage.request import data_of
 from hasteward.builtin.triage.verdict import TriageState, verdict
+from hasteward.builtin.verify.memory import failure_on_object
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.container import LABEL_PREFIX
@@ -193,7 +194,9 @@ class StatusRequest:
             Evidence(cluster.cluster, () if policy else _uncovered(cluster)) for _, cluster, policy in rows
         ]
         data = StatusData(clusters, unlisted, now, promises.broken, promises.unjudged)
-        return data, [*evidence, *promises.evidence, *(promises.if_published if self.published else ())]
+        evidence += promises.evidence
+        evidence += [Evidence(cluster.cluster, failure_on_object(cluster)) for _, cluster in found]
+        return data, [*evidence, *(promises.if_published if self.published else ())]
 
     def _with_named(
         self, run: Execution, listed: Sequence[ClusterStatusData], named: Mapping[str, ClusterRequest]

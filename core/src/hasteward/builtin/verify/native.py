@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, ClassVar
 from hasteward.app import rights
 from hasteward.app.recovery import up_to_now
 from hasteward.app.results import ClusterData
+from hasteward.builtin.verify.memory import remember
 from hasteward.builtin.verify.request import VerifyData
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import Refused, Unproven, Untried
@@ -35,10 +36,23 @@ class NativeVerifyRequest:
     options: DrillOptions = field(default_factory=DrillOptions)
 
     def perform(self, run: Execution) -> VerifyData:
-        """Raises Unproven if the archive does not lead to the present. Nothing is stored."""
+        """Raises Unproven if the archive does not lead to the present. ``get status`` then reports that."""
+        try:
+            data = self._verify(run)
+        except Unproven as error:
+            if not run.dry_run:
+                remember(run, self.cluster, error)
+            raise
+        if data.verdict:
+            remember(run, self.cluster, None)
+        return data
+
+    def _verify(self, run: Execution) -> VerifyData:
         try:
             return self._drill(run)
         except Refused as refusal:
+            if refusal.code == "recovery.off" and not run.dry_run:
+                remember(run, self.cluster, None)  # no test can succeed without an archive
             if refusal.code == "recovery.off" or not refusal.code.startswith("recovery."):
                 raise
             ending = Untried if refusal.code in _NO_VERDICT else Unproven

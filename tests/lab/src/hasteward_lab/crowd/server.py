@@ -146,11 +146,12 @@ def _fill(context: ApiContext, clusters: int, policies: int, spec: Object, since
 
 
 def _adopted(spec: PolicySpec, cluster: str, since: str) -> Object:
-    """The annotations that an operator writes when it adopts a cluster."""
+    """The annotations that an operator writes when it adopts a cluster that has a backup."""
     policy = cluster_policy({"team": spec}, {f"{PREFIX}policy": "team"}, cluster)
     assert policy is not None
+    adopted = datetime.fromisoformat(since)
     records = {
-        promise: PromiseRecord(schedule.next(datetime.fromisoformat(since)))
+        promise: PromiseRecord(schedule.next(adopted), stored_since=adopted)
         for promise, schedule in promises(policy)
         if schedule and promise.kind is TaskKind.BACKUP
     }

@@ -160,6 +160,8 @@ def _expected(
         status = repositories.get(promise.repository, {})
         stored = records_of(status.get("promises")) if shared else own
         record = stored.get(promise, PromiseRecord())
+        if not own and promise.kind in {TaskKind.BACKUP, TaskKind.NATIVE}:
+            record = replace(record, stored_since=_last_success(promise.kind, found, status))
         if record.due is None and schedule and not awaits_first_backup(promise, found, policy, own):
             last = record.succeeded or _last_success(promise.kind, found, status) or since
             record = replace(

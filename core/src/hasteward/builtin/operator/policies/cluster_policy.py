@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import TYPE_CHECKING
 
 from hasteward.builtin.operator.policies.promised import promises
-from hasteward.builtin.operator.policies.promises import cluster_records
+from hasteward.builtin.operator.policies.promises import cluster_records, is_missing
 from hasteward.builtin.operator.policies.rules import ClusterPolicy
 from hasteward.builtin.status.promises import ClusterPolicyData, PolicyTaskData
 from hasteward.domain.errors import HastewardError
@@ -67,11 +67,21 @@ def _with_times(data: ClusterPolicyData, found: FoundCluster) -> ClusterPolicyDa
     return replace(
         data,
         managed=found.annotation("managed") == "true",
-        last_backup=annotated_time(found, "last-backup"),
+        last_backup=_last_backup(found),
         last_native_backup=annotated_time(found, "last-native-backup"),
         last_verified=annotated_time(found, "last-verify"),
         last_native_verified=annotated_time(found, "last-native-verify"),
     )
+
+
+def _last_backup(found: FoundCluster) -> datetime | None:
+    """A backup counts only while it is in a repository of the policy."""
+    records = cluster_records(found).items()
+    times = [record.last_stored for promise, record in records if promise.kind is TaskKind.BACKUP]
+    last_run = annotated_time(found, "last-backup")
+    if last_run and all(times):
+        return last_run
+    return max(filter(None, times), default=None)
 
 
 def _tasks(found: FoundCluster, policy: ClusterPolicy, now: datetime) -> Iterator[PolicyTaskData]:
@@ -80,6 +90,9 @@ def _tasks(found: FoundCluster, policy: ClusterPolicy, now: datetime) -> Iterato
     for promise, schedule in promises(policy):
         retry = records.get(promise, PromiseRecord()).retry
         due = schedule.next(now) if schedule else None
+        owed_since = records.get(promise, PromiseRecord()).due
+        if owed_since and is_missing(promise, records):
+            due = min(owed_since, due or owed_since)
         yield PolicyTaskData(
             promise.kind.value,
             promise.target or promise.repository,

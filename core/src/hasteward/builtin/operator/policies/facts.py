@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import shlex
 from collections.abc import Collection, Iterable, Iterator
+from dataclasses import replace
 from datetime import datetime
 
 from hasteward.builtin.operator.policies.kinds import location_of
 from hasteward.builtin.operator.policies.promised import gaps
-from hasteward.builtin.operator.policies.promises import Records
+from hasteward.builtin.operator.policies.promises import Records, is_missing
 from hasteward.builtin.operator.policies.rules import PREFIX, ClusterPolicy
 from hasteward.builtin.status.reasons import UNLISTED
 from hasteward.domain.gaps import BackupGap
@@ -46,12 +47,14 @@ def cluster_facts(found: FoundCluster, policy: ClusterPolicy, records: Records) 
     every = [gap for _, record in sorted(records.items()) for gap in record.gaps]
     accept = f"kubectl annotate --overwrite {target} {PREFIX}accept-gaps="
     for promise, record in records.items():
-        flags = f"{found.cluster.flags} {_flags(promise.target or promise.repository)}"
-        yield _promised(promise, record, target, flags)
+        repository = promise.target or promise.repository
+        flags = f"{found.cluster.flags} {_flags(repository)}"
+        missing = record.due is not None and is_missing(promise, records)
+        yield replace(_promised(promise, record, target, flags), missing=missing)
         for gap in open_gaps(record.gaps, policy):
             # with those that are accepted already, because no backup has taken that to the repository yet
             ids = (other.id for other in every if _is_alike(gap, other) or not open_gaps([other], policy))
-            yield Gaps(promise.repository, (gap,), flags, accept + shlex.quote(",".join(ids)))
+            yield Gaps(repository, (gap,), flags, accept + shlex.quote(",".join(ids)))
 
 
 def _is_alike(gap: BackupGap, other: BackupGap) -> bool:

@@ -316,6 +316,12 @@ class BackupRepositoryStatus(Part):
     """The status that the operator writes after each run on the repository."""
 
     ready: bool | None = Field(None, description="Whether the repository could be opened, and is not full.")
+    repository_id: str | None = Field(
+        None, description="Restic's id of the repository. Another repository at the same location is refused."
+    )
+    location_digest: str | None = Field(
+        None, description="Stands for the location at which that id was read."
+    )
     last_check: datetime | None = Field(None, description="When the last check that found no damage ended.")
     snapshot_count: int | None = Field(None, description="The number of backups.")
     total_size: int | None = Field(

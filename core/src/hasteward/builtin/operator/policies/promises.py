@@ -27,7 +27,7 @@ from hasteward.builtin.operator.policies.rules import (
 from hasteward.domain.capability import Capability, Unsupported
 from hasteward.domain.gaps import BackupGap
 from hasteward.ports.discovery import FoundCluster, annotated_time
-from hasteward.scheduling.promise import Promise, PromiseRecord, TaskKind
+from hasteward.scheduling.promise import WRITES, Promise, PromiseRecord, TaskKind
 
 if TYPE_CHECKING:
     from hasteward.plugins import Engine
@@ -102,9 +102,19 @@ def awaits_first_backup(promise: Promise, found: FoundCluster, policy: ClusterPo
     if backup is None or backup not in dict(promises(policy)):
         return False
     if known:
-        return known.get(backup, PromiseRecord()).succeeded is None
+        record = known.get(backup, PromiseRecord())
+        return record.succeeded is None or record.missing
     # earlier releases wrote no records
     return annotated_time(found, LAST[backup.kind]) is None
+
+
+def is_missing(promise: Promise, records: Records) -> bool:
+    """Whether it is a backup that is not there, or a copy that is not there although its backup is."""
+    if records.get(promise, PromiseRecord()).last_stored:
+        return False
+    if promise.kind is TaskKind.COPY:
+        return not is_missing(Promise(TaskKind.BACKUP, promise.repository), records)
+    return promise.kind in {TaskKind.BACKUP, TaskKind.NATIVE}
 
 
 def paused(records: Records, policy: ClusterPolicy | None) -> dict[Promise, PromiseRecord]:
@@ -115,10 +125,11 @@ def paused(records: Records, policy: ClusterPolicy | None) -> dict[Promise, Prom
     """
     interrupted = policy is None or policy.gaps or not policy.active
     dumped_to = policy.repositories if policy and policy.method is not Method.NATIVE else ()
+    on_request = {Promise(TaskKind.BACKUP, repository) for repository in dumped_to}
     return {
         promise: replace(record, due=None, queued=None, begun=None, retry=None)
         for promise, record in records.items()
-        if interrupted or (promise.repository in dumped_to and (record.gaps or record.baseline))
+        if interrupted or (promise in on_request and (record.gaps or record.baseline))
     }
 
 
@@ -149,6 +160,8 @@ def records_of(rows: Any) -> dict[Promise, PromiseRecord]:
                 hint=str(row.get("hint", "")),
                 gaps=_gaps(row),
                 baseline=str(row.get("baseline", "")),
+                stored_since=_stored_since(row),
+                missing=bool(row.get("missing")),
             )
             for row in rows or ()
         }
@@ -165,6 +178,10 @@ def rows_of(records: Records) -> list[Json]:
         row |= {name: stamp(at.replace(microsecond=0)) for name in _TIMES if (at := getattr(record, name))}
         row |= {"seconds": record.seconds, "error": record.error, "obstacle": record.obstacle}
         row |= {"hint": record.hint, "baseline": record.baseline}
+        if record.stored_since:
+            row["storedSince"] = stamp(record.stored_since)
+        if record.missing:
+            row["missing"] = True
         gaps = {"gaps": json.loads(dumps(record.gaps))} if record.gaps else {}
         rows.append({name: value for name, value in row.items() if value not in {None, ""}} | gaps)
     return rows
@@ -178,6 +195,15 @@ def annotation_of(records: Records) -> str:
 def _promise(row: Json) -> Promise:
     stored = Promise(TaskKind(row["kind"]), str(row.get("repository", "")), str(row.get("target", "")))
     return _NATIVE_VERIFY if stored == _STORED_AS else stored
+
+
+def _stored_since(row: Json) -> Any:
+    if "storedSince" in row:
+        return _time(row["storedSince"])
+    # Earlier releases recorded only the last success.
+    if row["kind"] in WRITES and "succeeded" in row and not row.get("missing"):
+        return _time(row["succeeded"])
+    return None
 
 
 def _gaps(row: Json) -> tuple[BackupGap, ...]:

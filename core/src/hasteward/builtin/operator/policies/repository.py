@@ -10,6 +10,7 @@ import re
 from hasteward.adapters.restic.location import backend_of, local_path, redact_location
 from hasteward.adapters.stores.files import groups_for
 from hasteward.adapters.stores.variables import credentials_for
+from hasteward.builtin.init.once import ACCEPTED_ID
 from hasteward.builtin.operator.policies import objects
 from hasteward.builtin.operator.policies.kinds import REPOSITORIES, location_of
 from hasteward.builtin.operator.policies.models import (
@@ -20,6 +21,7 @@ from hasteward.builtin.operator.policies.models import (
 )
 from hasteward.builtin.repositories.request import NamedRepository, RepositoryData, State
 from hasteward.domain.errors import HastewardError, InvalidInput
+from hasteward.domain.gaps import digest
 from hasteward.domain.restic import ResticOptions
 from hasteward.domain.saved import NotText, text_of
 from hasteward.ports.kubernetes import SECRETS, ApiNotFound, Json, Kubernetes
@@ -50,7 +52,17 @@ def request_of(body: Json, kubernetes: Kubernetes, access: Access | None = None)
         claim=restic.volume_claim or "",
         options=ResticOptions(restic.options, restic.limit_upload, restic.limit_download),
         files=_files(kubernetes, restic.files_secret_ref, name, backend_of(restic.repository)),
+        expected_ids=_expected_ids(body, restic.repository),
     )
+
+
+def _expected_ids(body: Json, location: str) -> tuple[str, ...]:
+    """The id that the operator has read at this location, and the id that a person has accepted instead."""
+    status = body.get("status") or {}
+    if not status.get("repositoryId") or status.get("locationDigest") != digest(redact_location(location)):
+        return ()
+    accepted = (body["metadata"].get("annotations") or {}).get(ACCEPTED_ID)
+    return (status["repositoryId"], accepted) if accepted else (status["repositoryId"],)
 
 
 def named_repository(body: Json, kubernetes: Kubernetes, access: Access) -> NamedRepository:

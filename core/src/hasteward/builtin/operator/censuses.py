@@ -1,0 +1,45 @@
+"""Remember what the repositories were last found to hold. After a restart, the history of tasks tells it."""
+
+from __future__ import annotations
+
+from datetime import datetime
+
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import RepositoryMissing
+from hasteward.scheduling.census import Census, decode_census
+from hasteward.scheduling.tasks import Outcome, Task, TaskKind
+
+#: the errors which prove that the repository is not at its location; all others prove nothing
+GONE = frozenset({RepositoryMissing.code, "repository.changed"})
+
+
+def census_of(task: Task, outcome: Outcome) -> Census | None:
+    """What a task has found in its repository; None if it does not tell."""
+    if task.kind is not TaskKind.STATS:
+        return None
+    if outcome.error in GONE:
+        return Census(outcome.begun.replace(microsecond=0), {})
+    return decode_census(outcome.facts.get("census"))
+
+
+class Censuses:
+    """The last census of each repository."""
+
+    def __init__(self) -> None:
+        self._last: dict[str, Census] = {}
+        #: for `hasteward.scheduling.census.reconcile`, by repository
+        self.previous: dict[str, datetime] = {}
+
+    def ended(self, task: Task, outcome: Outcome) -> None:
+        """Note a census, or a prune that may have removed all backups of the last census."""
+        if census := census_of(task, outcome):
+            self._last[task.repository] = census
+            self.previous[task.repository] = census.time
+        elif task.kind is TaskKind.PRUNE and outcome.facts.get("removed") != 0:
+            self.previous[task.repository] = outcome.ended
+
+    def newest_backup(self, cluster: ClusterRef, repository: str) -> datetime | None:
+        """The time of the cluster's newest backup; None if none is known."""
+        census = self._last.get(repository)
+        span = census.span_of(str(cluster)) if census else None
+        return span.newest if span else None

@@ -1,0 +1,122 @@
+"""What a repository holds, and what follows for the record of a cluster's backups."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+from typing import Any
+
+import pytest
+
+from hasteward.app.summary import Summary, parse, text_of
+from hasteward.domain.gaps import BackupGap, digest
+from hasteward.scheduling.census import Census, Span, decode_census, encode_census, reconcile
+from hasteward.scheduling.promise import Promise, PromiseRecord, TaskKind
+
+SECOND, HOUR = timedelta(seconds=1), timedelta(hours=1)
+NOW = datetime(2026, 3, 2, 12, tzinfo=UTC)
+FIRST, PREVIOUS, LAST = NOW - 9 * HOUR, NOW - HOUR, NOW - HOUR / 2
+BOX = "toy/db/box"
+BACKUP, COPY = Promise(TaskKind.BACKUP, "near"), Promise(TaskKind.COPY, "near", "far")
+RECORD = PromiseRecord(succeeded=LAST, seconds=60, stored_since=FIRST, baseline="abc")
+GAP = BackupGap(
+    id=digest(BOX, "near", NOW.isoformat())[:8],
+    code="backup.vanished",
+    subject="near",
+    text="all backups that it had in near at 2026-03-02 11:00 UTC are gone",
+    since=PREVIOUS,
+    hint="if the bucket or volume was changed or emptied by mistake, bring it back",
+    lost=True,
+)
+EMPTIED = replace(RECORD, gaps=(GAP,), stored_since=None, missing=True, baseline="")
+
+
+def corrected(
+    record: PromiseRecord, span: Span | None, promise: Promise = BACKUP, previous: datetime | None = PREVIOUS
+) -> PromiseRecord:
+    census = decode_census(encode_census({BOX: span} if span else {}, NOW))
+    assert census
+    return reconcile(record, census, cluster=BOX, promise=promise, previous=previous)
+
+
+def test_the_document_has_ages_in_seconds() -> None:
+    document = encode_census({"a": Span(FIRST, LAST)}, NOW + SECOND / 2)
+
+    assert document == {"time": 1772452800, "covered": [0, 2**32], "ages": [[3904355907, 32400, 1800]]}
+    assert decode_census(document) == Census(NOW, {3904355907: Span(FIRST, LAST)})
+
+
+def test_many_clusters_take_turns_in_the_termination_message() -> None:
+    old = Span(NOW - 30_000 * HOUR, NOW - 20_000 * HOUR)
+    spans = {f"toy/db/box-{number}": old for number in range(250)}
+    found, sizes = [], []
+
+    for hours in range(3):
+        facts = {"census": encode_census(spans, NOW + hours * HOUR), "other": "x" * 600}
+        summary = parse(text_of(Summary("stats", "", None, NOW, NOW, facts=facts)))
+        census = summary and decode_census(summary.facts["census"])
+        assert census
+        sizes.append(len(census.spans))
+        found += [(name, census.span_of(name)) for name in (*spans, BOX) if census.covers(name)]
+
+    assert (sizes, len(found), dict(found)) == ([100, 100, 50], 251, spans | {BOX: None})
+
+
+@pytest.mark.parametrize("document", [None, {}, {"time": 1, "covered": [0, 9], "ages": [[1, 2, 3], "…"]}])
+def test_a_census_that_is_cut_is_unknown_and_not_empty(document: Any) -> None:
+    assert decode_census(document) is None
+
+
+def test_a_cluster_that_is_not_covered_has_lost_nothing() -> None:
+    assert reconcile(RECORD, Census(NOW, {}, range(1)), cluster=BOX, promise=BACKUP, previous=None) == RECORD
+
+
+@pytest.mark.parametrize(
+    ("record", "span"),
+    [
+        pytest.param(RECORD, Span(PREVIOUS, LAST - 65 * SECOND), id="pruned"),
+        pytest.param(PromiseRecord(), None, id="new"),
+        pytest.param(EMPTIED, None, id="reported before"),
+        pytest.param(PromiseRecord(succeeded=NOW, stored_since=NOW), None, id="first during the census"),
+        pytest.param(replace(RECORD, succeeded=NOW), Span(FIRST, FIRST), id="last during the census"),
+        pytest.param(replace(RECORD, stored_since=LAST), Span(LAST, LAST), id="first since the previous"),
+        pytest.param(PromiseRecord(stored_since=FIRST), Span(FIRST, FIRST), id="made by hand"),
+        pytest.param(replace(RECORD, seconds=None), Span(FIRST, FIRST), id="duration unknown"),
+    ],
+)
+def test_nothing_is_lost(record: PromiseRecord, span: Span | None) -> None:
+    assert corrected(record, span) == record
+
+
+def test_without_a_previous_census_the_last_backup_is_enough() -> None:
+    assert corrected(RECORD, Span(LAST, LAST), previous=None) == RECORD
+
+
+def test_the_loss_of_all_backups_is_a_gap() -> None:
+    assert corrected(RECORD, None) == EMPTIED
+    assert [gap.subject for gap in corrected(RECORD, None, COPY).gaps] == ["far"]
+
+
+@pytest.mark.parametrize(("succeeded", "span"), [(LAST, Span(LAST, LAST)), (NOW, None)])
+def test_a_new_backup_does_not_hide_the_loss(succeeded: datetime, span: Span | None) -> None:
+    record = replace(RECORD, succeeded=succeeded)
+
+    assert corrected(record, span) == replace(record, gaps=(GAP,), stored_since=NOW)
+
+
+def test_the_loss_of_the_last_backup_is_no_gap_and_a_copy_is_older_than_its_run() -> None:
+    span = Span(FIRST, LAST - 66 * SECOND)
+
+    assert corrected(RECORD, span) == replace(RECORD, missing=True)
+    assert corrected(RECORD, span, COPY) == RECORD
+
+
+def test_only_the_old_backups_close_the_gap() -> None:
+    other = replace(GAP, code="dump.rights")
+    record = replace(EMPTIED, gaps=(GAP, other))
+
+    assert corrected(record, Span(PREVIOUS, LAST), COPY) == record
+    assert corrected(record, Span(PREVIOUS + SECOND, LAST)) == record
+    assert corrected(record, Span(PREVIOUS, LAST)) == replace(
+        record, gaps=(other,), stored_since=PREVIOUS, missing=False
+    )
