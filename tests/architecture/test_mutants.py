@@ -33,7 +33,13 @@ TESTS = {
     "domain.*": ["domain"],
     "streams.proof": ["streams/test_proof.py", "streams/test_parts.py", "streams/test_divided.py"],
     "streams.wrapper": ["streams/test_argv.py"],
-    "builtin.prune.rules": ["builtin/prune/test_rules.py", "builtin/prune/test_histories.py"],
+    "builtin.prune.rules": [
+        "builtin/prune/test_rules.py",
+        "builtin/prune/test_histories.py",
+        "builtin/prune/test_spared.py",
+    ],
+    "builtin.copy.rules": ["builtin/copy/test_rules.py", "builtin/copy/test_records.py"],
+    "builtin.fleet.rules": ["builtin/fleet/test_rules.py", "builtin/fleet/test_facts.py"],
     "builtin.operator.policies.rules": ["builtin/policies/test_rules.py"],
     "builtin.operator.policies.promised": [
         "builtin/policies/test_promise.py",

@@ -10,6 +10,7 @@ import pytest
 
 from hasteward import ClusterRef, InvalidInput, KeptData, KeptKind, Refused, require_listed
 from hasteward.domain.kept import Unwanted, discard_plan, still_in_use
+from hasteward.domain.plan import Plan, Reversal, Step
 
 NOW = datetime(2026, 3, 11, tzinfo=UTC)
 CLUSTER = ClusterRef("toy", "db", "box")
@@ -100,7 +101,52 @@ def test_kept_data_tells_its_database(of: str, database: str) -> None:
 
 
 def test_skipped_data_is_named_with_the_command_that_removes_it() -> None:
-    error = still_in_use({"my shop": "it is open"})
+    error = still_in_use({"my shop": "it is open", "wiki": "it has changed"})
 
-    assert error.message == "my shop is not discarded: it is open"
-    assert error.hint.endswith("hasteward discard 'my shop' --force")
+    assert error.code == "discard.in_use"
+    assert error.message == "my shop is not discarded: it is open; wiki is not discarded: it has changed"
+    assert error.hint == (
+        "stop what uses it, and save what was written to it; to remove it all the same:"
+        " hasteward discard 'my shop' wiki --force"
+    )
+
+
+@pytest.mark.parametrize(
+    ("asked", "message", "hint"),
+    [
+        ({"names": ("old",)}, "no kept data has the name or the run 'old'", "hasteward get kept"),
+        ({"mark": "old"}, "no database 'old' is marked as incomplete", "hasteward get kept"),
+        (
+            {"mark": "old", "older_than": 1},
+            "--mark cannot be combined with a name or --older-than",
+            "run one command for each",
+        ),
+    ],
+)
+def test_a_wrong_choice_says_what_to_do(asked: dict[str, Any], message: str, hint: str) -> None:
+    with pytest.raises(InvalidInput) as caught:
+        Unwanted(**asked).choose(LISTED, NOW)
+
+    assert (caught.value.message, caught.value.hint) == (message, hint)
+
+
+@pytest.mark.parametrize(
+    ("run", "undo"), [("b2", "to take that restore back: hasteward undo b2; "), ("", "")]
+)
+def test_a_live_database_is_offered_an_undo_only_if_its_run_is_known(run: str, undo: str) -> None:
+    with pytest.raises(InvalidInput, match="my shop is live") as caught:
+        Unwanted(("my shop",)).choose([replace(MARKED, run=run)], NOW)
+
+    assert caught.value.hint == f"{undo}if it is whole: hasteward discard --mark 'my shop'"
+
+
+def test_the_plan_cannot_be_undone_and_its_token_covers_all_that_is_listed() -> None:
+    plan = discard_plan(CLUSTER, [MARKED], [OLD, MARKED])
+
+    assert plan == Plan(
+        f"discard kept data of {CLUSTER}",
+        steps=(Step("remove the mark of my shop", Reversal.FORWARD_ONLY),),
+        gives_up=("the mark of my shop (its backups will count as whole)",),
+        verb="removes",
+    )
+    assert plan.about == (str(CLUSTER), "old_shop a1 False", "my shop b2 True")

@@ -95,3 +95,10 @@ def test_a_date_within_the_usual_skew_of_clocks_is_believed() -> None:
     newest, _ = entries(history(1, 2, recorded=False), at(2) - SKEW)
 
     assert newest.snapshot.id == "2"
+
+
+def test_within_one_second_the_backup_that_was_written_last_is_the_newest() -> None:
+    first = Snapshot("b", at(1), "p", TAGS, "t", made=at(1))
+    second = replace(first, id="a", made=at(1) + timedelta(milliseconds=500))
+
+    assert [entry.snapshot for entry in entries([first, second])] == [second, first]

@@ -99,8 +99,11 @@ def test_a_plan_is_outdated_when_another_run_begins_or_ends() -> None:
 def test_a_restore_whose_kept_data_is_gone_is_not_said_to_be_undone() -> None:
     restored = Restores().swapped("a", "1", undo=True).swapped("b", "2").swapped("c", "3").begun("d", "4")
 
-    with pytest.raises(Refused, match="run c cannot be undone"):
+    with pytest.raises(Refused, match="run c cannot be undone") as caught:
         restored.to_undo()
+
+    assert caught.value.code == "undo.nothing_kept"
+    assert caught.value.hint == "hasteward get backups   # restore from a backup instead"
     assert restored.swapped("e", "5", undo=True).to_undo() == ""
 
 
@@ -134,3 +137,22 @@ def test_a_busy_neighbour_pushes_no_last_run_out_of_the_record() -> None:
 
     del subjects["forgotten"]
     assert (read.after(""), read.subjects) == (tuple(subjects), subjects)
+
+
+def test_after_a_damaged_record_a_restore_is_undone_only_by_name() -> None:
+    with pytest.raises(Refused) as caught:
+        Restores.read("[1]", [FIRST]).to_undo()
+
+    assert caught.value.code == "undo.older"
+    assert caught.value.message == (
+        "the last restore (run (not known) of an unknown time) has kept nothing that could be put back;"
+        " there is an older one, run first of 1, which is undone only if you name it"
+    )
+
+
+def test_an_outdated_plan_names_the_last_run() -> None:
+    planned = Restores.read("", [FIRST, SECOND])
+
+    planned.require_unchanged(planned)
+    with pytest.raises(Refused, match=r"another restore or undo has run \(b\) since"):
+        planned.begun("b", "5").require_unchanged(planned)

@@ -6,7 +6,7 @@ import pytest
 
 from hasteward.domain.capability import DumpLayout
 from hasteward.domain.selection import WHOLE, Selection
-from hasteward.domain.tags import selection_of, selection_tag, tag_text, text_tag
+from hasteward.domain.tags import inclusions, selection_of, selection_tag, tag_text, text_tag
 
 
 def test_any_name_survives_the_tag() -> None:
@@ -59,3 +59,7 @@ def test_the_tag_of_a_backup_joins_the_selections_of_the_layout_and_of_the_user(
     tag = layout.tag(Selection(databases=("shop",), exclude_table_data=("log",)))
 
     assert selection_of(tag) == ("!cache", "!rows:log", "/srv", "database:shop")
+
+
+def test_what_is_left_out_is_not_included() -> None:
+    assert list(inclusions(["/srv", "!cache"])) == ["/srv"]

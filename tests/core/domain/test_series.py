@@ -249,3 +249,46 @@ def test_a_cluster_goes_on_after_a_change_and_a_clone_is_another(
 ) -> None:
     assert lineages(enumerate(identities)) == clusters
     assert lineages(enumerate(identities), for_removal=True) == (for_removal or clusters)
+
+
+def test_backups_of_the_same_second_are_of_a_cluster_and_its_clone() -> None:
+    assert lineages([(1, CLONE), (1, ORIGINAL)]) == [{CLONE}, {ORIGINAL}]
+    assert lineages([(1, CLONE), (1, ORIGINAL), (2, ORIGINAL)]) == [{ORIGINAL}, {CLONE}]
+
+
+@pytest.mark.parametrize(
+    ("listed", "expected"),
+    [
+        pytest.param(
+            flat(
+                backup("a", 1, identity="uid=1"),
+                backup("b", 2, identity="uid=2"),
+                backup("c", 3, identity="uid=1"),
+                backup("new", 4, data="none"),
+            ),
+            "c",
+            id="the last with data",
+        ),
+        pytest.param(
+            flat(
+                backup("a", 1, 1000, identity="uid=1"),
+                backup("b", 2, 600, identity="uid=2"),
+                backup("new", 3, 400, identity="uid=3"),
+            ),
+            "a",
+            id="two clusters earlier",
+        ),
+        pytest.param(
+            flat(backup("a", 365), backup("new", 2, data="none", follows="a")), "a", id="a wrong clock"
+        ),
+        pytest.param(
+            flat(backup("a", 1, identity="uid=1"), backup("new", 1, 10, identity="uid=2")),
+            None,
+            id="a namesake in the same second",
+        ),
+    ],
+)
+def test_the_predecessor_of_the_newest_backup(listed: list[Snapshot], expected: str | None) -> None:
+    predecessor = entries(listed)[0].predecessor
+
+    assert (predecessor.id if predecessor else None) == expected

@@ -56,8 +56,11 @@ def test_a_claim_needs_the_name_of_a_cluster() -> None:
     "subject", [SHOP.subject(["shop"]), RunSubject(("blog", "shop")), RunSubject(("shop",), "t/blog")]
 )
 def test_the_run_of_another_cluster_is_not_undone_even_by_name(subject: RunSubject) -> None:
-    with pytest.raises(Refused, match="would change shop, which t/blog does not select"):
+    with pytest.raises(Refused, match="would change shop, which t/blog does not select") as caught:
         BLOG.require_undoable("a1", subject.databases, subject, named=True)
+
+    assert caught.value.code == "undo.other_cluster"
+    assert caught.value.hint.endswith("shop, or give each with --database")
 
 
 @pytest.mark.parametrize("subject", [None, RunSubject(("blog", "shop"), "t/blog")])
@@ -69,3 +72,10 @@ def test_a_run_that_may_be_its_own_goes_beyond_the_selection_only_by_name(subjec
         BLOG.require_undoable("a1", ["blog", "shop"], subject, named=False)
 
     assert caught.value.hint == "if that is intended: hasteward undo a1"
+
+
+def test_a_cluster_undoes_its_own_copy_without_naming_the_run() -> None:
+    copy = BLOG.subject(["copy"])
+
+    assert BLOG.concerns(copy)
+    BLOG.require_undoable("a1", ["copy"], copy, named=False)

@@ -6,7 +6,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from hasteward.domain.shrink import has_shrunk, usual_size
+from hasteward.domain.shrink import has_collapsed, has_shrunk, usual_size
 from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotEntry, SnapshotFilter, SnapshotTags
 
 WANTED = SnapshotFilter(type="backup", path="ns/pg/dump.sql")
@@ -60,3 +60,20 @@ def test_the_usual_size_is_the_median_of_the_newest_proven_dumps_of_its_kind(
 )
 def test_less_than_half_the_usual_size_counts_as_shrunk(size: int, usual: int | None, shrunk: bool) -> None:
     assert has_shrunk(size, usual) is shrunk
+
+
+@pytest.mark.parametrize(
+    ("size", "usual", "expected"),
+    [
+        (0, None, False),
+        (9000, 18_000, False),
+        (1000, 5096, False),
+        (1000, 5097, True),
+        (10, 100, False),
+        (10, 101, True),
+    ],
+)
+def test_a_collapse_is_more_than_noise_or_leaves_less_than_a_tenth(
+    size: int, usual: int | None, expected: bool
+) -> None:
+    assert has_collapsed(size, usual) is expected

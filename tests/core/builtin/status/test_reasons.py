@@ -164,7 +164,7 @@ def test_a_broken_promise_has_the_advice_of_its_last_failure(code: str, summary:
 
 
 @pytest.mark.parametrize(
-    ("code", "summary"), [("dump.rights", "backup has a gap"), ("backup.shrunk", "backup has shrunk")]
+    ("code", "summary"), [("dump.rights", "backup has a gap"), ("backup.shrunk", "backup of shop has shrunk")]
 )
 def test_an_open_gap_is_reported_beside_an_accepted_gap(code: str, summary: str) -> None:
     gaps = replace(GAP, id="b2", accepted=True), replace(GAP, code=code)
@@ -194,3 +194,9 @@ def test_alerts_know_a_backup_that_has_shrunk_as_a_broken_backup(code: str, prom
     breach = Breach("gap", "near", NOW, code, "")
 
     assert (breaks_promise(breach), promise_of(breach)) == (True, promise)
+
+
+def test_a_backup_that_has_shrunk_as_a_whole_names_no_part() -> None:
+    shrunk = replace(GAP, code="backup.shrunk", subject="")
+
+    assert only_reason(Gaps("near", (shrunk,), "")).summary == "backup has shrunk"

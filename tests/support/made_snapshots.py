@@ -1,0 +1,69 @@
+"""Snapshots as a repository lists them, for tests of pure rules. A backup is named by its day: ``day3``."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+from datetime import UTC, datetime, timedelta
+
+from hasteward.domain.gaps import StoredGap, gaps_tag
+from hasteward.domain.pins import Pin
+from hasteward.domain.snapshot import PROOF, Snapshot, SnapshotTags, SnapshotType, manifest_path
+
+PATH = "db/box/dump"
+
+
+def at(day: float) -> datetime:
+    """Day 1 is the first of January 2026."""
+    return datetime(2025, 12, 31, tzinfo=UTC) + timedelta(days=day)
+
+
+def data(day: float, **tags: str) -> Snapshot:
+    """A backup without its manifest."""
+    name = f"day{day}"
+    usual = SnapshotTags("toy", "box", "db", SnapshotType.BACKUP, run=name, proof=PROOF)
+    return Snapshot(name, at(day), PATH, replace(usual, **tags), f"tree{day}", made=at(day))
+
+
+def with_manifest(snapshot: Snapshot, gaps: Sequence[StoredGap] | None = ()) -> list[Snapshot]:
+    """With None for `gaps`, the manifest is of a release that recorded no gaps."""
+    tags = replace(snapshot.tags, type=SnapshotType.MANIFEST, gaps="" if gaps is None else gaps_tag(gaps))
+    return [
+        snapshot,
+        Snapshot(f"of {snapshot.id}", snapshot.time, manifest_path(snapshot.path), tags, "tree"),
+    ]
+
+
+def backup(day: float, *gaps: StoredGap, **tags: str) -> list[Snapshot]:
+    return with_manifest(data(day, **tags), gaps)
+
+
+def gap(name: str, *, good_day: float = 0, code: str = "dump.rights") -> StoredGap:
+    """A gap with the id `name`. The last backup without the gap was made on `good_day`."""
+    return StoredGap(
+        name,
+        name,
+        code,
+        f"{name} is missing",
+        good_run=f"day{good_day}",
+        good_time=int(at(good_day).timestamp()),
+    )
+
+
+def record(kind: SnapshotType, day: float, **tags: str) -> Snapshot:
+    """A record about the cluster. Its id is its type."""
+    usual = SnapshotTags("", "", "", kind, subject="toy/db/box")
+    return Snapshot(kind.value, at(day), "record", replace(usual, **tags), "tree")
+
+
+def acceptance(gap_id: str) -> Snapshot:
+    return record(SnapshotType.ACCEPTED, 99, settles=gap_id)
+
+
+def damage(snapshot_id: str) -> Snapshot:
+    return record(SnapshotType.DAMAGE, 99, run="check", verdict="damaged", subject=snapshot_id)
+
+
+def pin_record(pinned: Snapshot, day: float, *gap_ids: str) -> Snapshot:
+    """The record of a loss that was seen on `day`."""
+    return record(SnapshotType.PIN, day, pin=Pin.on(pinned, at(day), "shop has gone", gap_ids).tag)
