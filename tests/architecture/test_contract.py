@@ -30,6 +30,7 @@ BESIDE_CAPABILITIES = {
     "in_container",
     "put_back",
     "kept",
+    "kept_in_use",
     "discard",
     "export",
     "contents",
