@@ -5,7 +5,6 @@ The operator never opens a repository. Its ``stats`` Jobs do, and report a censu
 
 from __future__ import annotations
 
-import math
 import zlib
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
@@ -13,7 +12,7 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from hasteward.domain.gaps import BackupGap, digest
-from hasteward.scheduling.promise import Promise, PromiseRecord, TaskKind
+from hasteward.scheduling.promise import Promise, PromiseRecord, TaskKind, utc_minute
 
 #: the code of the gap that stands for all backups of a cluster in a repository
 VANISHED = "backup.vanished"
@@ -57,17 +56,18 @@ def _key(cluster: str) -> int:
 
 def encode_census(spans: Mapping[str, Span], time: datetime) -> dict[str, Any]:
     """Return the census as JSON. `spans` are by the full names of the clusters."""
-    time = time.replace(microsecond=0)
+    timestamp = int(time.timestamp())
+    time = datetime.fromtimestamp(timestamp, UTC)
     by_key = {_key(cluster): span for cluster, span in spans.items()}
     keys = sorted(by_key)
     borders = [_ALL_KEYS.start, *keys[_PART::_PART], _ALL_KEYS.stop]
-    part = math.floor(time.timestamp() / 3600) % (len(borders) - 1)
+    part = timestamp // 3600 % (len(borders) - 1)
     covered = range(borders[part], borders[part + 1])
     ages = []
     for key, span in by_key.items():
         if key in covered:
             ages.append([key, (time - span.oldest) // _SECOND, (time - span.newest) // _SECOND])
-    return {"time": int(time.timestamp()), "covered": [covered.start, covered.stop], "ages": ages}
+    return {"time": timestamp, "covered": [covered.start, covered.stop], "ages": ages}
 
 
 def decode_census(document: Any) -> Census | None:
@@ -126,12 +126,11 @@ def _close_returned(record: PromiseRecord, span: Span) -> PromiseRecord:
 
 def _vanished(cluster: str, promise: Promise, *, found: datetime, made_until: datetime) -> BackupGap:
     repository = promise.target or promise.repository
-    when = f"{made_until.astimezone(UTC):%Y-%m-%d %H:%M} UTC"
     return BackupGap(
         id=digest(cluster, repository, found.isoformat())[:8],
         code=VANISHED,
         subject=repository,
-        text=f"all backups that it had in {repository} at {when} are gone",
+        text=f"all backups that it had in {repository} at {utc_minute(made_until)} are gone",
         since=made_until,
         hint="if the bucket or volume was changed or emptied by mistake, bring it back",
         lost=True,

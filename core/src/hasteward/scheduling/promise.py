@@ -135,7 +135,7 @@ def judge(promise: Promise, record: PromiseRecord, now: datetime) -> Breach | No
     deadline, code, why = _deadline(record, record.due)
     if now < deadline:
         return None
-    text = f"no {promise} has succeeded since one was due at {_time(record.due)}: {why}"
+    text = f"no {promise} has succeeded since one was due at {utc_minute(record.due)}: {why}"
     return Breach(promise.kind.value, promise.target or promise.repository, record.due, code, text)
 
 
@@ -144,7 +144,7 @@ def _deadline(record: PromiseRecord, due: datetime) -> tuple[datetime, str, str]
     if record.error:
         return due + GRACE, record.error, record.obstacle
     if record.begun is not None:
-        text = f"it has been running since {_time(record.begun)}"
+        text = f"it has been running since {utc_minute(record.begun)}"
         if record.seconds is None:
             return record.begun + PATIENCE, "task.slow", f"{text}, for the first time"
         usual = timedelta(seconds=record.seconds)
@@ -155,5 +155,6 @@ def _deadline(record: PromiseRecord, due: datetime) -> tuple[datetime, str, str]
     return due + GRACE, "task.unrecorded", "no run is recorded; is hasteward's operator running?"
 
 
-def _time(moment: datetime) -> str:
+def utc_minute(moment: datetime) -> str:
+    """A time as the texts of reasons have it."""
     return f"{moment.astimezone(UTC):%Y-%m-%d %H:%M} UTC"

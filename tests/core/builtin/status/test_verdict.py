@@ -117,7 +117,7 @@ def test_what_is_missing_is_a_reason_before_it_is_late(was_made: bool, summary: 
 
     assert (reason.obstacle, reason.repository, reason.summary) == ("copy.missing", "far", summary)
     assert reason.text == f"{text}; the operator makes one without waiting for the schedule"
-    assert not breaks_promise(reason)
+    assert (reason.promise, reason.since, reason.next, breaks_promise(reason)) == ("copy", NOW, RUN, False)
     assert [late.obstacle for late in verdict([fact], NOW + GRACE)] == ["task.unrecorded"]
 
 
