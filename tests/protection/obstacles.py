@@ -11,6 +11,7 @@ import pytest
 from fast_operator import FastOperator, Fate
 
 from hasteward.ports.kubernetes import ApiForbidden
+from hasteward.scheduling.census import encode_census
 
 from .host import Host
 
@@ -202,6 +203,13 @@ def torn_member(site: FastOperator) -> None:
     site.policy(backupSchedule="1 * * * *", triageSchedule=f"{soon.minute} {soon.hour} * * *")
     site.wait(1)
     site.wait_for_triage()
+
+
+def bucket_emptied(site: FastOperator) -> None:
+    def fate(kind: str, _job: object) -> Fate:
+        return Fate(1, facts={"census": encode_census({}, site.clock.now())} if kind == "stats" else {})
+
+    site.fate = fate
 
 
 def out_of_memory(site: FastOperator) -> None:

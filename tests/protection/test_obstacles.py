@@ -71,6 +71,7 @@ TABLE = (
         in_kubernetes=True,
     ),
     Row(obstacles.torn_member, "health.unhealthy", in_kubernetes=True),
+    Row(obstacles.bucket_emptied, "backup.vanished", in_kubernetes=True),
     Row(obstacles.out_of_memory, "job.killed", in_kubernetes=True),
 )
 COMMANDS = {"backup": ("-c", "site"), "check": ("--read-data",), "stats": ()}

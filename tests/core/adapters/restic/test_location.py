@@ -131,7 +131,8 @@ def test_exit_code_one_is_classified_by_restics_message(words: str, kind: type[E
     stderr = f'{{"message_type":"exit_error","code":1,"message":"Fatal: {words}\\nat stack.go:1"}}\n'
     error = failure(ResticExit(1, b"", stderr), doing="saving x", location="/b", redact=Redactor([]))
     assert type(error) is kind
-    assert error.message == f"saving x failed: {words}"
+    cause = "the store rejects the credentials: " if "401" in words else ""
+    assert error.message == f"saving x failed: {cause}{words}"
 
 
 def test_a_secret_in_restics_message_is_masked() -> None:
