@@ -33,7 +33,6 @@ _SUMMARIES = {
     DAMAGED: "backups are damaged",
     DIFFERS: "backup differs when restored",
     SHRUNK: "backup has shrunk",
-    VANISHED: "backups have vanished",
 }
 _WORST_FIRST = (HEALTH, "timer", TaskKind.BACKUP, TaskKind.NATIVE, "policy", GAP)
 
@@ -203,6 +202,8 @@ def _open(fact: Gaps) -> Iterator[Reason]:
         summary = f"backup lacks {gap.subject}" if gap.lost and gap.subject else "backup has a gap"
         if gap.code == SHRUNK:
             summary = f"backup of {gap.subject} has shrunk" if gap.subject else _SUMMARIES[SHRUNK]
+        elif gap.code == VANISHED:
+            summary = "backups have vanished"
         yield Reason(
             GAP,
             fact.repository,

@@ -103,6 +103,7 @@ class Day:
     def begin(self, serving: Serving) -> None:
         self.site.clock.jump(self.midnight - timedelta(minutes=45))
         for one in self.databases:
+            patiently(partial(one.write, 0))  # an empty directory is not backed up
             named = {f"{PREFIX}policy": one.policy}
             if not one.verified:
                 named[f"{PREFIX}verify-schedule"] = "never"

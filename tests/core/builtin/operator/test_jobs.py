@@ -146,7 +146,9 @@ def test_a_backup_is_told_the_largest_recent_size_unless_its_repository_is_damag
     for name in ("near", "far"):
         status = {"damage": "a pack is missing" if name == damaged else ""}
         api.add(REPOSITORIES, {"metadata": {"name": name}, "status": status})
-    meta = {"namespace": "db", "name": "box", "annotations": {f"{PREFIX}recent-backups": recent}}
+    records = '[{"kind": "backup", "repository": "near", "baseline": "3f5a"}]'
+    annotations = {f"{PREFIX}recent-backups": recent, f"{PREFIX}promises": records}
+    meta = {"namespace": "db", "name": "box", "annotations": annotations}
 
     runner.start(BACKUP, FoundCluster.of("toy", PODS, {"metadata": meta}), POLICY)
 

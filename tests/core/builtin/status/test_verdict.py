@@ -128,3 +128,9 @@ def test_a_broken_archive_that_a_job_has_found_is_one_reason() -> None:
     assert [reason.repository for reason in verdict([remembered, of_job, PROMISED], NOW)] == ["near"]
     assert len(verdict([remembered, replace(of_job, code="job.killed")], NOW)) == 2
     assert len(verdict([FAILED, replace(FAILED, repository="")], NOW)) == 2
+
+
+def test_vanished_backups_are_not_called_a_part_that_a_backup_lacks() -> None:
+    (reason,) = verdict([replace(OPEN, gaps=(replace(GAP, code="backup.vanished"),))], NOW)
+
+    assert reason.summary == "backups have vanished"

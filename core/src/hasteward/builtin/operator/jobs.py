@@ -88,7 +88,7 @@ class JobRunner:
         records = cluster_records(cluster)
         last = records.get(task.promise, PromiseRecord())
         # the sizes may be of another repository, and only this one knows whether a gap is still open
-        unsure = last.gaps or not last.baseline
+        unsure = last.gaps or last.missing or not last.baseline
         if usual is None or unsure or self._is_damaged(task.repository):
             return task
         return replace(task, values={"usual_size": usual, "baseline": last.baseline})
