@@ -160,6 +160,8 @@ def test_the_installation_of_a_release_upgrades_in_place(
     kept = ("secret/restic-password", "pvc/local-backups", "-o", "jsonpath={..uid} {..password}")
     before = there("kubectl", "get", *kept)
 
+    # Helm upgrades no definitions, and the chart refuses those of an earlier version.
+    there("kubectl", "apply", "--server-side", "--force-conflicts", "-f", chart / "crds")
     there("helm", "upgrade", "hasteward", chart, "--reuse-values")
 
     assert there("kubectl", "get", *kept) == before
