@@ -593,11 +593,10 @@ def test_in_a_container_with_little_memory_one_collection_is_loaded_at_a_time(
     assert server.content() == saved
 
 
-def leave_as_4866807c(server: Mongo, keeper: Steward, case: str) -> None:
+def leave_as(release: str, server: Mongo, keeper: Steward, case: str) -> None:
     """Its restore has ended, or was interrupted. The backup had the document "saved", but not "later"."""
-    left = json_util.loads((Path(__file__).parents[2] / "compatibility/4866807c/mongo.json").read_text())[
-        case
-    ]
+    recorded = Path(__file__).parents[2] / "compatibility" / release / "mongo.json"
+    left = json_util.loads(recorded.read_text())[case]
     server.wipe()
     shop, journal = server.client.shop, json.dumps(left["journal"])
     for collection in left["collections"]:
@@ -611,9 +610,18 @@ def leave_as_4866807c(server: Mongo, keeper: Steward, case: str) -> None:
     keeper.runs += 10
 
 
-@pytest.mark.parametrize("case", ["kept", pytest.param("swapping", marks=pytest.mark.long)])
-def test_a_restore_of_4866807c_is_undone_and_discarded(server: Mongo, keeper: Steward, case: str) -> None:
-    leave_as_4866807c(server, keeper, case)
+@pytest.mark.parametrize(
+    ("release", "case"),
+    [
+        ("4866807c", "kept"),
+        pytest.param("4866807c", "swapping", marks=pytest.mark.long),
+        ("985aa077", "kept"),
+    ],
+)
+def test_a_restore_of_a_release_is_undone_and_discarded(
+    server: Mongo, keeper: Steward, release: str, case: str
+) -> None:
+    leave_as(release, server, keeper, case)
 
     keeper.undo()
     run = keeper.last
@@ -628,7 +636,7 @@ def test_a_restore_of_4866807c_is_undone_and_discarded(server: Mongo, keeper: St
 
 @pytest.mark.long
 def test_a_database_that_is_loaded_by_hand_after_half_a_swap_stays(server: Mongo, keeper: Steward) -> None:
-    leave_as_4866807c(server, keeper, "swapping")
+    leave_as("4866807c", server, keeper, "swapping")
     server.client.drop_database("shop")
     server.client.shop.orders.insert_one({"_id": "by hand"})
 
@@ -640,7 +648,7 @@ def test_a_database_that_is_loaded_by_hand_after_half_a_swap_stays(server: Mongo
 def test_a_time_series_that_a_killed_restore_was_loading_is_the_users(server: Mongo, keeper: Steward) -> None:
     server.client.other.notes.insert_one({"_id": 1})
     keeper.backup()
-    leave_as_4866807c(server, keeper, "loading")
+    leave_as("4866807c", server, keeper, "loading")
     server.client.shop.visits.insert_one({"at": datetime(2026, 2, 1, tzinfo=UTC)})
     live = server.content()
 

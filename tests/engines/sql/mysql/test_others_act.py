@@ -22,7 +22,7 @@ from hasteward_sql.mysql.server_lock import locked
 from hasteward_sql.mysql.swap import finish_interrupted
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
-LEFT = Path(__file__).parents[3] / "compatibility" / "4866807c"
+LEFT = Path(__file__).parents[3] / "compatibility"
 HAS = "SELECT 1 FROM information_schema.TABLES WHERE TABLE_SCHEMA LIKE '{}' AND TABLE_NAME = '{}'"
 SWAPPED = HAS.format("%", "hasteward_swapped")
 
@@ -323,16 +323,23 @@ def test_a_socket_tells_the_same_identity(server: Any, steward: Any) -> None:
 
 @pytest.mark.parametrize("server", ["mariadb"], indirect=True)
 @pytest.mark.parametrize(
-    ("left", "live", "kept"),
-    [("incomplete", [], 1), ("without-triggers", ["tiny"], 0), ("kept", ["tiny"], 1), ("copy", ["tiny"], 1)],
+    ("release", "left", "live", "kept"),
+    [
+        ("4866807c", "incomplete", [], 1),
+        ("4866807c", "without-triggers", ["tiny"], 0),
+        ("4866807c", "kept", ["tiny"], 1),
+        ("4866807c", "copy", ["tiny"], 1),
+        ("985aa077", "kept", ["tiny"], 1),
+        ("985aa077", "swapped", ["tiny"], 1),
+    ],
 )
-def test_what_4866807c_has_left_is_undone(
-    server: Any, steward: Any, left: str, live: list[str], kept: int
+def test_what_a_release_has_left_is_undone(
+    server: Any, steward: Any, release: str, left: str, live: list[str], kept: int
 ) -> None:
     """That release was restoring `GOOD` over `SPOILT`, beside it, or into nothing."""
     server.sql(SPOILT)
     spoilt = server.content("tiny")
-    server.sql("DROP DATABASE tiny;\n" + (LEFT / f"mariadb-{left}.sql").read_text())
+    server.sql("DROP DATABASE tiny;\n" + (LEFT / release / f"mariadb-{left}.sql").read_text())
     steward.runs = 1000
 
     result = steward.undo()

@@ -360,6 +360,16 @@ def test_what_4866807c_has_kept_is_undone_listed_and_discarded(clean: Postgres, 
     assert "hasteward" not in str(clean.content("app"))
 
 
+def test_the_last_of_two_restores_of_985aa077_is_undone(clean: Postgres, keeper: Any) -> None:
+    clean.psql((RELEASED.with_name("985aa077") / "postgres-kept.sql").read_text())
+    assert kept(keeper) == [("database app", KeptKind.REPLACED)] * 2
+
+    keeper.undo()
+    discard(engine(), keeper.context(), CLUSTER, Unwanted())
+
+    assert (rows(clean), clean.names()) == ("1,2,4", ["app"])
+
+
 def test_a_clone_takes_neither_unrelated_roles_nor_the_function_of_a_pooler(
     app: Postgres, keeper: Any
 ) -> None:
