@@ -235,3 +235,5 @@ def test_jobs_that_nothing_has_ever_started_are_a_reason(
     assert server("backup", "-c", "box").code == 0
 
     assert server.status() == expected
+    assert server("backup", "-c", "box", "--schedule", "0 3 * * *").code == 0
+    assert server.status() == (0, [])

@@ -15,7 +15,7 @@ from hasteward.builtin.hosts.timer.schedulers import Crontab
 from hasteward.builtin.hosts.timer.units import MARK
 from hasteward.cli.inputs import Inputs
 from hasteward.domain.errors import HastewardError
-from hasteward.domain.tags import text_tag
+from hasteward.domain.tags import SnapshotTags, text_tag
 from hasteward.scheduling.evidence import Evidence, Obstacle
 
 #: a line that is no comment, such as ``30 4 * * * root /usr/local/bin/hasteward run --quiet``
@@ -52,10 +52,17 @@ def _has_backup_of_job(
     for contents in listings:
         for planned in jobs:
             for cluster in file.full_names(planned):
-                names = {backup.snapshot.tags.schedule_name for backup in contents.backups.get(cluster, ())}
-                if text_tag(f"{planned.job.name}/{planned.cluster}") in names:
+                backups = contents.backups.get(cluster, ())
+                if any(_is_by_scheduler(backup.snapshot.tags, planned) for backup in backups):
                     return True
     return False
+
+
+def _is_by_scheduler(tags: SnapshotTags, planned: PlannedJob) -> bool:
+    """Whether the job has made the backup, or a user's own ``backup --schedule``."""
+    if tags.schedule_name:
+        return tags.schedule_name == text_tag(f"{planned.job.name}/{planned.cluster}")
+    return bool(tags.schedule)
 
 
 def _has_own_scheduler(inputs: Inputs) -> bool:
