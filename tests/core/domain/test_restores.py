@@ -97,13 +97,14 @@ def test_a_plan_is_outdated_when_another_run_begins_or_ends() -> None:
 
 
 def test_a_restore_whose_kept_data_is_gone_is_not_said_to_be_undone() -> None:
-    restored = Restores().swapped("a", "1", undo=True).swapped("b", "2").swapped("c", "3").begun("d", "4")
+    restored = Restores().swapped("a", "1", undo=True).swapped("b", "2").swapped("c", "3")
 
     with pytest.raises(Refused, match="run c cannot be undone") as caught:
         restored.to_undo()
 
     assert caught.value.code == "undo.nothing_kept"
     assert caught.value.hint == "hasteward get backups   # restore from a backup instead"
+    assert restored.begun("d", "4").to_undo() == ""
     assert restored.swapped("e", "5", undo=True).to_undo() == ""
 
 

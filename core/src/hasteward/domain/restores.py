@@ -139,7 +139,7 @@ class Restores:
         return tuple(runs[runs.index(run) + 1 :] if run in runs else runs)
 
     def to_undo(self) -> str:
-        """The run that ``hasteward undo`` means: the last one. "" if there is none, or it is undone.
+        """The run that ``hasteward undo`` means: the last one. "" if there is nothing to take back.
 
         Raises Refused if its kept data is gone, or if only an older restore can be taken back: an undo must
         never go back further by accident.
@@ -165,9 +165,11 @@ class Restores:
 
     def _require_undone(self) -> None:
         """A script must not take "nothing to undo" for success while the restored data is still live."""
-        changes = [entry for entry in self.entries if entry.live]
-        if changes and not changes[-1].undo:
-            raise nothing_kept(changes[-1].run)
+        if not self.entries:
+            return
+        last = self.entries[-1]
+        if last.live and not last.undo:
+            raise nothing_kept(last.run)
 
     def require_unchanged(self, planned: Restores) -> None:
         """Raise Refused if another run has worked on the target since the plan was made from `planned`.

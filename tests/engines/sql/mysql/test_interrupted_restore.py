@@ -61,7 +61,7 @@ def test_dying_at_any_command_of_a_restore_into_an_empty_server_leaves_all_or_no
         with pytest.raises(standalone_kit.Death):
             steward.restore("tiny")
         steward.host = alive
-        if at % 2:
+        if at % 2 and tiny.schemas():
             steward.undo()
             assert all(name.startswith("hasteward_old_") for name in tiny.schemas()), at
             tiny.sql("".join(f"DROP DATABASE `{name}`;" for name in tiny.schemas()))

@@ -170,6 +170,7 @@ def test_an_owner_cannot_forge_what_is_put_back(spoilt: Postgres, keeper: Any) -
 
 
 def reset(server: Postgres) -> None:
+    server.psql(f'ALTER ROLE "{server.superuser}" IN DATABASE template0 RESET ALL')  # the record of restores
     for name in server.psql(OURS).splitlines():
         server.psql(f'DROP DATABASE "{name}" WITH (FORCE)')
     for role in server.psql(ROLES).splitlines():
