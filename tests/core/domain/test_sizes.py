@@ -11,7 +11,7 @@ from hasteward.domain.manifest import Manifest, Section
 from hasteward.domain.sizes import (
     RECORDED_ENTRIES,
     TOTAL,
-    Loss,
+    SizeLoss,
     Sizes,
     described,
     is_steady,
@@ -82,27 +82,27 @@ def test_what_is_left_out_is_subtracted_from_its_path_and_from_the_total() -> No
         pytest.param(
             server(shop=20_000),
             server(shop=9999),
-            [Loss("shop", 20_000, 9999, is_database=True)],
+            [SizeLoss("shop", 20_000, 9999, is_database=True)],
             id="less than half is left",
         ),
         pytest.param(server(shop=4096), server(), [], id="trivial"),
         pytest.param(
             folder(a=1, b=4096),
             folder(),
-            [Loss("/srv/b", 4096, None), Loss("/srv/a", 1, None)],
+            [SizeLoss("/srv/b", 4096, None), SizeLoss("/srv/a", 1, None)],
             id="not trivial together",
         ),
         pytest.param(
             folder(a=9000),
             replace(folder(a=10), entries=None),
-            [Loss("/srv", 9000, 10)],
+            [SizeLoss("/srv", 9000, 10)],
             id="entries were not measured",
         ),
-        pytest.param(Sizes(9000), Sizes(10), [Loss(TOTAL, 9000, 10)], id="no parts"),
+        pytest.param(Sizes(9000), Sizes(10), [SizeLoss(TOTAL, 9000, 10)], id="no parts"),
     ],
 )
 def test_a_loss_is_named_once_and_as_exactly_as_possible(
-    before: Sizes, after: Sizes, expected: list[Loss]
+    before: Sizes, after: Sizes, expected: list[SizeLoss]
 ) -> None:
     assert losses(before, after) == expected
 
@@ -110,12 +110,12 @@ def test_a_loss_is_named_once_and_as_exactly_as_possible(
 @pytest.mark.parametrize(
     ("loss", "text"),
     [
-        (Loss("shop", KIB, None, is_database=True), "database shop has gone"),
-        (Loss("/srv", KIB, None), "/srv has gone"),
-        (Loss(TOTAL, KIB, 0), "the backup has shrunk from 1.0 KiB to 0 B"),
+        (SizeLoss("shop", KIB, None, is_database=True), "database shop has gone"),
+        (SizeLoss("/srv", KIB, None), "/srv has gone"),
+        (SizeLoss(TOTAL, KIB, 0), "the backup has shrunk from 1.0 KiB to 0 B"),
     ],
 )
-def test_a_loss_in_words(loss: Loss, text: str) -> None:
+def test_a_loss_in_words(loss: SizeLoss, text: str) -> None:
     assert described([loss]) == text
 
 

@@ -67,7 +67,7 @@ class Sizes:
 
 
 @dataclass(frozen=True, slots=True)
-class Loss:
+class SizeLoss:
     """A part or an entry that has less than half of its bytes left. `after` is None if it has gone."""
 
     name: str
@@ -135,16 +135,16 @@ def with_largest_entries(manifest: Manifest) -> Manifest:
     return replace(manifest, file_sizes=paths | dict(entries.most_common(RECORDED_ENTRIES)))
 
 
-def losses(before: Sizes, after: Sizes) -> list[Loss]:
+def losses(before: Sizes, after: Sizes) -> list[SizeLoss]:
     """What has gone or has less than half its size, the largest loss first; nothing if all that is trivial.
 
     A path or the whole backup is named only if the losses in it do not explain that it has shrunk.
     """
     remaining = after.by_name
 
-    def among(sizes: Mapping[str, int]) -> list[Loss]:
+    def among(sizes: Mapping[str, int]) -> list[SizeLoss]:
         return [
-            Loss(name, length, remaining.get(name), is_database=name in before.databases)
+            SizeLoss(name, length, remaining.get(name), is_database=name in before.databases)
             for name, length in sizes.items()
             if has_shrunk(remaining.get(name, 0), length)
         ]
@@ -157,7 +157,7 @@ def losses(before: Sizes, after: Sizes) -> list[Loss]:
     return sorted(found, key=lambda loss: loss.lost, reverse=True)
 
 
-def described(found: Sequence[Loss]) -> str:
+def described(found: Sequence[SizeLoss]) -> str:
     """The first losses in words."""
     return some_of([loss.text for loss in found])
 

@@ -36,7 +36,7 @@ _OBSERVED = 9
 _NAMED = 10
 
 
-class _Change(NamedTuple):
+class _SizeChange(NamedTuple):
     """The sizes of an earlier backup and of the new backup, both without what does not count."""
 
     before: Sizes
@@ -187,7 +187,7 @@ class SizeCheck:
         change = self._change(good)
         return [self._gap(name, change.before.parts[name], good, change) for name in self._halved(change)]
 
-    def _halved(self, change: _Change) -> list[str]:
+    def _halved(self, change: _SizeChange) -> list[str]:
         """Return the parts that have halved, the largest first. A dropped database is only a warning."""
         before, after = change.before.parts, change.after.parts
         candidates = (
@@ -227,7 +227,7 @@ class SizeCheck:
                 break
         return short_lived
 
-    def _change(self, entry: SnapshotEntry, ordinary: Collection[str] = ()) -> _Change:
+    def _change(self, entry: SnapshotEntry, ordinary: Collection[str] = ()) -> _SizeChange:
         before, after = self.earlier.sizes(entry), self.sizes
         if before.entries is None or after.entries is None:
             # An entry has to be left out of both backups, or of neither.
@@ -237,7 +237,7 @@ class SizeCheck:
             ignored.update(name for name in sizes.databases if self._is_ignored(name, is_database=True))
             ignored.update(name for name in sizes.paths if self._is_ignored(name, is_database=False))
             ignored.update(filter(self._is_silenced, sizes.entries or ()))
-        return _Change(before.without(ignored), after.without(ignored))
+        return _SizeChange(before.without(ignored), after.without(ignored))
 
     def _is_ignored(self, part: str, *, is_database: bool) -> bool:
         is_selected = self.earlier.selected.holds(part) if is_database else part in self.sizes.paths
@@ -261,7 +261,7 @@ class SizeCheck:
         removed = inclusions(old.selection) - {*new, *Selection.of(old.selection).included}
         return bool(removed) and not removed <= earlier.sizes(entry).paths.keys()
 
-    def _gap(self, name: str, usual: int, good: SnapshotEntry | None, change: _Change) -> StoredGap:
+    def _gap(self, name: str, usual: int, good: SnapshotEntry | None, change: _SizeChange) -> StoredGap:
         is_database = name in change.before.databases
         now = change.after.by_name.get(name, 0)
         text = f"{label(name, is_database=is_database)} has shrunk to {size(now)}; {size(usual)} are usual"

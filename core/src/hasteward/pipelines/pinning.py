@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 from hasteward.domain.gaps import SHRUNK, StoredGap, clipped
 from hasteward.domain.history import last_compared, was_compared
 from hasteward.domain.pins import Pin
-from hasteward.domain.sizes import TOTAL, Loss, Sizes, losses
+from hasteward.domain.sizes import TOTAL, SizeLoss, Sizes, losses
 from hasteward.domain.snapshot import SnapshotTags, SnapshotType
 from hasteward.domain.units import some_of
 from hasteward.pipelines.earlier import TRIED, EarlierBackups
@@ -41,7 +41,7 @@ def pins_for_losses(earlier: EarlierBackups, sizes: Sizes, gaps: Sequence[Stored
             return
 
 
-def _accounting_gaps(lost: Sequence[Loss], gaps: Sequence[StoredGap]) -> set[str]:
+def _accounting_gaps(lost: Sequence[SizeLoss], gaps: Sequence[StoredGap]) -> set[str]:
     """The ids of the gaps that report these losses. Empty if a loss has no gap that could be accepted."""
     ids: set[str] = set()
     for loss in lost:
@@ -52,7 +52,7 @@ def _accounting_gaps(lost: Sequence[Loss], gaps: Sequence[StoredGap]) -> set[str
     return ids
 
 
-def _reports(gap: StoredGap, loss: Loss) -> bool:
+def _reports(gap: StoredGap, loss: SizeLoss) -> bool:
     if gap.code == SHRUNK and gap.subject == TOTAL:
         return True
     if loss.is_database:
