@@ -134,10 +134,10 @@ def workshop(folder: Path, files: list[Path], tests: list[str], marks: str = "no
 def has_mutants(folder: Path, file: Path) -> bool:
     """mutmut changes neither properties nor f-strings, and fails if it finds nothing to change."""
     with chdir(folder):  # mutmut reads its settings from there
-        from mutmut.mutation.file_mutation import create_mutations
+        from mutmut.mutation.file_mutation import mutate_file_contents
 
-        _, mutations, *_ = create_mutations(str(file), file.read_text(encoding="utf-8"))
-    return any(mutation.contained_by_top_level_function for mutation in mutations)
+        mutated = mutate_file_contents(str(file), file.read_text(encoding="utf-8"))
+    return bool(mutated.mutant_names)
 
 
 def mutmut(folder: Path, *arguments: str) -> str:

@@ -19,6 +19,8 @@ from hasteward.domain.command_secrets import masked_text, masked_words, secrets_
         "kubectl --token {} exec db --",
         "mariadb-admin -uroot -p{} flush-logs",
         "mongosh -u admin -p {}",
+        "docker exec db mongosh -u admin -p {}",
+        "sh -c 'printf {} | sudo -S true'",
         "redis-cli -a {} save",
         "curl -H 'Authorization: {}' localhost",
         "sh -c 'echo {} | sudo -S true'",
@@ -53,3 +55,9 @@ def test_no_part_of_an_awkward_secret_is_left() -> None:
     assert masked_words(["psql", "postgres://me:plum@db"]) == ("psql", "postgres://me:***@db")
     assert masked_text("sshpass -p 'plum ssh") == "sshpass -p *** ssh"
     assert masked_text("sh -c 'echo -n plum | su'") == "sh -c 'echo -n *** | su'"
+
+
+def test_a_secret_that_contains_another_secret_is_masked_whole() -> None:
+    script = "sshpass -p plum ssh db1 redis-cli -a bigplum"
+
+    assert masked_words(["sh", "-c", script]) == ("sh", "-c", "sshpass -p *** ssh db1 redis-cli -a ***")

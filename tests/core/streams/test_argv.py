@@ -155,3 +155,11 @@ def test_a_consumer_of_a_known_length_ends_although_its_input_stays_open() -> No
         True,
         False,
     )
+
+
+def test_a_coprocess_keeps_its_input_and_reads_a_fed_text_apart_from_it() -> None:
+    plain = wrapper.coprocess_argv(["cat"], run="r", fed=False)
+    fed = wrapper.coprocess_argv(["cat", "-", wrapper.FED_DESCRIPTOR], run="r", fed=True)
+
+    assert spoken(plain, b"text\n.\ndata\n", close=True) == b"text\n.\ndata\n"
+    assert spoken(fed, b"text\n.\ndata\n", close=True) == b"data\ntext\n"
