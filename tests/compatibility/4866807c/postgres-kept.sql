@@ -67,3 +67,7 @@ SELECT '{"role": "kept", "run": "0000000000000066", "job": "20260102T044605Z", "
 ALTER ROLE postgres IN DATABASE "hasteward_old_20260102T044605Z_app" SET "hasteward.kept" TO :'mark';
 SELECT '{"role": "added", "copies": [{"run": "0000000000000069", "job": "20260102T044905Z", "undo": false, "keep": true, "kept": [], "free": {"copy": ' || (SELECT oid::text FROM pg_database WHERE datname = 'copy') || '}}], "tables": [{"run": "0000000000000067", "job": "20260102T044705Z", "database": ' || (SELECT oid::text FROM pg_database WHERE datname = 'app') || ', "oid": ' || (SELECT oid::text FROM pg_class WHERE relname ~ '^hasteward_old') || ', "name": "earlier", "former": ""}, {"run": "0000000000000068", "job": "20260102T044805Z", "database": ' || (SELECT oid::text FROM pg_database WHERE datname = 'app') || ', "oid": ' || (SELECT oid::text FROM pg_class WHERE relname ~ '^hasteward_old') || ', "name": "hasteward_old_20260102T044805Z", "former": "earlier"}]}' AS mark \gset
 ALTER ROLE postgres IN DATABASE "template0" SET "hasteward.kept" TO :'mark';
+\connect app
+-- the undo renamed the table after its rows were written
+ALTER TABLE public."hasteward_old_20260102T044805Z" RENAME TO earlier;
+ALTER TABLE public.earlier RENAME TO "hasteward_old_20260102T044805Z";
