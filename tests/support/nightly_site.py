@@ -34,6 +34,8 @@ class Server(ToyEngine):
 
     databases: dict[str, int]
     files: dict[str, int] | None = None
+    #: 0.2.0 did not record the sizes of files
+    measures = True
     leaves = False
 
     @hookimpl
@@ -46,7 +48,8 @@ class Server(ToyEngine):
         for gap in gaps:
             context.reporter.emit(gap)
         if self.files is not None:
-            return _dump_files(SectionWriter(context, sink, Algorithm.BLAKE2B_256), self.files)
+            proof = _dump_files(SectionWriter(context, sink, Algorithm.BLAKE2B_256), self.files)
+            return proof if self.measures else replace(proof, file_sizes={})
         names = sorted({*filter(options.selection.holds, self.databases)} - {gap.subject for gap in gaps})
         options.announce(names)
         writer = SectionWriter(context, sink, Algorithm.BLAKE2B_256)

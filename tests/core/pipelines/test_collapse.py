@@ -134,3 +134,13 @@ def test_a_large_cache_raises_no_alert_and_hides_none(
     if uploads_are_lost:
         del files["/site/uploads"]
     assert shrunk(site, may_shrink=may_shrink) == [""] * uploads_are_lost
+
+
+def test_a_silenced_cache_does_not_count_in_the_backups_before_an_upgrade(site: Site) -> None:
+    files = site.server.files = {"/site/uploads": 50_000, "/site/cache": 500_000}
+    site.server.measures = False
+    site.nights(3)
+    site.server.measures = True
+    site.night()
+    files["/site/cache"] = 1
+    assert shrunk(site, may_shrink=("cache",)) == []

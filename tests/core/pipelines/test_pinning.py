@@ -178,3 +178,25 @@ def test_the_last_manifest_is_read_from_the_repository_only_if_this_machine_lack
     del site.databases["logs"]
     site.night(cache=cache)
     assert site.kept()[last.snapshot][0].endswith("database logs has gone")
+
+
+@pytest.mark.parametrize(("uploads", "is_kept"), [(20_000, True), (4096, False)])
+def test_a_folder_that_is_lost_on_the_day_of_the_upgrade_survives(
+    site: Site, uploads: int, is_kept: bool
+) -> None:
+    files = site.server.files = {"/site/code": 90_000, "/site/uploads": uploads}
+    site.server.measures = False
+    good = site.night()
+    site.server.measures = True
+    del files["/site/uploads"]
+    site.night()
+    assert (good.snapshot in site.prune()) is is_kept
+
+
+def test_a_gap_that_is_found_late_keeps_the_backup_that_has_the_folder(site: Site) -> None:
+    files = site.server.files = {"/site/code": 90_000, "/site/uploads": 20_000}
+    good = site.night()
+    del files["/site/uploads"]
+    site.nights(2)
+    site.night(Gap("toy.link", "", "/site/uploads", missing=True))
+    assert good.snapshot in site.prune(after_loss=0)

@@ -153,6 +153,7 @@ def test_data_that_moves_behind_a_link_is_a_gap_until_its_target_is_saved(
     either: Any, site: Path, tmp_path: Path
 ) -> None:
     write(site, {"page": "x" * 50_000, "uploads/a": "1", "var/my app.db": "2", "theme/a": "3", "log": "4"})
+    write(site, {"etc/localtime": "5"})
     (site / "python").symlink_to("/usr/bin/env")
     good = either.backup()
     disk = tmp_path / "disk"
@@ -162,6 +163,8 @@ def test_data_that_moves_behind_a_link_is_a_gap_until_its_target_is_saved(
     move_behind_link(site / "theme", site / "var/theme")
     (site / "log").unlink()
     (site / "log").symlink_to("/dev/null")
+    (site / "etc/localtime").unlink()
+    (site / "etc/localtime").symlink_to("/usr/share/zoneinfo/UTC")
     (site / "var/new").symlink_to("/usr")
 
     found = gaps(either)
@@ -171,6 +174,23 @@ def test_data_that_moves_behind_a_link_is_a_gap_until_its_target_is_saved(
     }
     assert gaps(either) == found
     assert gaps(either, path=(str(site), str(disk))) == {}
+
+
+def test_a_link_that_comes_some_backups_after_the_move_is_a_gap(
+    either: Any, site: Path, tmp_path: Path
+) -> None:
+    write(site, {"page": "x" * 90_000, "uploads/a": "x" * 9000})
+    (site / "python").symlink_to("/usr/bin/env")
+    good = either.backup()
+    shutil.move(site / "uploads", tmp_path / "disk")
+    (site / "python").unlink()
+    assert [gaps(either), gaps(either)] == [{}, {}]
+
+    (site / "uploads").symlink_to(tmp_path / "disk")
+    (site / "python").symlink_to("/usr/bin/env")
+
+    (gap,) = gaps(either).values()
+    assert (gap.subject, gap.last_without) == (f"{site}/uploads", good.snapshot)
 
 
 def test_a_link_into_an_excluded_folder_is_a_gap(either: Any, site: Path) -> None:

@@ -127,8 +127,12 @@ class SizeCheck:
         if not has_no_data:
             ordinary |= self._varying(self._history(TOTAL))
         changes = [self._change(entry, ordinary) for entry in backups]
-        usual = median_low(change.before.total for change in changes)
         total = changes[0].after.total
+        # A backup of 0.2.0 has no entries, so a cache cannot be left out of its size.
+        has_entries = changes[0].before.entries is not None
+        leaves_out = has_entries and changes[0].before.total < listed[0]
+        alike = [change for change in changes if change.before.entries is not None] if leaves_out else changes
+        usual = median_low(change.before.total for change in alike)
         if not is_collapse(total, usual):
             return None
         newest_good = [has_shrunk(total, change.before.total) for change in changes].index(True)

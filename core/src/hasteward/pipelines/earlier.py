@@ -12,7 +12,8 @@ from hasteward.domain.gaps import StoredGap, accepted_ids, stored_gaps
 from hasteward.domain.history import by_selection, last_compared, own_backups, was_compared
 from hasteward.domain.manifest import Manifest
 from hasteward.domain.selection import Selection
-from hasteward.domain.sizes import Sizes, sizes_of
+from hasteward.domain.shrink import NOISE
+from hasteward.domain.sizes import Sizes, path_of, sizes_of
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotFilter, SnapshotTags, entries
 from hasteward.domain.tags import EXCLUDED, inclusions, selection_of
 from hasteward.pipelines.manifests import ManifestReader
@@ -85,6 +86,16 @@ class EarlierBackups:
         """The sizes of a backup; only the total if its manifest cannot be read."""
         manifest = self.manifest(entry)
         return sizes_of(manifest) if manifest else Sizes(entry.snapshot.size or 0)
+
+    def last_with_entry(self, name: str, last: SnapshotEntry) -> SnapshotEntry:
+        """Return `last`, or a pinned backup if the top-level file or folder `name` had gone by then."""
+        if path_of(name) not in self.sizes(last).paths:
+            return last
+        pinned = [entry for entry in self.comparable if entry.pins and entry.position < last.position]
+        for entry in (last, *pinned[:_RECENT]):
+            if self.sizes(entry).by_name.get(name, 0) > NOISE:
+                return entry
+        return last
 
     def gaps(self, entry: SnapshotEntry) -> tuple[StoredGap, ...]:
         """As they are stored."""

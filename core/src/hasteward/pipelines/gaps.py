@@ -239,8 +239,10 @@ class Comparison:
         good = next((entry for entry in backups if self._is_without(entry, gap, key)), None)
         if good is None or is_absent or not gap.missing:
             return good, False
+        if not gap.database:
+            return earlier.last_with_entry(gap.subject, good), True
         table = gap.subject.removeprefix(f"{gap.database}.")
-        manifest = earlier.manifest(good) if gap.database else None
+        manifest = earlier.manifest(good)
         return good, not manifest or holds(
             manifest, [gap.database], table * (table != gap.subject)
         ) is not False

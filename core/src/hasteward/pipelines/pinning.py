@@ -8,6 +8,7 @@ from collections.abc import Iterator, Sequence
 from hasteward.domain.gaps import SHRUNK, StoredGap, clipped
 from hasteward.domain.history import last_compared, was_compared
 from hasteward.domain.pins import Pin
+from hasteward.domain.shrink import NOISE
 from hasteward.domain.sizes import TOTAL, SizeLoss, Sizes, losses
 from hasteward.domain.snapshot import SnapshotTags, SnapshotType
 from hasteward.domain.units import some_of
@@ -36,9 +37,18 @@ def pins_for_losses(earlier: EarlierBackups, sizes: Sizes, gaps: Sequence[Stored
                 reason += f" (and {len(lost) - 1} more)"
             new_gaps = [gap for gap in gaps if gap.good_run == backup.tags.run]
             yield Pin.on(backup, earlier.time, reason, _accounting_gaps(lost, new_gaps))
+        elif _may_hide_a_loss(earlier.sizes(entry), sizes):
+            yield Pin.on(backup, earlier.time, "files have gone, and its folders could not be compared")
         # A backup that was not compared may have lost data itself, and has pinned nothing.
         if was_compared(entry):
             return
+
+
+def _may_hide_a_loss(before: Sizes, after: Sizes) -> bool:
+    """Whether a path has lost bytes, and its entries are unknown, as in the first night after an upgrade."""
+    if before.entries is not None and after.entries is not None:
+        return False
+    return any(length - after.paths.get(path, 0) > NOISE for path, length in before.paths.items())
 
 
 def _accounting_gaps(lost: Sequence[SizeLoss], gaps: Sequence[StoredGap]) -> set[str]:

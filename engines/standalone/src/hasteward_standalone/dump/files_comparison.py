@@ -87,9 +87,12 @@ class Comparison:
                 links += [f"{name}/{link}" for link in usage.links]
         exclusions = {name: directory.exclude for name, directory in self._directories.items()}
         catalog = {**proof.catalog, VOLUMES: volumes, VOLUME_STATES: states}
-        catalog[LINKS] = check_links(self._context, self._where, links, exclusions, self._previous())
+        sizes = self._file_sizes(proof)
+        catalog[LINKS] = check_links(
+            self._context, self._where, links, exclusions, self._previous(), present=sizes
+        )
         may_shrink = tuple(map(glob.escape, self._may_be_empty))
-        return replace(proof, catalog=catalog, file_sizes=self._file_sizes(proof), may_shrink=may_shrink)
+        return replace(proof, catalog=catalog, file_sizes=sizes, may_shrink=may_shrink)
 
     def _file_sizes(self, proof: DumpProof) -> dict[str, int]:
         streamed = {section.name: section.length for section in proof.sections if section.kind == FILES}

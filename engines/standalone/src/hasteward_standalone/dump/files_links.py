@@ -12,9 +12,11 @@ import posixpath
 import re
 import shlex
 from collections.abc import Collection, Mapping, Sequence
+from datetime import timedelta
+from itertools import islice
 from typing import Any
 
-from hasteward import EngineContext, Gap, HastewardError, Place, RestoreSource, Warned
+from hasteward import EngineContext, Gap, HastewardError, Manifest, Place, RestoreSource, Warned
 from hasteward_standalone.collect.contents import saved_nodes
 from hasteward_standalone.collect.files import resolved, shown
 from hasteward_standalone.collect.listing import is_here
@@ -23,12 +25,18 @@ from hasteward_standalone.dump.files_gaps import excluding
 from hasteward_standalone.facts.patterns import Patterns
 
 #: In the catalog: digests of the ``ordinary`` links, and of those that have ``replaced`` saved data. Only a
-#: link that is in neither has to be looked up in the last backup.
+#: link that is in neither has to be looked up in the last backup. ``gone`` has the digests of the top-level
+#: files and folders that have lately disappeared, each with the day.
 LINKS = "links"
+#: A move may span several backups, and the link comes last.
+_LONGEST_MOVE = timedelta(days=30)
+_RECORDED_GONE = 1000
 #: A manifest is read into memory. Further links are looked up each time.
 _RECORDED = 100_000
 #: a link into these leads to no data: a log that goes to /dev/null, a resolv.conf that is generated
 _NO_DATA = re.compile(r"/(dev/(?!shm/)|proc/|sys/|run/(systemd|resolvconf|NetworkManager)/)")
+#: Packages and tools such as timedatectl turn files of /etc into links to these directories.
+_PACKAGED = re.compile(r"/(usr/share|(usr/)?(lib|lib64|libexec|bin|sbin))/")
 
 
 def check_links(
@@ -37,20 +45,26 @@ def check_links(
     links: Sequence[str],
     folders: Mapping[str, Patterns],
     previous: RestoreSource | None,
+    *,
+    present: Collection[str],
 ) -> dict[str, Any]:
     """Report a gap for each of the `links` that hides data. Returns the entry for `LINKS`.
 
-    `folders` are the saved directories with their exclusions. All paths are absolute.
+    `folders` are the saved directories with their exclusions, and `present` the names in the new backup's
+    `file_sizes`. All paths are absolute.
     """
     digests = {link: _digest(link) for link in links}
     hiding: dict[str, str] = {}
+    gone: dict[str, str] = {}
     if previous is not None:
         recorded = previous.manifest.catalog.get(LINKS, {})
         ordinary, replaced = (set(recorded.get(kind, "").split()) for kind in ("ordinary", "replaced"))
         outward = _outward(context, where, [link for link in links if digests[link] not in ordinary], folders)
-        new = {link for link in outward if digests[link] not in replaced}
+        had_data = replaced | set(recorded.get("gone", ()))
+        new = {link for link in outward if digests[link] not in had_data}
         harmless = new - _saved_before(context, previous, new)
         hiding = {link: target for link, target in outward.items() if link not in harmless}
+        gone = _lately_gone(context, previous.manifest, present, ordinary_links=ordinary)
     for link, target in hiding.items():
         text = f"{shown(link)} was saved before, and is now a link to {shown(target)}, which is not saved"
         hint = (
@@ -62,7 +76,22 @@ def check_links(
     return {
         "ordinary": " ".join(others[:_RECORDED]),
         "replaced": " ".join(sorted(digests[link] for link in hiding)[:_RECORDED]),
+        "gone": gone,
     }
+
+
+def _lately_gone(
+    context: EngineContext, last: Manifest, present: Collection[str], *, ordinary_links: Collection[str]
+) -> dict[str, str]:
+    """Return ``gone`` of `LINKS`: what has disappeared since the `last` backup, or shortly before it."""
+    today = context.clock.now().date()
+    missing = (_digest(name) for name in last.file_sizes if name not in present)
+    gone = {digest: today.isoformat() for digest in missing if digest not in ordinary_links}
+    first_day = (today - _LONGEST_MOVE).isoformat()
+    for digest, day in last.catalog.get(LINKS, {}).get("gone", {}).items():
+        if day >= first_day:
+            gone.setdefault(digest, day)
+    return dict(islice(gone.items(), _RECORDED_GONE))
 
 
 def _digest(path: str) -> str:
@@ -88,7 +117,13 @@ def _outward(
                 return True
         return False
 
-    return {link: real[link] for link in links if not is_saved(real[link]) and not _NO_DATA.match(real[link])}
+    return {link: real[link] for link in links if not is_saved(real[link]) and _may_be_data(link, real[link])}
+
+
+def _may_be_data(link: str, target: str) -> bool:
+    if "/etc/" in link and _PACKAGED.match(target):
+        return False
+    return not _NO_DATA.match(target)
 
 
 def _saved_before(context: EngineContext, previous: RestoreSource, paths: Collection[str]) -> set[str]:
