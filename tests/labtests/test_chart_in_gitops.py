@@ -162,7 +162,8 @@ def test_the_installation_of_a_release_upgrades_in_place(
 
     # Helm upgrades no definitions, and the chart refuses those of an earlier version.
     there("kubectl", "apply", "--server-side", "--force-conflicts", "-f", chart / "crds")
-    there("helm", "upgrade", "hasteward", chart, "--reuse-values")
+    # The lab starts with the roles of today, also with those that the released chart did not have.
+    there("helm", "upgrade", "hasteward", chart, "--reuse-values", "--take-ownership")
 
     assert there("kubectl", "get", *kept) == before
     assert not there("kubectl", "get", "jobs", "-o", "name")
