@@ -5,8 +5,10 @@ A swap renames files. A program that has one open goes on writing to it, in the 
 
 from __future__ import annotations
 
+import os
 from collections.abc import Sequence
 from dataclasses import dataclass
+from pathlib import Path
 
 from hasteward import EngineContext, HostRef, KeptData, Place, RunFailed, Warned, some_of
 from hasteward_sql.formatting import counted
@@ -17,11 +19,17 @@ from hasteward_standalone.restore.files_swap import added_to
 #: Prints "812 sqlite3/app.db" for each process that has a file of the folder $1 open, or works in it.
 #: Files are compared by device and inode, because a container knows them by other paths. A file with several
 #: names counts only if it was opened by a name in the folder. The time limit is for dead network mounts.
+#: A bind mount follows its source into the folder, so the first process that has such a mount counts too.
 _HOLDERS = r"""cd / && [ -d "$1" ] || exit 0
 export LC_ALL=C
 limit=
 ! timeout 5 true 2>/dev/null || limit='timeout -s KILL 20'
-open=$(printf '%s\n' /proc/[0-9]*/fd/* /proc/[0-9]*/cwd /proc/[0-9]*/exe |
+mounts() {
+  printf '%s\n' /proc/[0-9]*/mountinfo | $limit xargs grep -HF "/${1##*/}/" |
+    awk '{ split($1, at, ":"); sub(/mountinfo$/, "root", at[1]) }
+      !seen[at[2]]++ && $5 !~ /[\\"\047]/ { print at[1] $5 }'
+} 2>/dev/null
+open=$({ printf '%s\n' /proc/[0-9]*/fd/* /proc/[0-9]*/cwd /proc/[0-9]*/exe; mounts "$1"; } |
   $limit xargs stat -L -c 'open %d:%i %n' 2>/dev/null)
 tell() {
   pid=${1#/proc/}
@@ -70,8 +78,30 @@ def find_holders(context: EngineContext, where: Place, folder: str) -> list[Hold
     for line in ask(context, where, _HOLDERS, folder).split("\n")[:-1]:
         process, _, path = line.partition("/")
         pid, _, name = process.partition(" ")
+        if _is_working_directory(Path(folder, path)) and _is_of_this_run(pid):
+            continue  # the user's shell is named; our own programs would crowd out those to restart
         holders.append(Holder(f"{shown(name)} (process {pid})", path))
     return holders
+
+
+def _is_working_directory(path: Path) -> bool:
+    try:
+        return path.samefile(".")
+    except OSError:
+        return False
+
+
+def _is_of_this_run(pid: str) -> bool:
+    """Whether a process of this machine is hasteward, was started by it, or has ended."""
+    ancestor = pid
+    while ancestor != str(os.getpid()):
+        try:
+            status = Path("/proc", ancestor, "stat").read_bytes()
+        except OSError:
+            return ancestor == pid
+        # 812 (sqlite3) S 790 ...
+        ancestor = status.rpartition(b")")[2].split()[1].decode()
+    return True
 
 
 def _describe(holders: Sequence[Holder]) -> str:
