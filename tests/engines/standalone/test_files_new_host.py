@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import shutil
+import struct
 import subprocess
 from dataclasses import replace
 from pathlib import Path
@@ -14,8 +15,11 @@ from standalone_kit import CLUSTER, Steward, engine, of_directory
 from hasteward import InvalidInput, Refused
 from hasteward.pipelines.backup import BackupOptions, backup
 from hasteward_standalone.collect import fstab
+from hasteward_standalone.collect.listing import local_files
 from hasteward_standalone.collect.new_host import is_system_directory
+from hasteward_standalone.collect.outline import Outline
 from hasteward_standalone.collect.owners import ChangedOwner, changed_owners, named
+from hasteward_standalone.facts.patterns import Patterns
 from hasteward_standalone.restore.ownership import Ownership
 
 
@@ -100,6 +104,41 @@ def test_the_suggested_chown_keeps_swapped_owners_apart(tmp_path: Path) -> None:
     owners = {path.name: (path.stat().st_uid, path.stat().st_gid) for path in tmp_path.iterdir()}
     assert owners == {"shop": (5002, 5002), "wiki": (5001, 5001)}
     assert "chown" not in str(list(ownership.notes(["/srv"], were_empty=False)))
+
+
+def test_no_chown_is_suggested_for_the_volume_of_a_container() -> None:
+    ownership, volume = Ownership([ChangedOwner("user", "lxd", 999, 998)]), "/var/lib/docker/volumes/db"
+
+    assert not list(ownership.notes([volume], were_empty=True))
+    assert list(ownership.notes(["/srv", volume], were_empty=True))[-1].endswith("998 /srv/")
+
+
+def acl_of(rights_by_user: dict[int, int]) -> bytes:
+    users = [(0x02, rights, uid) for uid, rights in rights_by_user.items()]
+    entries = [(0x01, 7, -1), *users, (0x04, 5, -1), (0x10, 7, -1), (0x20, 0, -1)]
+    return struct.pack("<I", 2) + b"".join(struct.pack("<HHi", *entry) for entry in entries)
+
+
+def test_a_user_who_is_only_in_an_acl_is_recorded(page: Path) -> None:
+    os.setxattr(page, "system.posix_acl_access", acl_of({5001: 4}))
+    folder, outline = str(page.parent), Outline()
+
+    list(local_files(folder, Patterns.of([], folder), [], set(), outline))
+
+    assert {uid for uid, _ in outline.owners} == {os.geteuid(), 5001}
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="only root changes owners")
+def test_an_owner_with_the_id_of_a_missing_user_keeps_its_own_rights(page: Path) -> None:
+    os.chown(page, 5002, 0)
+    os.setxattr(page, "system.posix_acl_access", acl_of({5001: 7, 5002: 4}))
+    page.chmod(0o4770)
+    owners = [ChangedOwner("user", "shop", 5002, 5001), ChangedOwner("user", "wiki", 5001, None)]
+
+    Ownership(owners, by_name=True).apply(page.parent)
+
+    assert (page.stat().st_uid, page.stat().st_mode & 0o7777) == (5001, 0o4770)
+    assert os.getxattr(page, "system.posix_acl_access") == acl_of({5001: 4})
 
 
 def test_a_restore_refuses_what_the_snapshot_cannot_give(page: Path, tmp_path: Path) -> None:

@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 
 from hasteward import Algorithm, EngineContext, HostRef, Place, download
+from hasteward_standalone.collect.acl import acl_owners
 from hasteward_standalone.collect.files import PREFIX
 from hasteward_standalone.collect.outline import SERVER_FILES, Outline
 from hasteward_standalone.facts.patterns import Patterns
@@ -20,6 +21,9 @@ find . -name '{PREFIX}*' -prune -o -type d -print0 2>/dev/null
 printf '\\0'
 find . -name '{PREFIX}*' -prune -o ! -type d -print0 2>/dev/null
 exit 0"""
+#: After this many entries, only the ACLs of directories are read, which files usually inherit. A further
+#: system call for each file would slow down the backup of a large tree.
+_ACL_ENTRIES = 10_000
 
 
 def is_here(where: Place) -> bool:
@@ -57,6 +61,12 @@ class Finder:
         return found
 
 
+def _add_owners(outline: Outline, path: str, status: os.stat_result, entry_count: int) -> None:
+    outline.owners.add((status.st_uid, status.st_gid))
+    if entry_count <= _ACL_ENTRIES or stat.S_ISDIR(status.st_mode):
+        outline.owners |= acl_owners(path, status)
+
+
 def local_files(
     folder: str, exclude: Patterns, excluded: list[str], nested: set[str], outline: Outline
 ) -> Iterator[tuple[str, os.stat_result]]:
@@ -66,6 +76,7 @@ def local_files(
     What cannot be read is passed over: restic reports it.
     """
     waiting, outline.time = [""], int(time.time())
+    entry_count = 0
     while waiting:
         below = waiting.pop()
         with contextlib.suppress(OSError), os.scandir(f"{folder}/{below}") as entries:
@@ -81,7 +92,8 @@ def local_files(
                     status = entry.stat(follow_symlinks=False)
                 except OSError:
                     continue
-                outline.owners.add((status.st_uid, status.st_gid))
+                entry_count += 1
+                _add_owners(outline, entry.path, status, entry_count)
                 if stat.S_ISDIR(status.st_mode):
                     waiting.append(f"{path}/")
                     outline.inodes[entry.path] = f"{status.st_dev}:{status.st_ino}"

@@ -38,14 +38,14 @@ def restores(settings: Mapping[str, Value], manifest: Manifest) -> list[dict[str
     ids_differ = bool(changed_owners(manifest.catalog.get(OWNERS, {})))
     by_name = ids_differ and not prefix and os.geteuid() == 0
     system = [path for path in paths if is_system_directory(path)]
-    volumes = [path for path in paths if path not in system and _is_container_storage(path)]
+    volumes = [path for path in paths if path not in system and is_container_storage(path)]
     data = [path for path in paths if path not in system and path not in volumes]
 
     def options_for(selected: Sequence[str]) -> dict[str, Value]:
         options: dict[str, Value] = {}
         if len(selected) < len(paths):
             options["path"] = tuple(selected)
-        if by_name and not any(map(_is_container_storage, selected)):
+        if by_name and not any(map(is_container_storage, selected)):
             options["ownership_by_name"] = True
         return options
 
@@ -69,5 +69,6 @@ def is_system_directory(path: str) -> bool:
     return False
 
 
-def _is_container_storage(path: str) -> bool:
+def is_container_storage(path: str) -> bool:
+    """Whether the ids of the files in the directory are those of containers."""
     return any(Path(path).is_relative_to(storage) for storage in _CONTAINER_STORAGE)

@@ -39,6 +39,7 @@ from hasteward import (
 )
 from hasteward_sql.formatting import human
 from hasteward_standalone.collect import sqlite
+from hasteward_standalone.collect.acl import acl_owners
 from hasteward_standalone.collect.files import LOCK, NEW, OLD, PREFIX, RECORD, among, measure, shown
 from hasteward_standalone.collect.host_path import host_path
 from hasteward_standalone.collect.listing import Finder, is_here, local_files
@@ -229,6 +230,7 @@ def _nested(context: EngineContext, where: Place, folders: Sequence[_Folder], *,
 def _survey_here(context: EngineContext, where: Place, folder: _Folder) -> None:
     candidates, top = [], Path(folder.name).stat()
     folder.outline.owners.add((top.st_uid, top.st_gid))
+    folder.outline.owners |= acl_owners(f"{folder.name}/", top)
     for path, status in local_files(
         folder.name, folder.exclude, folder.excluded, folder.nested, folder.outline
     ):

@@ -6,13 +6,14 @@ import itertools
 import os
 import shlex
 import stat
-import struct
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 from hasteward import InvalidInput, Place, RunFailed
+from hasteward_standalone.collect.acl import ACL_ATTRIBUTES, renumbered_acl
 from hasteward_standalone.collect.listing import is_here
+from hasteward_standalone.collect.new_host import is_container_storage
 from hasteward_standalone.collect.owners import GROUP, OWNERS, USER, ChangedOwner, changed_owners, name_of
 from hasteward_standalone.collect.saved import Saved
 
@@ -20,10 +21,6 @@ _FLAG = "--ownership-by-name"
 #: neither useradd nor systemd hands out the ids from here on, and they exist in a user namespace too
 _FIRST_SPARE_ID = 60800
 _CAPABILITIES = "security.capability"
-_ACLS = ("system.posix_acl_access", "system.posix_acl_default")
-#: Linux stores an ACL as a version, followed by entries of tag, permissions and id
-_ACL_HEADER_BYTES, _ACL_ENTRY = 4, struct.Struct("<HHI")
-_KIND_OF_ACL_TAG = {0x02: USER, 0x08: GROUP}
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,6 +47,8 @@ class Ownership:
 
     def notes(self, folders: Sequence[str], *, were_empty: bool) -> Iterator[str]:
         """What the plan of a restore into `folders` says about owners."""
+        if not self.by_name and all(map(is_container_storage, folders)):
+            return  # following the advice would lock the container out of its files
         for owner in self.changed:
             files = f"the files of {owner.kind} {owner.name}"
             holder = name_of(owner.kind, owner.saved_id) or "unused"
@@ -60,9 +59,13 @@ class Ownership:
                 yield f"{files} get its id here, {owner.local_id} instead of {owner.saved_id}"
             else:
                 yield f"{unchanged}: {_FLAG} gives them to {owner.name}"
+        if self._new_ids():
+            yield "files that a container mounts need their saved ids, whatever these are called here"
         # chown would also change live and kept files, whose ids are right already
-        if were_empty and not self.by_name and (commands := self._chown_commands(folders)):
-            yield f"or run this once after the restore (it clears setuid bits): {' && '.join(commands)}"
+        if were_empty and not self.by_name:
+            of_host = [folder for folder in folders if not is_container_storage(folder)]
+            if commands := " && ".join(self._chown_commands(of_host)):
+                yield f"to change owners after the restore, run this once (it clears setuid bits): {commands}"
 
     def _new_ids(self) -> dict[tuple[str, int], int]:
         """The local ids, by kind and saved id."""
@@ -138,7 +141,7 @@ def _change_owner(path: Path, status: os.stat_result, new_ids: Mapping[tuple[str
     if status.st_mode & (stat.S_ISUID | stat.S_ISGID):
         path.chmod(stat.S_IMODE(status.st_mode))
     for name, value in attributes.items():
-        new_value = _renumbered_acl(value, new_ids) if name in _ACLS else value
+        new_value = renumbered_acl(value, new_ids) if name in ACL_ATTRIBUTES else value
         os.setxattr(path, name, new_value, follow_symlinks=False)
 
 
@@ -147,12 +150,7 @@ def _access_attributes(path: Path) -> dict[str, bytes]:
         names = set(os.listxattr(path, follow_symlinks=False))
     except OSError:
         return {}  # the file system has no extended attributes
-    return {name: os.getxattr(path, name, follow_symlinks=False) for name in names & {_CAPABILITIES, *_ACLS}}
-
-
-def _renumbered_acl(acl: bytes, new_ids: Mapping[tuple[str, int], int]) -> bytes:
-    renumbered = acl[:_ACL_HEADER_BYTES]
-    for tag, permissions, number in _ACL_ENTRY.iter_unpack(acl[_ACL_HEADER_BYTES:]):
-        kind = _KIND_OF_ACL_TAG.get(tag, "")
-        renumbered += _ACL_ENTRY.pack(tag, permissions, new_ids.get((kind, number), number))
-    return renumbered
+    return {
+        name: os.getxattr(path, name, follow_symlinks=False)
+        for name in names & {_CAPABILITIES, *ACL_ATTRIBUTES}
+    }
