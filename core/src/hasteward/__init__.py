@@ -136,7 +136,7 @@ if TYPE_CHECKING:
     from hasteward.domain.restores import Restores as Restores
     from hasteward.domain.restores import KeptBy as KeptBy
     from hasteward.domain.restores import last_restore as last_restore
-    from hasteward.domain.share import Share as Share
+    from hasteward.domain.share import ServerShare as ServerShare
     from hasteward.domain.share import RunSubject as RunSubject
     from hasteward.kit.lease import restores_on_lease as restores_on_lease
     from hasteward.kit.lease import record_on_lease as record_on_lease

@@ -7,7 +7,7 @@ import pytest
 from hasteward.domain.errors import Refused
 from hasteward.domain.restores import KeptBy, Restores, last_restore
 from hasteward.domain.selection import Selection
-from hasteward.domain.share import RunSubject, Share
+from hasteward.domain.share import RunSubject, ServerShare
 
 FIRST, SECOND, UNDO = (
     KeptBy("1", "first", undo=False),
@@ -109,7 +109,7 @@ def test_a_restore_whose_kept_data_is_gone_is_not_said_to_be_undone() -> None:
 
 
 def test_each_cluster_of_a_server_has_its_own_last_restore() -> None:
-    blog = Share("t/blog", Selection(("blog",)))
+    blog = ServerShare("t/blog", Selection(("blog",)))
     restores = Restores.read("", [FIRST, SECOND]).about("second", RunSubject(("shop",), "t/shop"))
 
     assert restores.subjects_text == '{"second":[["shop"],"t/shop",false]}'

@@ -8,15 +8,15 @@ import pytest
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.selection import Selection
-from hasteward.domain.share import RunSubject, Share
+from hasteward.domain.share import RunSubject, ServerShare
 
-BLOG = Share("t/blog", Selection(("blog",)))
-SHOP = Share("t/shop", Selection(("shop",)))
+BLOG = ServerShare("t/blog", Selection(("blog",)))
+SHOP = ServerShare("t/shop", Selection(("shop",)))
 
 
 def test_only_databases_divide_a_server() -> None:
-    assert Share(selection=Selection(exclude_table_data=("log",))).is_whole
-    assert not Share(selection=Selection(exclude_databases=("log",))).is_whole
+    assert ServerShare(selection=Selection(exclude_table_data=("log",))).is_whole
+    assert not ServerShare(selection=Selection(exclude_databases=("log",))).is_whole
     assert not BLOG.is_whole
 
 
@@ -47,7 +47,7 @@ def test_a_cluster_owns_what_it_selects_or_has_claimed(
 
 
 def test_a_claim_needs_the_name_of_a_cluster() -> None:
-    nameless = Share(selection=BLOG.selection)
+    nameless = ServerShare(selection=BLOG.selection)
 
     assert not nameless.owns("copy", nameless.subject(["copy"]))
 

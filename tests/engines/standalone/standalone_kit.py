@@ -23,7 +23,7 @@ from hasteward.domain.gaps import BackupGap
 from hasteward.domain.kept import Unwanted
 from hasteward.domain.option import Value
 from hasteward.domain.selection import Selection
-from hasteward.domain.share import Share
+from hasteward.domain.share import ServerShare
 from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
 from hasteward.pipelines.kept import DiscardResult, discard_unused, list_kept
 from hasteward.pipelines.repair.run import UndoResult
@@ -218,11 +218,11 @@ class Steward:
     on_lease: Callable[[], None] = lambda: None
     runs: int = 0
     tuning: Tuning = field(default_factory=lambda: Tuning(stall_seconds=60, lock_seconds=2))
-    share: Share = field(default_factory=Share)
+    share: ServerShare = field(default_factory=ServerShare)
 
     def select(self, database: str) -> None:
         """Act from now on for a cluster that is one database of the server."""
-        self.share = Share(f"t/{database}", Selection((database,)))
+        self.share = ServerShare(f"t/{database}", Selection((database,)))
 
     def discard(self, *, force: bool = False) -> DiscardResult:
         return discard_unused(engine(), self.context(), CLUSTER, Unwanted(), force=force)

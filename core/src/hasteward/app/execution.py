@@ -38,7 +38,7 @@ from hasteward.domain.option import Value
 from hasteward.domain.plan import Plan
 from hasteward.domain.run import RunInfo, RunOutcome, RunPart
 from hasteward.domain.saved import others_may_read
-from hasteward.domain.share import Share
+from hasteward.domain.share import ServerShare
 from hasteward.pipelines.observing import Observers
 from hasteward.plugins import Engine, Observer, Plugins, built_in
 from hasteward.ports.context import Depth, EngineContext, Run
@@ -272,7 +272,7 @@ class Execution:
         context = self.reading(request.access, request.options)
         run = replace(self.run, zone=zone_tag(self.run.started, request.time_zone), host=os.uname().nodename)
         paths = partial(own_paths, request.own_paths, self._opened)
-        share = Share(f"{request.cluster.namespace}/{request.cluster.name}", request.selection)
+        share = ServerShare(f"{request.cluster.namespace}/{request.cluster.name}", request.selection)
         return replace(
             context,
             run=run,

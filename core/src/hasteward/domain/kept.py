@@ -143,8 +143,9 @@ def discard_plan(cluster: ClusterRef, chosen: Sequence[KeptData], listed: Sequen
 
 def still_in_use(reasons: Mapping[str, str]) -> Refused:
     """Return the error for the kept data that a discard has skipped. `reasons` are by name."""
+    skipped = "; ".join(f"{name} is not discarded: {reason}" for name, reason in reasons.items())
     return Refused(
-        "; ".join(f"{name} is not discarded: {reason}" for name, reason in reasons.items()),
+        f"kept data may hold new work, so {skipped}",
         hint="stop what uses it, and save what was written to it; to remove it all the same:"
         f" hasteward discard {shlex.join(reasons)} --force",
         code="discard.in_use",

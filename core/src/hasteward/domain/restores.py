@@ -12,7 +12,7 @@ from dataclasses import astuple, dataclass, field, replace
 
 from hasteward.domain.errors import Refused
 from hasteward.domain.plan import outdated
-from hasteward.domain.share import RunSubject, Share
+from hasteward.domain.share import RunSubject, ServerShare
 
 #: entries that are remembered although they have no kept data
 _REMEMBERED = 10
@@ -112,7 +112,7 @@ class Restores:
         """With the subject of `run`."""
         return replace(self, subjects={**self.subjects, run: subject})
 
-    def within(self, share: Share) -> Restores:
+    def within(self, share: ServerShare) -> Restores:
         """Only the runs that concern one cluster, for `to_undo`. Never store the result."""
         entries = (entry for entry in self.entries if share.concerns(self.subjects.get(entry.run)))
         return replace(self, entries=tuple(entries))

@@ -24,7 +24,7 @@ class RunSubject:
 
 
 @dataclass(frozen=True, slots=True)
-class Share:
+class ServerShare:
     """The part of a server that belongs to `cluster`: the databases of its `selection`, and what its own
     restores have claimed. By default, the whole server.
 

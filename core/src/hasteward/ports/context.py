@@ -16,7 +16,7 @@ from hasteward.domain.plan import Plan
 from hasteward.domain.repair import Record
 from hasteward.domain.report import TriageReport
 from hasteward.domain.selection import WHOLE, Selection
-from hasteward.domain.share import Share
+from hasteward.domain.share import ServerShare
 from hasteward.ports.host import Host, HostRef, NoHost
 from hasteward.ports.kubernetes import Kubernetes
 
@@ -127,7 +127,7 @@ class EngineContext:
     via: HostRef | None = None
     own_paths: Callable[[], Sequence[str]] = field(default=tuple, compare=False)
     databases: tuple[str, ...] = ()
-    share: Share = field(default_factory=Share)
+    share: ServerShare = field(default_factory=ServerShare)
 
 
 class DumpSink(Protocol):

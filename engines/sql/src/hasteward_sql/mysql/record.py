@@ -11,7 +11,7 @@ import json
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 
-from hasteward import EngineContext, HastewardError, KeptBy, Restores, RunSubject, Share
+from hasteward import EngineContext, HastewardError, KeptBy, Restores, RunSubject, ServerShare
 from hasteward_sql.mysql.catalog import MARK, RECORD, Schema, read_all_marks, read_rows, read_schemas
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.privileges import FOR_TABLES
@@ -43,7 +43,7 @@ class Survey:
     kept: Sequence[Kept]
     loading: Mapping[str, str]
     restores: Restores
-    share: Share = field(default_factory=Share)
+    share: ServerShare = field(default_factory=ServerShare)
 
     def concerns(self, run: str) -> bool:
         """Whether `run` may have worked on the cluster's schemas."""
@@ -101,7 +101,7 @@ def _evident_subjects(
     return {run: RunSubject(tuple(sorted(names))) for run, names in schemas.items()}
 
 
-def _local_share(share: Share, server: Server) -> Share:
+def _local_share(share: ServerShare, server: Server) -> ServerShare:
     """Return `share` with the names that this server gives its schemas."""
     if not server.lower_case:
         return share

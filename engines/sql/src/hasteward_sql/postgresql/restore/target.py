@@ -6,7 +6,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any
 
-from hasteward import Algorithm, ClusterRef, EngineContext, Plan, Section, Share
+from hasteward import Algorithm, ClusterRef, EngineContext, Plan, Section, ServerShare
 from hasteward_sql.postgresql.collect.client import Login
 from hasteward_sql.postgresql.facts.marks import (
     RECORD_IN,
@@ -165,7 +165,7 @@ class Survey:
     #: whether any is connected
     has_replicas: bool = False
     #: the part of the server that is the cluster's
-    share: Share = field(default_factory=Share)
+    share: ServerShare = field(default_factory=ServerShare)
 
     @property
     def record(self) -> Record:

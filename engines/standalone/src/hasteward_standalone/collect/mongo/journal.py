@@ -14,7 +14,7 @@ from dataclasses import asdict, dataclass, field
 from enum import StrEnum
 from typing import Any, Final
 
-from hasteward import EngineContext, Refused, Restores, RunSubject, Share
+from hasteward import EngineContext, Refused, Restores, RunSubject, ServerShare
 from hasteward_standalone.collect.mongo.archive import Collection, Kind, Name, Prelude
 from hasteward_standalone.collect.mongo.client import Client
 
@@ -88,7 +88,7 @@ class State:
     listing: Prelude
     journal: tuple[Record, ...]
     copied: tuple[Record, ...] = ()
-    share: Share = field(default_factory=Share)
+    share: ServerShare = field(default_factory=ServerShare)
 
     def owns(self, name: Name) -> bool:
         """Whether a collection that a run has staged or kept is the cluster's."""
