@@ -5,11 +5,13 @@ from __future__ import annotations
 import itertools
 import json
 import os
+import re
 import shlex
 import subprocess
 from collections.abc import Callable
 from contextlib import ExitStack
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
@@ -17,7 +19,8 @@ from real_restic import PASSWORD
 
 from hasteward_lab.repository import write_repository
 
-from .model import KEEP_LAST, Attempt, Backup, Command, Model, live, require_content
+from .application import FOREIGN_KEY, TRIGGER
+from .model import CLUSTERS, DATABASES, KEEP_LAST, Attempt, Backup, Command, Model, live, require_content
 from .runs import PROGRAM, Run, wait_until
 from .targets import Directory, Failed, PostgreSQL, Row, Server, State, Target, shell
 
@@ -27,13 +30,15 @@ class Pause:
     """Where a run stands still, and what happens then.
 
     `at` counts its commands, from the plan on if it has one: 0 is the moment of the question. It goes on from
-    there until the target can be read, and is as `when` wants it.
+    there until the target can be read, and is as `when` wants it. With `in_dump`, it goes on until a dump
+    is between two tables.
     """
 
     at: int = 0
     when: Callable[[State], bool] = lambda _: True
     meanwhile: Callable[[], object] | None = None
     kill: bool = False
+    in_dump: bool = False
 
 
 class Game:
@@ -70,9 +75,29 @@ class Game:
     def program(self) -> list[str]:
         return [PROGRAM]
 
+    @property
+    def neighbours(self) -> list[str]:
+        """The clusters beside `app`, which each select a database of the same server."""
+        return ["shop", "blog"] if isinstance(self.target, Server) else []
+
+    def now(self) -> datetime:
+        return datetime.now(UTC)
+
+    def first_way(self) -> str:
+        """The target's first way as lines of a cluster's table."""
+        way = self.target.ways[0]
+        lines = [f'db_type = "{self.target.kind}"']
+        for flag, value in zip(way[::2], way[1::2], strict=True):
+            key = flag.removeprefix("--").replace("-", "_")
+            lines.append(f"{key} = {json.dumps([value] if key == 'path' else value)}")
+        return "\n".join(lines)
+
     def configure(self, cluster: str = 'via = ""', backup: str = "", prune: str = "") -> None:
         """Write the configuration file, with these further lines in its tables."""
         config = f'[clusters.app]\nengine = "standalone"\nnamespace = "here"\n{cluster}\n'
+        for name in self.neighbours:
+            config += f'[clusters.{name}]\nengine = "standalone"\nnamespace = "here"\n{self.first_way()}\n'
+            config += f"database = {json.dumps(CLUSTERS[name])}\n"
         config += f'[jobs.backup]\nschedule = "0 3 * * *"\n{backup}\n'
         config += f"[jobs.prune]\nkeep_last = {KEEP_LAST}\n{prune}"
         self.world(f"echo '{config}' >{self.folder}/config.toml")
@@ -82,8 +107,11 @@ class Game:
         environment = self._environment | {"HOME": str(self.folder / "home0")}
         return subprocess.run([*self.program, *words], env=environment, capture_output=True, check=False)
 
+    def new_name(self, prefix: str) -> str:
+        return f"{prefix}{next(self._numbers):04}"
+
     def new_row(self, database: str, table: str) -> Row:
-        return Row(database, table, f"row{next(self._numbers):04}")
+        return Row(database, table, self.new_name("row"))
 
     def differs(self, state: State) -> bool:
         """Whether live data has changed since the last look."""
@@ -95,14 +123,19 @@ class Game:
         try:
             shell(command)
             self.model.acknowledged |= {row.value for row in written}
-        except Failed:
+        except Failed as error:
             print("# that failed")
+            if self.paused and self.paused.run.is_in_dump:
+                is_blocked = re.search("lock (wait )?timeout", str(error), re.IGNORECASE)
+                assert not is_blocked, "rule 7: a backup keeps the application from writing"
         self.model.world_moved(self.target.read())
 
     def play(self, command: Command, pause: Pause | None = None, *, way: int = 0) -> Attempt:
         """Run a command of ours. Each `way` has its own route to the target, login and HOME."""
         attempt = self._start(command, way)
         run = attempt.run
+        if pause and pause.in_dump:
+            run.stop_in_dump()
         has_plan = command.verb in {"restore", "undo", "discard"}
         count = 0
         try:
@@ -121,11 +154,22 @@ class Game:
         self._judge(attempt, self.target.read())
         if not self.paused:
             self.troubles.close()
+            if has_plan and run.status == 0:
+                self._require_working_application()
         return attempt
 
+    def _require_working_application(self) -> None:
+        """Rule 7. Whether its trigger and its foreign key should be there is for rules 2 to 4."""
+        for database in DATABASES:
+            definitions = {Row(database, "invoices", TRIGGER), Row(database, "postings", FOREIGN_KEY)}
+            if isinstance(self.target, Server) and definitions <= self.model.state:
+                posted = self.target.try_application(database)
+                assert posted == ["trial"], f"rule 7: a new invoice of {database} is not the last one posted"
+
     def _start(self, command: Command, way: int) -> Attempt:
-        words = command.text.split() + ["-c", "app"] * (command.verb != "run")
-        if command.verb not in {"prune", "copy", "run", "accept"}:
+        words = command.text.split() + ["-c", command.cluster] * (command.verb != "run")
+        # with another route than its table has, a neighbour would be a namesake without a selection
+        if command.verb not in {"prune", "copy", "run", "accept"} and command.cluster not in self.neighbours:
             words += self.target.ways[way]
         if self.paused:  # it may wait for a lock of the run that stands still
             words += ["--stall-timeout", "10"]
@@ -135,11 +179,22 @@ class Game:
         folder.mkdir()
         environment = self._environment | {"HOME": str(home), "TMPDIR": str(self.folder / "tmp")}
         run = Run([*self.target.launcher, *self.program, *words], environment, folder, self.clock)
-        attempt = Attempt(command, run, self.model.state, self.model.state, self.paused, bool(self.clock))
+        attempt = Attempt(
+            command,
+            run,
+            before=self.model.state,
+            after=self.model.state,
+            beside=self.paused,
+            wrong_clock=bool(self.clock),
+            started=self.now(),
+            places=self.model.places_of(command),
+        )
         self.model.attempts.append(attempt)
         return attempt
 
     def _pause(self, attempt: Attempt, pause: Pause, count: int) -> bool:
+        if pause.in_dump and not attempt.run.is_in_dump:
+            return False
         try:
             state = self.target.read()
         except Failed:
@@ -176,7 +231,7 @@ class Game:
                     # a job is a run of its own
                     maker = attempt if attempt.command.verb == "run" else makers[entry["run"]]
                     backup = Backup(maker, entry["time"], bool(entry.get("incomplete")))
-                    self.model.backups[entry["id"]] = backup
+                    self.model.add_backup(entry["id"], backup)
         if self._listed - snapshots:  # their data may have been repacked
             for backup in self.model.backups.values():
                 backup.restored = False
@@ -209,6 +264,6 @@ class Game:
             self.target.wipe()
             self.model.world_moved(self.target.read())
             text = f"restore --snapshot {name[:8]} --backups-path {self.folder / repository} --yes"
-            attempt = self.play(Command(text, backup.made_by.command.scope))
+            attempt = self.play(replace(backup.made_by.command, text=text))
             assert attempt.run.status == 0, f"rule 4: backup {name[:8]} does not restore"
             require_content(self.model, backup, attempt.command, attempt.after)

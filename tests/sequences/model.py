@@ -1,17 +1,26 @@
-"""What was acknowledged, and the rules. They see the target, the repository and the JSON output."""
+"""What was acknowledged, and the rules. They see the target, the repository and the JSON output.
+
+What a command may change or destroy follows from its arguments and from the earlier moves. Its plan must
+announce the change too, but a plan never permits anything.
+"""
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass, field
+from datetime import datetime, timedelta
 
 from .runs import Run
-from .targets import Row, State
+from .targets import PADDING, Row, State
 
 DATABASES = ("shop", "blog", "spare")
 #: `keep_last` of the prune job; more than the default
 KEEP_LAST = 8
+#: the databases that each cluster of the configuration selects
+CLUSTERS = {"app": DATABASES, "shop": ("shop",), "blog": ("blog",)}
+#: how long the last copy of a database or a folder outlasts its loss
+LAST_COPY = timedelta(days=30)
 
 
 def values(rows: Iterable[Row]) -> set[str]:
@@ -27,6 +36,16 @@ def within(rows: Iterable[Row], places: Iterable[str]) -> set[Row]:
     return {row for row in live(rows) if {row.database, f"{row.database}/{row.table}"} & set(places)}
 
 
+def database_of(place: str) -> str:
+    return place.partition("/")[0]
+
+
+def size(rows: Iterable[Row], database: str) -> int:
+    """The bytes of the database's large tables. The others are trivial."""
+    tables = {row.table for row in rows if row.database == database and row.value}
+    return sum(PADDING.get(table, 0) for table in tables)
+
+
 def require_none(rows: Iterable[Row], complaint: str) -> None:
     shown = sorted("/".join(filter(None, row)) for row in rows)
     assert not shown, f"{complaint}: {', '.join(shown)}"
@@ -39,6 +58,13 @@ class Command:
     text: str
     scope: tuple[str, ...] = DATABASES
     source: str = ""
+    cluster: str = "app"
+    #: a database in `scope` that it may be unable to read
+    hidden: str = ""
+
+    def selected(self, places: Iterable[str]) -> set[str]:
+        """The places that belong to the command's cluster."""
+        return {place for place in places if database_of(place) in CLUSTERS[self.cluster]}
 
     @property
     def verb(self) -> str:
@@ -61,6 +87,9 @@ class Attempt:
     #: the attempt that stood still while this one ran
     beside: Attempt | None
     wrong_clock: bool
+    started: datetime
+    #: where its arguments allow it to change live data
+    places: set[str]
     disturbed: bool = False
     #: the live rows that it has added or removed
     changed: set[Row] = field(default_factory=set)
@@ -100,6 +129,18 @@ def _name(row: Row) -> str:
     return ours[0] if ours else row.database
 
 
+def is_kept(row: Row) -> bool:
+    return bool(re.match("hasteward.old", _name(row)))
+
+
+@dataclass(frozen=True)
+class Origin:
+    """Where a kept row was live, and the runs that may have set it aside: several, if one was interrupted."""
+
+    databases: set[str]
+    runs: set[str]
+
+
 @dataclass
 class Backup:
     """A proven snapshot."""
@@ -108,6 +149,21 @@ class Backup:
     time: str
     incomplete: bool
     restored: bool = False
+    #: the next backup of the series, if that has lost most of a database or a folder
+    loss_seen_by: Attempt | None = None
+
+    @property
+    def series(self) -> tuple[str, ...]:
+        return (self.made_by.command.cluster, *self.made_by.command.scope)
+
+    def is_last_copy(self, following: Backup) -> bool:
+        """Whether a database surely has less than half its size in the `following` backup."""
+        for database in set(DATABASES) - {self.made_by.command.hidden}:
+            size_before = min(size(version, database) for version in self.versions)
+            size_after = max(size(version, database) for version in following.versions)
+            if size_after < size_before / 2:
+                return True
+        return False
 
     @property
     def versions(self) -> list[set[Row]]:
@@ -131,6 +187,9 @@ class Model:
     acknowledged: set[str] = field(default_factory=set)
     attempts: list[Attempt] = field(default_factory=list)
     backups: dict[str, Backup] = field(default_factory=dict)
+    origins: dict[Row, Origin] = field(default_factory=dict)
+    #: the rows that a program has written to a file after that was set aside
+    written_late: set[Row] = field(default_factory=set)
 
     @property
     def swaps(self) -> list[Attempt]:
@@ -138,16 +197,63 @@ class Model:
         return [past for past in self.attempts if past.swaps and (past.run.status != 21 or past.changed)]
 
     def unfinished(self, before: Attempt) -> list[Attempt]:
-        """The other swaps that were killed, have failed or still run, since the last one that ended well."""
+        """The other swaps that were killed, have failed or still run, and that no later swap has settled."""
         found: list[Attempt] = []
         for past in self.swaps:
-            if past is not before:
-                found = [] if past.run.status == 0 else [*found, past]
+            if past is before:
+                continue
+            if past.run.status == 0:
+                found = [swap for swap in found if past.command.selected(swap.places) != swap.places]
+            else:
+                found.append(past)
         return found
+
+    def swaps_in_cluster(self, command: Command) -> list[Attempt]:
+        return [past for past in self.swaps if command.selected(past.places)]
+
+    def places_of(self, command: Command) -> set[str]:
+        """Where a command that starts now may change live data."""
+        if "--dry-run" in command.text or command.verb not in {"restore", "undo"}:
+            return set()
+        if command.verb == "restore":
+            return command.selected(command.scope)
+        named_run = command.after("undo")
+        places: set[str] = set()
+        for past in reversed(self.swaps_in_cluster(command)):
+            if named_run in {"", past.run.id}:
+                places |= past.places
+                if past.command.verb == "restore" and past.run.status == 0:
+                    break
+        return command.selected(places)
+
+    def may_destroy(self, attempt: Attempt, row: Row) -> bool:
+        """Whether the arguments of the attempt give up this row."""
+        command = attempt.command
+        if not attempt.destroys or not attempt.confirmed or row in self.written_late:
+            return False
+        if row.live:
+            return bool(within([row], attempt.places))
+        origin = self.origins.get(row)
+        if origin is None:  # it was being loaded, or was written in the middle of a swap
+            return True
+        if command.verb == "restore":
+            own_runs = {past.run.id for past in (attempt, *self.unfinished(attempt))}
+            return bool(origin.runs & own_runs)
+        named = command.after("discard")
+        is_named = not named or named in origin.runs or named.endswith(_name(row))
+        return is_named and bool(command.selected(origin.databases))
+
+    def add_backup(self, name: str, backup: Backup) -> None:
+        earlier = [other for other in self.backups.values() if other.series == backup.series]
+        self.backups[name] = backup
+        # beside a wrong clock or a second run, it is open which backup is the previous one
+        is_in_order = all(other.sound and not other.made_by.beside for other in (*earlier[-2:], backup))
+        if earlier and is_in_order and earlier[-1].is_last_copy(backup):
+            earlier[-1].loss_seen_by = backup.made_by
 
     def series(self, backup: Backup) -> list[Backup]:
         sound = (other for other in self.backups.values() if other.sound)
-        return [other for other in sound if other.made_by.command.scope == backup.made_by.command.scope]
+        return [other for other in sound if other.series == backup.series]
 
     def world_moved(self, state: State) -> None:
         self.acknowledged -= values(self.state - state) - values(live(state))
@@ -162,9 +268,10 @@ class Model:
         attempt.changed |= live(self.state ^ state)
         for past in self.unfinished(attempt):
             attempt.unsure |= past.changed
-        if attempt.destroys:
-            given_up = attempt.named(self.state - state, given_up=True)
-            self.acknowledged -= values(given_up) - values(live(state))
+        only_what_the_arguments_allow_changes(self, attempt)
+        allowed = {row for row in self.state - state if self.may_destroy(attempt, row)}
+        given_up = attempt.named(allowed, given_up=True)
+        self.acknowledged -= values(given_up) - values(live(state))
         acknowledged_data_is_live_or_kept(self, attempt)
         only_what_the_plan_names_changes(self, attempt)
         retained_backups_stay(self, attempt, snapshots)
@@ -174,7 +281,18 @@ class Model:
         if attempt.run.status == 0:
             self.acknowledged |= values(live(state - self.state))
         self.backups = {name: backup for name, backup in self.backups.items() if name in snapshots}
+        self._record_origins(attempt)
         self._advance(state, attempt)
+
+    def _record_origins(self, attempt: Attempt) -> None:
+        swaps = [attempt, *self.unfinished(attempt)]
+        runs = {swap.run.id for swap in swaps}
+        replaced: set[Row] = set()
+        for swap in swaps:
+            replaced |= within(swap.before.union(*swap.passed), swap.places)
+        for row in filter(is_kept, attempt.after - self.state):
+            if databases := {former.database for former in replaced if former.value == row.value}:
+                self.origins[row] = Origin(databases, runs)
 
     def _advance(self, state: State, actor: Attempt | None) -> None:
         for past in self.attempts:
@@ -189,6 +307,29 @@ def acknowledged_data_is_live_or_kept(model: Model, attempt: Attempt) -> None:
     assert not lost, f"rule 1: neither live nor kept: {places or lost}"
 
 
+def _destroyed_kept_rows(model: Model, attempt: Attempt) -> set[Row]:
+    """The kept rows that have gone since the last look, and were not just moved."""
+    moved = values(attempt.after - model.state)
+    return {row for row in model.state - attempt.after if is_kept(row) and values([row]) - moved}
+
+
+def only_what_the_arguments_allow_changes(model: Model, attempt: Attempt) -> None:
+    places = set(attempt.places)
+    if attempt.beside:  # a load that it had started goes on
+        places |= attempt.beside.places
+    if attempt.swaps:  # it finishes or reverts these first
+        for past in model.unfinished(attempt):
+            places |= past.places
+    # a table may bring its database along
+    places |= {f"{database_of(place)}/" for place in places}
+    changed = live(model.state ^ attempt.after)
+    require_none(changed - within(changed, places), "rule 2: changed, and not asked for")
+
+    destroyed = _destroyed_kept_rows(model, attempt)
+    forbidden = {row for row in destroyed if not model.may_destroy(attempt, row)}
+    require_none(forbidden, "rule 2: kept data has gone, and that was not asked for")
+
+
 def only_what_the_plan_names_changes(model: Model, attempt: Attempt) -> None:
     changed = live(model.state ^ attempt.after)
     if attempt.beside and attempt.beside.swaps:  # a load that it had started goes on
@@ -197,8 +338,7 @@ def only_what_the_plan_names_changes(model: Model, attempt: Attempt) -> None:
         require_none(changed, "rule 2: changed by a run that changes no live data")
     require_none(changed - attempt.named(changed), "rule 2: changed, and not in the plan")
 
-    gone = {row for row in model.state - attempt.after if re.match("hasteward.old", _name(row))}
-    gone = {row for row in gone if values([row]) - values(attempt.after - model.state)}
+    gone = _destroyed_kept_rows(model, attempt)
     if "--no-keep-old" in attempt.command.text:
         gone &= attempt.before
     require_none(gone - attempt.named(gone), "rule 2: kept data has gone, and is not in the plan")
@@ -207,18 +347,16 @@ def only_what_the_plan_names_changes(model: Model, attempt: Attempt) -> None:
         changed -= past.named(within(changed, past.command.scope))
     removed = changed & model.state & attempt.before
     require_none(removed - attempt.named(removed, given_up=True), "rule 2: replaced, and not given up")
-    outside = changed - within(changed, attempt.command.scope)
-    require_none((row for row in outside if row.table), "rule 2: changed, and not asked for")
 
 
 def undo_gives_the_state_before(model: Model, undo: Attempt) -> None:
     if undo.command.verb != "undo" or undo.run.status != 0 or not undo.confirmed:
         return
-    earlier = [past for past in model.swaps if past is not undo]
+    earlier = [past for past in model.swaps_in_cluster(undo.command) if past is not undo]
     undone = next((past for past in earlier if past.run.id == undo.run.data["run"]), None)
     if not undo.changed and (undone is None or undone.run.status != 0):
         return  # it has only removed what a killed run was loading
-    assert undone, "rule 3: it has undone a run that was no restore"
+    assert undone, "rule 3: it has undone a run that was no restore of its cluster"
     unfinished = model.unfinished(undo)
     if asked := undo.command.after("undo"):
         assert undone.run.id == asked, "rule 3: it has undone another run than the one named"
@@ -227,7 +365,10 @@ def undo_gives_the_state_before(model: Model, undo: Attempt) -> None:
             counts = later.command.verb == "restore" and (later.changed or later.run.status == 0)
             assert not counts or later.beside is undo, f"rule 3: the last restore was {later.run.id}"
     wrong = live(undone.before ^ undo.after) - undone.unsure - (undo.unsure if undo.disturbed else set())
-    replaced = undone.named(within(wrong, undone.command.scope))
+    # a restore leaves alone the databases that its backup lacks, and so does its undo
+    touched = {row.database for row in undone.changed}
+    places = {place for place in undone.places if database_of(place) in touched}
+    replaced = within(wrong, undo.command.selected(places))
     if undone.command.verb == "undo":  # its command does not tell its scope
         replaced = wrong & undone.changed
     if not unfinished:
@@ -236,10 +377,12 @@ def undo_gives_the_state_before(model: Model, undo: Attempt) -> None:
 
 
 def undo_finds_the_last_restore(model: Model, undo: Attempt) -> None:
-    if undo.command.verb == "undo" and undo.run.status == 0 and not undo.run.plan and model.swaps:
-        last = model.swaps[-1]
+    swaps = model.swaps_in_cluster(undo.command)
+    if undo.command.verb == "undo" and undo.run.status == 0 and not undo.run.plan and swaps:
+        last = swaps[-1]
         kept = not any(past.destroys for past in model.attempts[model.attempts.index(last) :])
-        restored = last.command.verb == "restore" and last.run.status == 0 and last.changed & model.state
+        brought_back = within(last.changed & model.state, CLUSTERS[undo.command.cluster])
+        restored = last.command.verb == "restore" and last.run.status == 0 and brought_back
         assert not (restored and kept and last.run.data["undo"]), "rule 3: neither undone nor refused"
 
 
@@ -248,6 +391,11 @@ def retained_backups_stay(model: Model, attempt: Attempt, snapshots: set[str]) -
     for name, backup in model.backups.items():
         if name not in snapshots:
             assert attempt.command.verb == "prune", f"rule 4: backup {name[:8]} has gone without a prune"
+            cluster = backup.made_by.command.cluster
+            assert cluster == attempt.command.cluster, f"rule 4: {name[:8]} was a backup of {cluster}"
+            if backup.loss_seen_by:
+                age = attempt.started - backup.loss_seen_by.started
+                assert age >= LAST_COPY, f"rule 8: {name[:8]} had the last copy of what was lost {age} ago"
             rank = sum(other.time >= backup.time for other in model.series(backup))
             assert rank > keep or not backup.sound, f"rule 4: {name[:8]} was among the last {keep} backups"
 
@@ -274,6 +422,7 @@ def a_restore_gives_what_was_saved(model: Model, attempt: Attempt) -> None:
     backup = model.backups.get(attempt.run.data.get("snapshot", ""))
     if not (backup and attempt.swaps and attempt.run.status == 0) or attempt.disturbed or attempt.beside:
         return
+    assert backup.made_by.command.cluster == attempt.command.cluster, "rule 4: a backup of another cluster"
     require_content(model, backup, attempt.command, attempt.after)
     backup.restored |= attempt.command.scope == backup.made_by.command.scope
     if not attempt.command.after("--snapshot"):
@@ -288,7 +437,7 @@ def a_token_dies_with_the_next_restore(model: Model, attempt: Attempt) -> None:
     if attempt.swaps and attempt.run.status == 0 and (token := attempt.command.after("--confirm")):
         planned = next(at for at, past in enumerate(model.attempts) if past.run.plan.get("token") == token)
         for past in model.attempts[planned : model.attempts.index(attempt)]:
-            restored = past.run.status == 0 and past.changed
+            restored = past.run.status == 0 and within(past.changed, CLUSTERS[attempt.command.cluster])
             assert not restored, f"rule 2: the plan was made before run {past.run.id}"
 
 

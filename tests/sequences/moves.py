@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import re
 import subprocess
+from collections import defaultdict
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from typing import Protocol, TypeVar
 
 from .game import Game, Pause
-from .model import DATABASES, Attempt, Command, live
-from .targets import Directory, MariaDB, Row, Server
+from .model import CLUSTERS, DATABASES, Attempt, Command, is_kept, within
+from .targets import PADDING, Directory, MariaDB, Row, Server, State
 
 T = TypeVar("T")
 
@@ -28,14 +29,23 @@ def weighted(weights: dict[T, int]) -> list[T]:
 
 
 def write(game: Game, _database: str = "") -> None:
-    """A new row in every table, so that no two states are alike. In MariaDB that is one transaction."""
-    tables = sorted(row for row in live(game.model.state) if row.table and not row.value)
-    rows = [game.new_row(table.database, table.table) for table in tables]
-    if isinstance(game.target, MariaDB):
+    """A new row in every small table, so that no two states are alike.
+
+    That is one transaction in MariaDB, and one for each database in PostgreSQL.
+    """
+    transactions: dict[str, list[Row]] = defaultdict(list)
+    for table in sorted(within(game.model.state, DATABASES)):
+        if _takes_rows(table, game.model.state):
+            key = "" if isinstance(game.target, MariaDB) else table.database
+            transactions[key].append(game.new_row(table.database, table.table))
+    for rows in transactions.values():
         game.world(game.target.write_together(rows), *rows)
-        return
-    for row in rows:
-        game.world(game.target.write(row), row)
+
+
+def _takes_rows(table: Row, state: State) -> bool:
+    if table.value or table.table in {"", "postings", *PADDING}:
+        return False
+    return table.table != "invoices" or Row(table.database, "postings") in state
 
 
 def migrate(game: Game, database: str) -> None:
@@ -58,9 +68,30 @@ def drop(game: Game, database: str) -> None:
 def load_by_hand(game: Game, database: str) -> None:
     """As a dump does it: into the database that is there, replacing only its own tables."""
     create(game, database)
-    for table in ("orders", "notes"):
-        row = game.new_row(database, table)
-        game.world(game.target.load(row), row)
+    rows = [game.new_row(database, table) for table in ("orders", "notes", "letters")]
+    commands = [*map(game.target.load, rows), game.target.pad(rows[-1])]
+    if isinstance(game.target, Server):
+        rows.append(game.new_row(database, "invoices"))
+        commands += [game.target.install_application(database), game.target.write_together(rows[-1:])]
+    game.world("\n".join(commands), *rows)
+
+
+def shrink(game: Game, database: str) -> None:
+    game.world(game.target.drop_table(database, "letters"))
+
+
+def mount(game: Game, database: str) -> None:
+    if isinstance(game.target, Directory):
+        game.world(game.target.mount(database))
+
+
+def move_behind_link(game: Game, database: str) -> None:
+    """The folder moves to another disk, where no command of ours may change it."""
+    target = game.target
+    is_folder = Row(database, "notes") in game.model.state
+    if isinstance(target, Directory) and is_folder and database not in target.volumes:
+        away, _ = target.move_away(database, game.new_name(database))
+        game.world(away)
 
 
 def hold_transaction(game: Game, database: str) -> None:
@@ -92,6 +123,9 @@ def hold_transaction(game: Game, database: str) -> None:
         deleted = any(attempt.destroys for attempt in meanwhile)
         if session.returncode == 0 and not deleted:
             game.model.acknowledged.add(row.value)
+        if meanwhile and all(attempt.run.status == 0 for attempt in meanwhile):
+            kept_rows = filter(is_kept, game.model.state)
+            game.model.written_late |= {kept_row for kept_row in kept_rows if kept_row.value == row.value}
 
     game.troubles.callback(commit)
 
@@ -121,15 +155,16 @@ WORLD: dict[Callable[[Game, str], None], int] = {
     load_by_hand: 4,
     hold_transaction: 2,
     revoke: 2,
-    restart: 2,
+    shrink: 2,
 }
 
 
 def world_move(game: Game, pick: Pick) -> None:
     """Mostly on the database that our last command was about."""
-    move = pick(weighted(WORLD))
+    weights = WORLD | ({move_behind_link: 4} if game.model.of_files else {restart: 2})
+    move = pick(weighted(weights))
     last = game.model.attempts[-1].command
-    if move in {migrate, load_by_hand, drop} and game.in_transaction:
+    if move in {migrate, load_by_hand, drop, move_behind_link} and game.in_transaction:
         move = write
     databases = [place.partition("/")[0] for place in last.scope[:2]] * 4 + list(DATABASES)
     if move is not load_by_hand:
@@ -142,10 +177,23 @@ def world_move(game: Game, pick: Pick) -> None:
 BACKUP = Command("backup")
 RESTORE = Command("restore --yes")
 UNDO = Command("undo --yes")
+PRUNE_TO_ONE = Command("prune --keep-last 1 --keep-daily 0 --keep-weekly 0 --keep-monthly 0")
 
 
 def plus(command: Command, options: str) -> Command:
     return replace(command, text=f"{command.text} {options}".strip())
+
+
+def of_cluster(command: Command, cluster: str) -> Command:
+    return replace(command, cluster=cluster, scope=CLUSTERS[cluster])
+
+
+def of_any_cluster(game: Game, pick: Pick, command: Command) -> Command:
+    return of_cluster(command, pick(["app", "app", "app", *game.neighbours]))
+
+
+def while_application_writes(game: Game) -> Pause:
+    return Pause(in_dump=True, meanwhile=lambda: write(game))
 
 
 def restore_of(game: Game, database: str) -> Command:
@@ -170,7 +218,7 @@ def backup(game: Game, pick: Pick) -> Command:
     if offset := pick(["", "", "", "", "+1 year", "-1 year"]):
         set_clock(game, offset)
     if pick([True, True, False]):
-        return BACKUP
+        return of_any_cluster(game, pick, BACKUP)
     if game.model.of_files:
         return Command("backup --exclude-path blog", ("shop", "spare"))
     without_blog = Command("backup --exclude-database blog", ("shop", "spare"))
@@ -180,7 +228,9 @@ def backup(game: Game, pick: Pick) -> Command:
 def restore(game: Game, pick: Pick) -> Command:
     """Everything, a certain snapshot, or one database: most likely one that was dropped."""
     name, chosen = pick(list(game.model.backups.items()))
-    choices = {RESTORE: 1, Command(f"restore --snapshot {name[:8]} --yes", chosen.made_by.command.scope): 2}
+    saving = chosen.made_by.command
+    by_id = replace(saving, text=f"restore --snapshot {name[:8]} --yes")
+    choices = {of_cluster(RESTORE, saving.cluster): 2, by_id: 2}
     for database in ("shop", "blog"):
         choices[restore_of(game, database)] = 2 if Row(database) in game.model.state else 8
     return plus(pick(weighted(choices)), pick(["", "", "", "--no-keep-old"]))
@@ -197,16 +247,16 @@ def restore_copy(game: Game, pick: Pick) -> Command:
 def restore_table(game: Game, pick: Pick) -> Command:
     if game.model.of_files:
         return restore_of(game, pick(["shop/orders", "shop/notes"]))
-    name = pick(["orders_a", "orders_b", "notes", "notes"])
-    if name == "notes":
-        return after_drop_of_notes(game)
+    name = pick(["orders_a", "orders_b", "notes", "postings"])
+    if name in {"notes", "postings"}:
+        return after_drop_of(game, name)
     return Command(f"{_restore_table(game, 'orders')} --as {name}", (f"shop/{name}",), "shop/orders")
 
 
-def after_drop_of_notes(game: Game) -> Command:
+def after_drop_of(game: Game, table: str) -> Command:
     if not game.paused:
-        game.world(game.target.drop_table("shop", "notes"))
-    return Command(_restore_table(game, "notes"), ("shop/notes",))
+        game.world(game.target.drop_table("shop", table))
+    return Command(_restore_table(game, table), (f"shop/{table}",))
 
 
 def _restore_table(game: Game, table: str) -> str:
@@ -235,11 +285,13 @@ def recent_runs(game: Game) -> list[str]:
 
 
 def undo(game: Game, pick: Pick) -> Command:
-    return Command(f"undo {pick(['', '', '', *recent_runs(game)])} --yes")
+    run = pick(["", "", "", *recent_runs(game)])
+    return of_any_cluster(game, pick, Command(f"undo {run} --yes"))
 
 
 def discard(game: Game, pick: Pick) -> Command:
-    return Command(f"discard {pick(['', '', *kept(game)[:1], *recent_runs(game)[-1:]])} --yes")
+    name = pick(["", "", *kept(game)[:1], *recent_runs(game)[-1:]])
+    return of_any_cluster(game, pick, Command(f"discard {name} --yes"))
 
 
 def discard_mark(game: Game, _pick: Pick) -> Command:
@@ -259,7 +311,9 @@ def verify(_game: Game, _pick: Pick) -> Command:
 
 
 def prune(_game: Game, pick: Pick) -> Command:
-    return Command(pick(["prune", "prune --keep-last 1", "prune --keep-last 1", "prune --keep-last 2"]))
+    return pick(
+        [Command("prune"), Command("prune --keep-last 1"), PRUNE_TO_ONE, Command("prune --keep-last 2")]
+    )
 
 
 def copy(game: Game, _pick: Pick) -> Command:
@@ -320,14 +374,18 @@ def our_move(game: Game, pick: Pick) -> None:
         Pause(at, meanwhile=second): 2,
         Pause(0, meanwhile=second): 1,
     }
+    if command.verb == "backup" and isinstance(game.target, Server):
+        pauses[while_application_writes(game)] = 6
     game.play(command, pick(weighted(pauses)), way=way)
 
 
 def opening(game: Game) -> None:
-    """Two databases, their backup, and newer rows."""
+    """Two databases, their backup while the application writes, and newer rows."""
     load_by_hand(game, "shop")
     load_by_hand(game, "blog")
-    assert game.play(BACKUP).run.status == 0
+    first = game.play(BACKUP, while_application_writes(game))
+    assert first.run.status == 0
+    assert first.disturbed or game.model.of_files, "the dump was not stopped between two tables"
     write(game)
 
 

@@ -17,7 +17,7 @@ from .game import Game, Pause
 from .model import DATABASES, Command, within
 from .protection import BULK, Protection
 from .runs import PROGRAM
-from .targets import Row, Target
+from .targets import Directory, Row, Target
 
 
 class ScheduledGame(Game):
@@ -27,6 +27,8 @@ class ScheduledGame(Game):
         self.protection, self.time = Protection(), EarlierClock(timedelta(days=100))
         #: the database that the job cannot read
         self.hidden = ""
+        #: a hidden folder is unmounted or moved behind a symlink, instead of made unreadable
+        self.hides_by_moving = False
         self.statuses: list[int] = []
         self.schedule(DATABASES)
 
@@ -34,15 +36,34 @@ class ScheduledGame(Game):
     def program(self) -> list[str]:
         return self.time.program(str(Path(PROGRAM).with_name("python")))
 
+    @property
+    def neighbours(self) -> list[str]:
+        """None, because the job would back them up too."""
+        return []
+
+    def now(self) -> datetime:
+        return self.time.now()
+
+    def hide(self) -> str:
+        """Keep the next run from reading `hidden`. Returns that database, or "" if nothing was hidden."""
+        if Row(self.hidden, "notes") not in self.model.state:
+            return ""
+        if self.hides_by_moving and isinstance(self.target, Directory):
+            if not self.protection.would_miss(self.hidden):
+                return ""
+            hide, show = self.target.move_away(self.hidden, self.hidden)
+        else:
+            hide, show = self.target.hide(self.hidden)
+        self.troubles.callback(self.world, show)
+        self.world(hide)
+        return self.hidden
+
     def schedule(self, scope: tuple[str, ...]) -> None:
         """The job takes the first way, and excludes all other databases."""
-        self.protection.scope, way = scope, self.target.ways[0]
-        table = [f'db_type = "{self.target.kind}"']
-        for flag, value in zip(way[::2], way[1::2], strict=True):
-            table += [f"{flag[2:].replace('-', '_')} = {json.dumps([value] if flag == '--path' else value)}"]
+        self.protection.scope = scope
         excluded = json.dumps([name for name in DATABASES if name not in scope])
         option = "exclude_path" if self.model.of_files else "exclude_database"
-        self.configure("\n".join(table), f"{option} = {excluded}", 'schedule = "never"')
+        self.configure(self.first_way(), f"{option} = {excluded}", 'schedule = "never"')
 
     def wait_until(self, hour: int) -> None:
         now = self.time.now()
@@ -73,13 +94,9 @@ def night(game: ScheduledGame, pause: Pause | None = None, *, has_timer: bool = 
     moves.write(game)
     game.wait_until(3)
     protection.due = within(game.model.state, protection.scope)
-    hidden = game.hidden if Row(game.hidden, "notes") in game.model.state else ""
-    if hidden:
-        hide, show = game.target.hide(hidden)
-        game.troubles.callback(game.world, show)
-        game.world(hide)
+    hidden = game.hide()
     if has_timer:
-        game.play(Command("run --due", protection.scope), pause)
+        game.play(Command("run --due", protection.scope, hidden=hidden), pause)
     game.troubles.close()
     for name in game.model.backups.keys() - known:
         protection.saved(name, game.model.state, hidden)
@@ -94,6 +111,11 @@ def night_without_key(game: ScheduledGame) -> None:
     night(game)
 
 
+def skip_days(game: ScheduledGame, days: int) -> None:
+    print(f"# the machine is off for {days} days")
+    game.time.set(game.now() + timedelta(days=days))
+
+
 def wipe(game: ScheduledGame) -> None:
     game.world(game.target.drop_table(BULK.database, BULK.table))
 
@@ -101,7 +123,10 @@ def wipe(game: ScheduledGame) -> None:
 def forget(game: ScheduledGame) -> None:
     """Somebody removes the job's newest backup with restic."""
     name, _ = game.protection.backups.popitem()
-    del game.model.backups[name]
+    forgotten = game.model.backups.pop(name)
+    for backup in game.model.backups.values():
+        if backup.loss_seen_by is forgotten.made_by:
+            backup.loss_seen_by = None
     game.world(f"RESTIC_PASSWORD='{PASSWORD}' restic -r {game.folder}/repository --no-cache forget {name}")
     assert not (game.folder / "repository/snapshots" / name).exists()
     game.ask_status()
@@ -111,6 +136,10 @@ def accept(game: ScheduledGame) -> None:
     run = game.play(Command("accept --yes")).run
     if run.status == 0:
         game.protection.accepted(" ".join(run.plan.get("givesUp", ())))
+    if run.status == 0 and game.statuses[-1] != 0:
+        # the model does not say which losses raise an alert, so any of them may have been accepted
+        for backup in game.model.backups.values():
+            backup.loss_seen_by = None
     game.ask_status()
 
 
@@ -120,7 +149,7 @@ def exclude_or_include(game: ScheduledGame) -> None:
 
 
 def prune(game: ScheduledGame) -> None:
-    game.play(Command("prune --keep-last 1 --keep-daily 0 --keep-weekly 0 --keep-monthly 0"))
+    game.play(moves.PRUNE_TO_ONE)
     game.protection.pruned(game.model.backups)
     game.ask_status()
 
@@ -133,6 +162,7 @@ def back_up_a_part(game: ScheduledGame) -> None:
 
 
 def opening(game: ScheduledGame) -> None:
+    moves.mount(game, "spare")
     moves.load_by_hand(game, "shop")
     moves.load_by_hand(game, "blog")
     row = game.new_row(BULK.database, BULK.table)
@@ -144,7 +174,7 @@ def opening(game: ScheduledGame) -> None:
 def turn(game: ScheduledGame, pick: moves.Pick) -> None:
     """The world may move, a night passes, and a person may act."""
     game.hidden = pick([game.hidden] * 3 + ["", "", "", "blog", pick(["shop", "spare"])])
-    if change := pick([None, None, None, moves.load_by_hand, moves.load_by_hand, moves.drop]):
+    if change := pick([None, None, None, moves.load_by_hand, moves.load_by_hand, moves.drop, moves.shrink]):
         change(game, pick(["blog", "spare"]))
     if BULK in game.model.state and pick(range(10)) == 1:
         wipe(game)
@@ -157,12 +187,13 @@ def turn(game: ScheduledGame, pick: moves.Pick) -> None:
     }
     pick(moves.weighted(by_night))(game)
     has_gap = any(not loss.accepted for loss in game.protection.losses.values())
+    has_last_copy = any(backup.loss_seen_by for backup in game.model.backups.values())
     by_day: dict[Move | None, int] = {
         None: 0 if has_gap else 6,
         forget: 2 if game.protection.backups else 0,
         accept: 6 if has_gap else 1,
         exclude_or_include: 2,
-        prune: 5 if has_gap else 1,
+        prune: 5 if has_gap or has_last_copy else 1,
         back_up_a_part: 2 if game.statuses[-1] else 0,
     }
     if move := pick(moves.weighted(by_day)):

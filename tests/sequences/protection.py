@@ -53,6 +53,15 @@ class Protection:
         losses = newest.losses if newest else {}
         return {word: loss for word, loss in losses.items() if word in {*self.scope, WIPED}}
 
+    def would_miss(self, database: str) -> bool:
+        """Whether the newest backup has the folder's files, or misses them. Only then is a symlink or a bare
+        mount point in its place a gap.
+        """
+        newest = next(reversed(self.backups.values()), None)
+        if newest is None or newest.scope != self.scope:
+            return False
+        return Row(database, "notes") in newest.held or database in newest.losses
+
     def saved(self, name: str, state: State, hidden: str) -> None:
         """The job has made a backup while it could not read the database `hidden`."""
         last, previous = next(reversed(self.backups.items()), ("", Saved((), set(), {})))

@@ -1,7 +1,8 @@
 """One run of the command line, which advances only as far as the test lets it.
 
 Wrappers on its PATH ask the test before each `sh`, `restic`, `mv` and dump that it starts. So it is stopped
-at a count of commands, and the speed of the machine does not matter.
+at a count of commands, and the speed of the machine does not matter. A dump can also be stopped in its
+middle.
 """
 
 from __future__ import annotations
@@ -30,7 +31,13 @@ for i in "${{!words[@]}}"; do
     words[i + 1]=$(date -ud "${{words[i + 1]}} UTC {clock}" '+%F %T')
   fi
 done
-exec {program} "${{words[@]}}"
+if [[ $0 != *dump || ! -e {folder}/stop-in-dump ]]; then exec {program} "${{words[@]}}"; fi
+set -o pipefail
+{program} "$@" | {{
+  sed -u '/^COPY public.letters\\|^-- Dumping data for table `letters`/q3' && exit
+  : >{folder}/in-dump
+  read -r </dev/tcp/127.0.0.1/{port} && cat
+}}
 """
 
 
@@ -52,6 +59,7 @@ class Run:
             script = _WRAPPER.format(
                 port=self._gate.getsockname()[1],
                 clock=clock,
+                folder=folder,
                 program=shutil.which(name, path=environment["PATH"]),
             )
             (folder / name).write_text(script)
@@ -81,6 +89,15 @@ class Run:
                 if self._process.poll() is None:
                     with suppress(ConnectionError):
                         wrapper.sendall(b"\n")
+
+    def stop_in_dump(self) -> None:
+        """From now on, the rows of the table `letters` in a dump count as a command."""
+        (self._folder / "stop-in-dump").touch()
+
+    @property
+    def is_in_dump(self) -> bool:
+        """Whether a dump has read the tables before `letters`, and waits to read those after it."""
+        return (self._folder / "in-dump").exists()
 
     def kill(self) -> None:
         self._process.kill()

@@ -20,6 +20,13 @@ from typing import NamedTuple
 import postgres_kit
 import standalone_kit
 
+from . import application
+
+#: The large tables, with their bytes. `letters` exceeds a pipe, so a dump that nobody reads stops within it.
+PADDING = {"letters": 200_000, "added_bulk": 3_000_000}
+#: the "database" of the files that lie beside a directory, where its symlinks lead
+OUTSIDE = "outside"
+
 
 class Row(NamedTuple):
     """Without a value it says that the table exists, and without a table that the database does."""
@@ -59,6 +66,8 @@ class Server(ABC):
     _ACTIVE: str
     #: makes ALTER TABLE write all rows anew
     _REWRITE: str
+    _LONG_TEXT: str
+    _APPLICATION: str
 
     @abstractmethod
     def client(self, database: str = "") -> str:
@@ -67,6 +76,10 @@ class Server(ABC):
     @abstractmethod
     def read(self) -> State:
         """All that is there, live or not. Raises Failed if a part is locked."""
+
+    @abstractmethod
+    def write_together(self, rows: list[Row]) -> str:
+        """In one transaction. In PostgreSQL the rows must be of one database."""
 
     @abstractmethod
     def revoke(self, right: str) -> str: ...
@@ -108,13 +121,17 @@ class Server(ABC):
         )
         return self.sql(f"{table}; INSERT INTO {row.table} VALUES ('{row.value}'); COMMIT", row.database)
 
-    def write(self, row: Row) -> str:
-        return self.sql(f"INSERT INTO {row.table} (v) VALUES ('{row.value}')", row.database)
-
     def pad(self, row: Row) -> str:
-        """Make its table far larger than all the others."""
-        column = f"ALTER TABLE {row.table} ADD pad text"
-        return self.sql(f"{column}; UPDATE {row.table} SET pad = repeat('x', 60000)", row.database)
+        """Give the row's table the size that `PADDING` has for it."""
+        column = f"ALTER TABLE {row.table} ADD pad {self._LONG_TEXT}"
+        filling = f"UPDATE {row.table} SET pad = repeat('x', {PADDING[row.table]})"
+        return self.sql(f"{column}; {filling}", row.database)
+
+    def install_application(self, database: str) -> str:
+        return self.sql(self._APPLICATION, database)
+
+    def try_application(self, database: str) -> list[str]:
+        return shell(self.sql(application.TRIAL, database))
 
     def cancel_waiters(self) -> None:
         with suppress(Failed):  # the session has ended by itself
@@ -128,11 +145,17 @@ class PostgreSQL(Server):
     kind = "postgres"
     rights = ("NOSUPERUSER", "NOSUPERUSER NOCREATEDB", "NOLOGIN")
     _REWRITE = "ALTER v TYPE varchar(20) USING lower(v)"
+    _LONG_TEXT = "text"
+    _APPLICATION = application.POSTGRESQL
     _CANCEL = "SELECT format('SELECT pg_cancel_backend(%s);', pid) FROM pg_locks WHERE NOT granted"
     _ACTIVE = (
         "SELECT pid FROM pg_stat_activity WHERE backend_type = 'client backend' AND usename <> 'application'"
     )
-    _ROWS = r"""SELECT current_database();
+    _ROWS = rf"""SELECT current_database();
+        SELECT current_database(), tgrelid::regclass, '{application.TRIGGER}' FROM pg_trigger
+        WHERE NOT tgisinternal AND tgenabled = 'O';
+        SELECT current_database(), conrelid::regclass, '{application.FOREIGN_KEY}' FROM pg_constraint
+        WHERE confrelid = to_regclass('invoices');
         SELECT format('SELECT %1$L UNION ALL SELECT concat(%1$L, ''|'', to_jsonb(t)->>''v'') FROM %2$s t',
             concat(current_database(), '|', oid::regclass), oid::regclass)
         FROM pg_class WHERE relkind = 'r' AND relpersistence <> 't' AND oid >= 16384 \gexec"""
@@ -168,6 +191,10 @@ class PostgreSQL(Server):
     def drop(self, database: str) -> str:
         return self.sql(f"DROP DATABASE {database} (FORCE)")
 
+    def write_together(self, rows: list[Row]) -> str:
+        inserts = (f"INSERT INTO {row.table} (v) VALUES ('{row.value}');" for row in rows)
+        return self.sql(f"BEGIN; {' '.join(inserts)} COMMIT", rows[0].database)
+
     def revoke(self, right: str) -> str:
         return self.sql(f"ALTER USER steward {right}")
 
@@ -195,6 +222,8 @@ class MariaDB(Server):
     kind = "mariadb"
     rights = ("DROP", "ALTER", "CREATE", "INSERT")
     _REWRITE = "FORCE"
+    _LONG_TEXT = "longtext"
+    _APPLICATION = application.MARIADB
     _SESSIONS = "FROM information_schema.PROCESSLIST WHERE USER IN ('steward', 'root')"
     _CANCEL = f"SELECT CONCAT('KILL QUERY ', ID, ';') {_SESSIONS} AND STATE LIKE 'Waiting for%lock'"
     _ACTIVE = f"SELECT ID {_SESSIONS}"
@@ -217,12 +246,16 @@ class MariaDB(Server):
     def read(self) -> State:
         tables = self.ask(
             "SELECT TABLE_SCHEMA, TABLE_NAME FROM information_schema.TABLES"
-            f" WHERE TABLE_SCHEMA NOT IN {self._SYSTEM} AND TABLE_NAME RLIKE 'orders|notes|added'"
+            f" WHERE TABLE_SCHEMA NOT IN {self._SYSTEM}"
+            " AND TABLE_NAME RLIKE 'orders|notes|added|letters|invoices|postings'"
         )
         lines = self.ask(
             self._SCHEMAS,
-            "SELECT TRIGGER_SCHEMA, EVENT_OBJECT_TABLE, 'a trigger' FROM information_schema.TRIGGERS"
-            f" WHERE TRIGGER_SCHEMA NOT IN {self._SYSTEM};",
+            f"SELECT TRIGGER_SCHEMA, EVENT_OBJECT_TABLE, '{application.TRIGGER}'"
+            f" FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA NOT IN {self._SYSTEM};",
+            f"SELECT CONSTRAINT_SCHEMA, TABLE_NAME, '{application.FOREIGN_KEY}'"
+            " FROM information_schema.REFERENTIAL_CONSTRAINTS WHERE REFERENCED_TABLE_NAME = 'invoices'"
+            f" AND UNIQUE_CONSTRAINT_SCHEMA = CONSTRAINT_SCHEMA AND CONSTRAINT_SCHEMA NOT IN {self._SYSTEM};",
             *("SELECT '{0}', '{1}', v FROM `{0}`.`{1}`;".format(*table.split()) for table in tables),
         )
         return frozenset(Row(*line.split("\t")) for line in tables + lines)
@@ -255,20 +288,39 @@ class MariaDB(Server):
 
     def wipe(self) -> None:
         drops = (f"DROP DATABASE `{name}`;" for name in self.ask(self._SCHEMAS))
-        self.ask("SET lock_wait_timeout = 300;", *drops)
+        self.ask("SET lock_wait_timeout = 300, foreign_key_checks = 0;", *drops)
 
 
 class Directory:
-    """`orders` is a SQLite database whose last commits are only in its WAL; the other files are text."""
+    """`orders` is a SQLite database whose last commits are only in its WAL; the other files are text.
+
+    A volume is a folder that each run mounts onto itself, in a namespace of its own. So hasteward meets a
+    real mount point, while the tests read and write an ordinary folder.
+    """
 
     kind = "files"
     rights = ("shop", "blog")
-    #: runs hasteward as an ordinary user who owns the files, so that their permissions apply
-    launcher = ("unshare", "--map-user=65534", "--map-group=65534") if os.getuid() == 0 else ()
 
     def __init__(self, path: Path) -> None:
         self.path = path
         self.ways = (("--path", str(path), "--via", ""), ("--path", str(path), "--via", "env"))
+        self._outside = path.with_name(f"outside-{path.name}")
+        #: has an empty file for each volume that is mounted
+        self._mounts = path.with_name(f"mounts-{path.name}")
+
+    @property
+    def volumes(self) -> list[str]:
+        return sorted(marker.name for marker in self._mounts.glob("*"))
+
+    @property
+    def launcher(self) -> tuple[str, ...]:
+        """Runs hasteward as an ordinary user who owns the files, so that their permissions apply."""
+        as_user = ("unshare", "--map-user=65534", "--map-group=65534")
+        if not self.volumes:
+            return as_user if os.getuid() == 0 else ()
+        mounts = "".join(f"mount --bind {self.path}/{name} {self.path}/{name}; " for name in self.volumes)
+        script = f'{mounts}exec "$@"'
+        return ("unshare", "--map-root-user", "--mount", "/bin/sh", "-ec", script, "sh", *as_user)
 
     def client(self, database: str) -> str:
         return f"sqlite3 -bail -cmd '.dbconfig no_ckpt_on_close on' {self.path}/{database}/orders"
@@ -280,9 +332,14 @@ class Directory:
             place = Row(database, re.sub("-(wal|shm)$", "", table))
             with suppress(FileNotFoundError):
                 rows |= {place._replace(value=value) for value in ("", *self._values(path, live=place.live))}
+        for path in self._outside.rglob("*"):
+            table = str(path.relative_to(self._outside))
+            rows |= {Row(OUTSIDE, table, value) for value in ("", *self._values(path, live=False))}
         return frozenset(rows)
 
     def _values(self, path: Path, *, live: bool) -> list[str]:
+        if path.is_symlink():
+            return [f"a link to {path.readlink().name}"]
         if path.is_dir() or (live and path.name == "orders-wal" and path.with_name("orders").exists()):
             return []
         if live and path.name == "orders":
@@ -303,7 +360,26 @@ class Directory:
         return f"mkdir {self.path}/{database}"
 
     def drop(self, database: str) -> str:
+        if database in self.volumes:
+            return f"rm -r {self.path}/{database}/*"
         return f"rm -r {self.path}/{database}"
+
+    def mount(self, database: str) -> str:
+        return f"mkdir -p {self._mounts} {self.path}/{database}; touch {self._mounts}/{database}  # mount"
+
+    def move_away(self, database: str, name: str) -> tuple[str, str]:
+        """The commands that move a folder's files outside, under `name`, and that bring them back.
+
+        A volume is unmounted, and a program makes a folder in the bare mount point. Any other folder leaves
+        a symlink.
+        """
+        folder, moved = self.path / database, self._outside / name
+        away = f"mkdir -p {self._outside}; mv {folder} {moved}"
+        back = f"rm -r {folder}; mv {moved} {folder}"
+        if database in self.volumes:
+            unmount = f"rm {self._mounts}/{database}  # umount"
+            return f"{away}; mkdir -p {folder}/new; {unmount}", f"{back}; {self.mount(database)}"
+        return f"{away}; ln -s {moved} {folder}", back
 
     def drop_table(self, database: str, table: str) -> str:
         return f"rm -f {self.path}/{database}/{table}*"
@@ -319,8 +395,12 @@ class Directory:
             return f"{self.client(row.database)} \"INSERT INTO orders VALUES ('{row.value}')\""
         return f"echo {row.value} >>{self.path}/{row.database}/{row.table}"
 
+    def write_together(self, rows: list[Row]) -> str:
+        """One after the other: files have no transactions."""
+        return "\n".join(map(self.write, rows))
+
     def revoke(self, right: str) -> str:
-        return f"chmod u-w {self.path}/{right}"
+        return f"find {self.path}/{right} -prune -type d -exec chmod u-w {{}} +"
 
     def grant(self) -> str:
         return f"chmod -R u+w {self.path}"
@@ -329,10 +409,12 @@ class Directory:
         return f"chmod u-r {self.path}/{database}/notes", f"chmod u+r {self.path}/{database}/notes"
 
     def pad(self, row: Row) -> str:
-        return f"head -c 3000000 /dev/zero >>{self.path}/{row.database}/{row.table}"
+        return f"head -c {PADDING[row.table]} /dev/zero >>{self.path}/{row.database}/{row.table}"
 
     def wipe(self) -> None:
-        shutil.rmtree(self.path)
+        for folder in (self.path, self._outside, self._mounts):
+            if folder.exists():
+                shutil.rmtree(folder)
         self.path.mkdir()
 
 

@@ -11,7 +11,7 @@ import pytest
 from . import moves, nights
 from .game import Game, Pause
 from .model import KEEP_LAST, Command
-from .moves import BACKUP, RESTORE, UNDO, restore_of
+from .moves import BACKUP, PRUNE_TO_ONE, RESTORE, UNDO, of_cluster, restore_of
 from .targets import Target
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(900)]
@@ -66,6 +66,81 @@ def test_wiped_data_does_not_become_usual(scheduled: nights.ScheduledGame) -> No
     assert scheduled.statuses == [0, *[20] * 6, 0]
 
 
+@on("files")
+def test_a_folder_that_moves_behind_a_symlink_is_missed(scheduled: nights.ScheduledGame) -> None:
+    scheduled.hidden, scheduled.hides_by_moving = "blog", True
+    nights.night(scheduled)
+    nights.prune(scheduled)
+    assert scheduled.statuses == [0, 20, 20]
+
+
+@on(long=("files",))
+def test_a_volume_is_missed_until_it_is_mounted_again(scheduled: nights.ScheduledGame) -> None:
+    moves.load_by_hand(scheduled, "spare")
+    scheduled.hides_by_moving = True
+    for scheduled.hidden in ("", "spare", "spare", ""):
+        nights.night(scheduled)
+    nights.prune(scheduled)
+    assert scheduled.statuses == [0, 0, 20, 20, 0, 0]
+
+
+@on("postgres", long=("mariadb", "files"))
+def test_the_last_copy_of_a_dropped_database_stays_for_30_days(scheduled: nights.ScheduledGame) -> None:
+    (last_copy,) = scheduled.model.backups
+    moves.drop(scheduled, "blog")
+    nights.night(scheduled)
+    nights.skip_days(scheduled, 28)
+    nights.night(scheduled)
+    scheduled.play(PRUNE_TO_ONE)
+    nights.skip_days(scheduled, 2)
+    scheduled.play(PRUNE_TO_ONE)
+    assert last_copy not in scheduled.model.backups
+
+
+@on(long=("postgres", "mariadb", "files"))
+def test_the_last_copy_of_a_shrunken_database_outlasts_later_backups(game: Game) -> None:
+    moves.shrink(game, "blog")
+    for command in (BACKUP, BACKUP, PRUNE_TO_ONE, BACKUP, PRUNE_TO_ONE):
+        game.play(command)
+    first = next(iter(game.model.backups.values()))
+    assert first.loss_seen_by
+
+
+@on("postgres", long=("mariadb",))
+def test_undo_and_discard_leave_the_other_cluster_of_a_server_alone(game: Game) -> None:
+    game.play(of_cluster(BACKUP, "blog"))
+    moves.write(game)
+    game.play(of_cluster(RESTORE, "blog"))
+    game.play(restore_of(game, "shop"))
+    moves.write(game)
+    assert game.play(of_cluster(UNDO, "blog")).changed
+    assert game.play(Command("discard --yes", cluster="blog")).run.status == 0
+    assert [name.rpartition("_")[2] for name in moves.kept(game)] == ["shop"]
+
+
+@on("files")
+def test_what_was_written_to_a_replaced_file_is_not_discarded(game: Game) -> None:
+    moves.hold_transaction(game, "shop")
+    game.play(RESTORE)
+    assert game.model.written_late
+    game.play(Command("discard --yes"))
+
+
+@on(long=("files",))
+@pytest.mark.parametrize("place", ["shop", "shop/notes"])
+def test_nothing_is_changed_behind_a_symlink(game: Game, place: str) -> None:
+    moves.move_behind_link(game, "shop")
+    for command in (restore_of(game, place), UNDO, RESTORE, Command("discard --yes")):
+        game.play(command)
+    assert moves.kept(game) == []
+
+
+@on("mariadb", long=("postgres",))
+def test_a_backup_is_of_one_moment_while_the_application_writes(game: Game) -> None:
+    """The opening has written in the middle of its dump."""
+    assert game.play(RESTORE).run.status == 0
+
+
 @on("mariadb", long=("postgres",))
 def test_a_database_that_was_loaded_by_hand_after_a_kill_stays(game: Game) -> None:
     moves.drop(game, "shop")
@@ -105,11 +180,12 @@ def test_others_act_before_each_command_of_a_backup(game: Game, move: Callable[[
 
 
 @on(long=("mariadb", "postgres"))
-def test_a_dropped_table_comes_back_and_is_undone(game: Game) -> None:
-    restore = game.play(moves.after_drop_of_notes(game))
+@pytest.mark.parametrize("table", ["notes", "postings"])
+def test_a_dropped_table_comes_back_and_is_undone(game: Game, table: str) -> None:
+    restore = game.play(moves.after_drop_of(game, table))
     assert restore.run.status == 0
     moves.write(game)
-    assert game.play(UNDO).changed > restore.changed
+    assert game.play(UNDO).changed >= restore.changed != set()
 
 
 @on(long=("files",))

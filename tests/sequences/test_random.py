@@ -71,6 +71,8 @@ def walk(target: Target, folder: Path, seed: int) -> None:
     print(f"# {target.kind}, SEED={seed}")
     game = Game(target, folder)
     with game.troubles:
+        if seed % 2:
+            moves.mount(game, "blog")
         moves.opening(game)
         play_turns(partial(moves.turn, game), f"{target.kind} {seed}", TURNS)
         game.restore_every_backup()
@@ -80,6 +82,7 @@ def walk_by_night(target: Target, folder: Path, seed: int) -> list[int]:
     """Returns how ``get status`` has ended during the random turns."""
     print(f"# {target.kind}, SEED={seed}")
     game = nights.ScheduledGame(target, folder)
+    game.hides_by_moving = bool(seed % 2)
     with game.troubles:
         nights.opening(game)
         play_turns(partial(nights.turn, game), f"{target.kind} {seed}", NIGHTS)
