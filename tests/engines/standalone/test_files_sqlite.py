@@ -164,7 +164,8 @@ for name, database in used.items():
     mode = "DELETE" if name == "hot" else "WAL"
     database.executescript(f"PRAGMA journal_mode={mode}; CREATE TABLE t (v); INSERT INTO t VALUES ('saved')")
 used["closed"].close()
-used["hot"].executescript("PRAGMA cache_size=1; BEGIN; DELETE FROM t; INSERT INTO t VALUES (zeroblob(1e6))")
+used["hot"].executescript("PRAGMA cache_size=1; CREATE TABLE filler (v); BEGIN; UPDATE t SET v = 'unsure'")
+used["hot"].execute("INSERT INTO filler VALUES (zeroblob(1e6))")
 os._exit(0)
 """
 
@@ -177,6 +178,7 @@ def test_a_backup_neither_recovers_a_database_nor_leaves_a_file_beside_it(
     streamed.via = far_away(tmp_path, *programs) if programs else streamed.via
     before = {path.name: path.read_bytes() for path in site.iterdir()}
     assert {"wal-wal", "alone-wal", "hot-journal"} < before.keys()
+    assert b"unsure" in before["hot"], "only its journal can take this row back"
 
     streamed.backup()
 

@@ -104,6 +104,19 @@ def test_each_option_has_its_effect(days: Any, options: tuple[str, ...], stay: s
     assert "".join(sorted(one["id"][0] for one in data["kept"])) == stay
 
 
+@pytest.mark.parametrize("differing", ["engine", "namespace", "cluster"])
+def test_a_cluster_that_differs_in_one_name_is_left_alone(days: Any, differing: str) -> None:
+    for snapshot in list(days.repository.listed):
+        tags = replace(snapshot.tags, **{"run": f"other{snapshot.tags.run}", differing: "other"})
+        path = snapshot.path.replace("db/box", f"{tags.namespace}/{tags.cluster}")
+        days.repository.listed.append(replace(snapshot, id=f"f{snapshot.id[1:]}", path=path, tags=tags))
+    named = ("-e", "toy", "-n", "db", "-c", "box")
+
+    data = days("prune", *STORE, *named, "--dry-run", *ONLY_LAST, "1", "--output", "json").data
+
+    assert [snapshot["id"] for snapshot in data["removed"]] == ["2" * 64, "3" * 64]
+
+
 def test_an_invalid_policy_is_refused_before_the_repository_is_opened(days: Any) -> None:
     for options, code in (
         (("--keep-within", "5x"), "retention.within"),

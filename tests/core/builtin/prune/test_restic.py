@@ -344,6 +344,25 @@ def test_after_a_wait_it_removes_nothing_that_has_become_the_last_backup(
     assert (done.error and done.error.code, store.types().count("backup")) == ("plan.outdated", 2)
 
 
+def test_the_manifest_of_a_backup_that_began_meanwhile_stays(store: Store) -> None:
+    """A manifest is saved before its data, and looks like a leftover until then."""
+    older = set(store.location.glob("snapshots/*"))
+    store.save("running", 0)
+    (data,) = json.loads(store.restic("snapshots", "--json", "--tag", "run=running,type=backup"))
+    (store.location / "snapshots" / data["id"]).unlink()
+    (manifest,) = set(store.location.glob("snapshots/*")) - older
+    hidden = manifest.rename(store.location.with_name("manifest"))
+
+    def save_the_manifest(event: Event) -> None:
+        if isinstance(event, PhaseStarted):
+            hidden.rename(manifest)
+
+    request = PruneRequest(RepositoryRequest(str(store.location), PasswordText(PASSWORD)), LAST_ONE)
+    done = run(request, reporter=SimpleNamespace(emit=save_the_manifest))
+
+    assert (done.error, store.types()) == (None, ["backup", "manifest", "manifest"])
+
+
 def test_two_prunes_at_once_both_succeed(store: Store) -> None:
     with ThreadPoolExecutor() as pool:
         errors = list(pool.map(lambda _: store.prune(LAST_ONE, stall=120).error, range(2)))

@@ -179,6 +179,15 @@ def test_a_cluster_that_has_dropped_out_of_the_file_is_still_expected(server: Se
     assert server.status() == (0, [])
 
 
+def test_a_cluster_whose_table_cannot_be_used_is_a_reason(server: Server) -> None:
+    server.file.write_text(f'{FILE}clusters = ["box"]\n[clusters.wiki]\nengine = "toy"')
+
+    done = server("get", "status")
+
+    assert done.code != 0
+    assert "cluster wiki cannot be used" in done.out
+
+
 def test_a_cluster_without_a_job_is_listed_and_is_no_alarm(server: Server) -> None:
     server.file.write_text(f'{FILE}clusters = ["box"]\n[clusters.wiki]\nengine = "toy"\nnamespace = "db"')
 

@@ -349,6 +349,19 @@ def test_what_was_made_of_a_half_loaded_table_stays(app: Postgres, keeper: Any, 
     assert app.psql("TABLE mine", "app") == "1|one\n2|two"
 
 
+def test_a_view_of_a_kept_table_is_not_discarded_with_it(app: Postgres, keeper: Any) -> None:
+    keeper.backup()
+    keeper.restore("app", table="t", rename="earlier")
+    keeper.undo()
+    table = app.psql("SELECT tablename FROM pg_tables WHERE tablename LIKE 'hasteward_old%'", "app")
+    app.psql(f'CREATE VIEW mine AS TABLE "{table}"', "app")
+
+    with pytest.raises(RunFailed, match="depend"):
+        discard(engine(), keeper.context(), CLUSTER, Unwanted())
+
+    assert app.psql("TABLE mine", "app") == "1|one\n2|two"
+
+
 def test_what_4866807c_has_kept_is_undone_listed_and_discarded(clean: Postgres, keeper: Any) -> None:
     clean.psql((RELEASED / "postgres-kept.sql").read_text())
 
