@@ -41,8 +41,9 @@ def configured_retention(inputs: Inputs) -> tuple[ConfiguredRetention, ...]:
     return tuple(retentions(inputs))
 
 
-@hookimpl
-def evidence(inputs: Inputs, listings: Listings) -> tuple[Evidence, ...]:
+# Under the hook's own name, the import of the module `evidence` would replace this function.
+@hookimpl(specname="evidence")
+def evidence_of_jobs(inputs: Inputs, listings: Listings) -> tuple[Evidence, ...]:
     """Whether the jobs have done what is scheduled."""
     if not inputs.settings.file.tables.get("jobs"):
         return ()

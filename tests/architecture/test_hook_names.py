@@ -1,0 +1,21 @@
+"""Importing a module replaces a function of that name in its package. A hook would be lost in silence."""
+
+from __future__ import annotations
+
+import ast
+import importlib
+import inspect
+import pkgutil
+
+from hasteward.builtin import DEFAULT_PLUGINS
+
+
+def test_no_function_of_a_built_in_plugin_is_named_like_one_of_its_modules() -> None:
+    clashes = []
+    for plugin in map(importlib.import_module, DEFAULT_PLUGINS):
+        modules = {module.name for module in pkgutil.iter_modules(getattr(plugin, "__path__", []))}
+        statements = ast.parse(inspect.getsource(plugin)).body
+        functions = {statement.name for statement in statements if isinstance(statement, ast.FunctionDef)}
+        clashes += [f"{plugin.__name__}.{name}" for name in functions & modules]
+
+    assert clashes == []
