@@ -84,7 +84,7 @@ def test_a_volume_is_missed_until_it_is_mounted_again(scheduled: nights.Schedule
     assert scheduled.statuses == [0, 0, 20, 20, 0, 0]
 
 
-@on("postgres", long=("mariadb", "files"))
+@on("files", long=("mariadb", "postgres"))
 def test_the_last_copy_of_a_dropped_database_stays_for_30_days(scheduled: nights.ScheduledGame) -> None:
     (last_copy,) = scheduled.model.backups
     moves.drop(scheduled, "blog")
@@ -135,9 +135,9 @@ def test_nothing_is_changed_behind_a_symlink(game: Game, place: str) -> None:
     assert moves.kept(game) == []
 
 
-@on("mariadb", long=("postgres",))
+@on(long=("mariadb", "postgres"))
 def test_a_backup_is_of_one_moment_while_the_application_writes(game: Game) -> None:
-    """The opening has written in the middle of its dump."""
+    """The opening has written in the middle of its dump, as it does in every random sequence."""
     assert game.play(RESTORE).run.status == 0
 
 

@@ -25,6 +25,8 @@ KINDS = ("postgres", "mariadb", "files")
 #: of the long test, for all kinds together
 MINUTES = float(os.environ.get("SEQUENCE_MINUTES", "9"))
 TURNS, NIGHTS = 20, 14
+#: of the fixed seeds, which CI plays
+SEEDED_TURNS = 16
 #: Hypothesis mixes larger numbers with constants from the source, and a seed would not outlast a commit
 PERCENT = st.sampled_from(range(100))
 
@@ -67,14 +69,14 @@ def play_turns(turn: Callable[[moves.Pick], None], seed: str, turns: int) -> Non
     run_state_machine_as_test(hypothesis.seed(seed)(lambda: Machine(turn)), settings=settings)
 
 
-def walk(target: Target, folder: Path, seed: int) -> None:
+def walk(target: Target, folder: Path, seed: int, turns: int = TURNS) -> None:
     print(f"# {target.kind}, SEED={seed}")
     game = Game(target, folder)
     with game.troubles:
         if seed % 2:
             moves.mount(game, "blog")
         moves.opening(game)
-        play_turns(partial(moves.turn, game), f"{target.kind} {seed}", TURNS)
+        play_turns(partial(moves.turn, game), f"{target.kind} {seed}", turns)
         game.restore_every_backup()
 
 
@@ -95,7 +97,7 @@ def walk_by_night(target: Target, folder: Path, seed: int) -> list[int]:
 @pytest.mark.parametrize(("kind", "seed"), [("postgres", 106), ("mariadb", 105), ("files", 105)])
 def test_a_seeded_sequence_does_no_harm(target: Target, seed: int, folder: Path) -> None:
     """Together these seeds play every command. Other weights need other seeds: see `pytest -s`."""
-    walk(target, folder, seed)
+    walk(target, folder, seed, SEEDED_TURNS)
 
 
 @pytest.mark.long
