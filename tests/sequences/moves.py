@@ -396,3 +396,11 @@ def turn(game: Game, pick: Pick) -> None:
     if pick([True, True, False]):
         write(game)
     our_move(game, pick)
+
+
+def ending(game: Game) -> None:
+    """Restore every backup, then play the commands that a short sequence may have missed."""
+    game.restore_every_backup()
+    game.play(PRUNE_TO_ONE)
+    if game.model.of_files:  # a scratch server takes too long for every sequence
+        game.play(Command("verify"))

@@ -77,7 +77,7 @@ def walk(target: Target, folder: Path, seed: int, turns: int = TURNS) -> None:
             moves.mount(game, "blog")
         moves.opening(game)
         play_turns(partial(moves.turn, game), f"{target.kind} {seed}", turns)
-        game.restore_every_backup()
+        moves.ending(game)
 
 
 def walk_by_night(target: Target, folder: Path, seed: int) -> list[int]:
@@ -96,7 +96,7 @@ def walk_by_night(target: Target, folder: Path, seed: int) -> list[int]:
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize(("kind", "seed"), [("postgres", 106), ("mariadb", 105), ("files", 105)])
 def test_a_seeded_sequence_does_no_harm(target: Target, seed: int, folder: Path) -> None:
-    """Together these seeds play every command. Other weights need other seeds: see `pytest -s`."""
+    """With their endings, they play every command. Other weights need other seeds: see `pytest -s`."""
     walk(target, folder, seed, SEEDED_TURNS)
 
 
