@@ -12,12 +12,13 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 from hasteward.domain.gaps import BackupGap, digest
+from hasteward.domain.retention_policy import Policy
 from hasteward.scheduling.promise import Promise, PromiseRecord, TaskKind, utc_minute
 
 #: the code of the gap that stands for all backups of a cluster in a repository
 VANISHED = "backup.vanished"
 #: So many clusters fit into a termination message. If there are more, each hour has another part of them.
-_PART = 100
+_PART = 80
 _ALL_KEYS = range(2**32)
 _SECOND = timedelta(seconds=1)
 #: the times of runs and snapshots are rounded
@@ -26,10 +27,11 @@ _ROUNDING = timedelta(seconds=5)
 
 @dataclass(frozen=True, slots=True)
 class Span:
-    """The times of the oldest and of the newest backup of a cluster."""
+    """The times of the oldest and of the newest backup of a cluster, and how many backups it has."""
 
     oldest: datetime
     newest: datetime
+    count: int
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,7 +68,7 @@ def encode_census(spans: Mapping[str, Span], time: datetime) -> dict[str, Any]:
     ages = []
     for key, span in by_key.items():
         if key in covered:
-            ages.append([key, (time - span.oldest) // _SECOND, (time - span.newest) // _SECOND])
+            ages.append([key, (time - span.oldest) // _SECOND, (time - span.newest) // _SECOND, span.count])
     return {"time": timestamp, "covered": [covered.start, covered.stop], "ages": ages}
 
 
@@ -75,20 +77,27 @@ def decode_census(document: Any) -> Census | None:
     try:
         time = datetime.fromtimestamp(document["time"], UTC)
         spans = {}
-        for key, oldest, newest in document["ages"]:
-            spans[key] = Span(time - oldest * _SECOND, time - newest * _SECOND)
+        for key, oldest, newest, count in document["ages"]:
+            spans[key] = Span(time - oldest * _SECOND, time - newest * _SECOND, count)
         return Census(time, spans, range(*document["covered"]))
     except (KeyError, TypeError, ValueError, OverflowError):
         return None
 
 
 def reconcile(
-    record: PromiseRecord, census: Census, *, cluster: str, promise: Promise, previous: datetime | None
+    record: PromiseRecord,
+    census: Census,
+    *,
+    cluster: str,
+    promise: Promise,
+    previous: datetime | None,
+    retention: Policy | None,
 ) -> PromiseRecord:
     """Return the record of a backup or copy, corrected by what its repository holds.
 
     `previous` is the time of the census before, or of a later prune; None if it is not known. A cluster that
-    had backups then must still have one that is as old, so that a new backup cannot hide the loss.
+    had backups then must still have one that is as old, so that a new backup cannot hide the loss,
+    unless its `retention` keeps no backup that old.
     """
     if not census.covers(cluster):
         return record
@@ -100,13 +109,25 @@ def reconcile(
         return record
     last = record.succeeded or record.stored_since
     expected = max(record.stored_since, previous or last)
-    if span is not None and span.oldest <= expected:
+    if span is not None and (span.oldest <= expected or _fills_retention(span, retention)):
         is_complete = promise.kind is TaskKind.COPY or last >= census.time or _has_last(record, span)
         return replace(record, missing=not is_complete)
     gaps = (*record.gaps, _vanished(cluster, promise, found=census.time, made_until=expected))
     if span is None and last < census.time:
         return replace(record, gaps=gaps, stored_since=None, missing=True, baseline="")
     return replace(record, gaps=gaps, stored_since=max(last, census.time))
+
+
+def _fills_retention(span: Span, retention: Policy | None) -> bool:
+    """Whether the retention keeps nothing older than these backups.
+
+    The operator does not learn of a prune by a person or by another scheduler, which must raise no alert.
+    """
+    if retention is None or retention.within:
+        return False
+    # A rule for a single period keeps only the newest backup.
+    periods = max(retention.daily, retention.weekly, retention.monthly, retention.yearly)
+    return periods <= 1 and span.count >= retention.last
 
 
 def _has_last(record: PromiseRecord, span: Span) -> bool:

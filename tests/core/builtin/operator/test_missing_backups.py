@@ -57,7 +57,7 @@ class Site(FastOperator):
             facts = {"removed": len(times) - 1}
             del times[:-1]
         elif kind is TaskKind.STATS:
-            spans = {"toy/db/box": Span(min(times), max(times))} if times else {}
+            spans = {"toy/db/box": Span(min(times), max(times), len(times))} if times else {}
             facts = {"backups": len(times), "census": encode_census(spans, self.clock.now())}
         return Fate(1, facts=facts)
 
@@ -186,6 +186,30 @@ def test_a_prune_that_keeps_only_the_last_backup_is_no_loss() -> None:
     site.wait(12)
 
     assert (reasons(site), len(site.stored["near"])) == ([], 1)
+
+
+@pytest.mark.parametrize(("left", "expected"), [(2, []), (1, ["backup.vanished"])])
+def test_a_prune_by_hand_is_no_loss_if_it_leaves_what_the_policy_keeps(
+    left: int, expected: list[str]
+) -> None:
+    retention = {"keepLast": 2, "keepDaily": 0, "keepWeekly": 0, "keepMonthly": 0}
+    site = Site(backupSchedule="5,8 12 * * *", retention=retention)
+    site.wait(11)
+    del site.stored["near"][:-left]
+
+    next_census(site)
+
+    assert reasons(site) == expected
+
+
+def test_a_cluster_made_from_the_manifest_of_another_gets_its_own_first_backup() -> None:
+    site = Site()
+    site.wait(6)
+
+    site.cluster("twin", **{name.removeprefix(PREFIX): text for name, text in annotations(site).items()})
+    site.wait(3)
+
+    assert site.started(BACKUP) == ["12:01", "12:07"]
 
 
 def test_a_repository_that_does_not_answer_has_lost_nothing() -> None:

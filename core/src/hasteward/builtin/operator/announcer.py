@@ -287,7 +287,8 @@ class Announcer:
 
     def recorded(self, managed: ManagedCluster, records: Records, reasons: Collection[Reason]) -> None:
         """Publish the records of a cluster's promises."""
-        cluster, text = managed.found.cluster, annotation_of(records)
+        cluster = managed.found.cluster
+        text = annotation_of(records, str(cluster))
         version = managed.found.declared_by.version if managed.found.declared_by else ""
         written, then = self._recorded.get(cluster, ("", None))
         if then != version and ANNOTATION not in self._changes.get(cluster, {}):

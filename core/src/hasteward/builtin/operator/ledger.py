@@ -152,7 +152,12 @@ class Ledger:
                     continue
                 if census:
                     records[promise] = reconcile(
-                        before, census, cluster=str(cluster), promise=promise, previous=previous
+                        before,
+                        census,
+                        cluster=str(cluster),
+                        promise=promise,
+                        previous=previous,
+                        retention=managed.policy.retention,
                     )
                 if records[promise] != before or is_missing(promise, records):
                     self.mark(cluster)

@@ -61,7 +61,7 @@ class StatsData(Result):
     So do `damageFound`, the time when a check found damage that is still there, else null, and `damaged`, the
     number of backups that it hurts. `free` is the room in its file system, null if the storage does not tell;
     `shortage` says why the next backups may not fit, and is empty if they do. `oldest` and `newest` have the
-    times of the backups of every cluster that had any at `time`, by its full name.
+    times of the backups of every cluster that had any at `time`, by its full name, and `counts` their number.
     """
 
     repository: str
@@ -77,6 +77,7 @@ class StatsData(Result):
     oldest: dict[str, datetime] | None = field(default=None, hash=False)
     newest: dict[str, datetime] | None = field(default=None, hash=False)
     time: datetime | None = None
+    counts: dict[str, int] | None = field(default=None, hash=False)
 
     @property
     def matches_nothing(self) -> bool:
@@ -85,8 +86,8 @@ class StatsData(Result):
 
     def summarize(self) -> dict[str, Any]:
         """The facts for the operator."""
-        oldest, newest = self.oldest or {}, self.newest or {}
-        spans = {cluster: Span(oldest[cluster], newest[cluster]) for cluster in oldest}
+        oldest, newest, counts = self.oldest or {}, self.newest or {}, self.counts or {}
+        spans = {cluster: Span(oldest[cluster], newest[cluster], counts[cluster]) for cluster in oldest}
         return {
             "id": self.repository,
             "locationDigest": digest(self.location),
@@ -149,6 +150,7 @@ class StatsRequest:
             oldest={cluster: min(times) for cluster, times in backup_times.items()},
             newest={cluster: max(times) for cluster, times in backup_times.items()},
             time=before_listing,
+            counts={cluster: len(times) for cluster, times in backup_times.items()},
         )
 
 

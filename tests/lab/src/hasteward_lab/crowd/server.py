@@ -155,7 +155,7 @@ def _adopted(spec: PolicySpec, cluster: str, since: str) -> Object:
         for promise, schedule in promises(policy)
         if schedule and promise.kind is TaskKind.BACKUP
     }
-    told = {"managed": "true", "managed-since": since, ANNOTATION: annotation_of(records)}
+    told = {"managed": "true", "managed-since": since, ANNOTATION: annotation_of(records, cluster)}
     return {PREFIX + name: text for name, text in told.items()}
 
 

@@ -141,10 +141,16 @@ def triage_due(found: FoundCluster, policy: ClusterPolicy, now: datetime) -> dat
 
 
 def cluster_records(found: FoundCluster) -> dict[Promise, PromiseRecord]:
-    """The records in the annotation of a cluster; none if it is missing or invalid."""
+    """The records in the annotation of a cluster; none if it is missing or invalid.
+
+    An object that was made from the manifest of another cluster has that cluster's records, but no backups.
+    """
+    name = str(found.cluster)
     try:
-        return records_of(json.loads(found.annotations.get(PREFIX + ANNOTATION, "[]")))
-    except (ValueError, RecursionError):
+        rows = json.loads(found.annotations.get(PREFIX + ANNOTATION, "[]"))
+        # Earlier releases did not record the name.
+        return records_of([row for row in rows if row.get("cluster", name) == name])
+    except (ValueError, TypeError, AttributeError, RecursionError):
         return {}
 
 
@@ -187,9 +193,10 @@ def rows_of(records: Records) -> list[Json]:
     return rows
 
 
-def annotation_of(records: Records) -> str:
-    """The value of `ANNOTATION`."""
-    return json.dumps(rows_of(records), separators=(",", ":"))
+def annotation_of(records: Records, cluster: str) -> str:
+    """The value of `ANNOTATION` for the cluster with this full name."""
+    rows = [row | {"cluster": cluster} for row in rows_of(records)]
+    return json.dumps(rows, separators=(",", ":"))
 
 
 def _promise(row: Json) -> Promise:
