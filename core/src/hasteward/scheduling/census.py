@@ -92,18 +92,20 @@ def reconcile(
     promise: Promise,
     previous: datetime | None,
     retention: Policy | None,
+    is_writing: bool = False,
 ) -> PromiseRecord:
     """Return the record of a backup or copy, corrected by what its repository holds.
 
     `previous` is the time of the census before, or of a later prune; None if it is not known. A cluster that
     had backups then must still have one that is as old, so that a new backup cannot hide the loss,
-    unless its `retention` keeps no backup that old.
+    unless its `retention` keeps no backup that old. With `is_writing`, a run is under way or has broken off.
     """
     if not census.covers(cluster):
         return record
     span = census.span_of(cluster)
     # A new copy brings old backups too, but not those that the source has pruned.
-    if span is not None and promise.kind is not TaskKind.COPY:
+    may_be_new_copies = promise.kind is TaskKind.COPY and (is_writing or not record.missing)
+    if span is not None and not may_be_new_copies:
         record = _close_returned(record, span)
     if record.stored_since is None or record.stored_since >= census.time:
         return record

@@ -16,12 +16,13 @@ import pytest
 from fast_operator import NAMESPACE, START, FastOperator, Fate, alerts, promtool
 from receivers import Mailbox
 
-from hasteward.app.document import stamp
+from hasteward.app.document import dumps, stamp
 from hasteward.app.summary import parse
 from hasteward.builtin.operator.policies.kinds import REPOSITORIES
 from hasteward.builtin.operator.policies.rules import PREFIX
 from hasteward.cli.main import main
-from hasteward.domain.errors import ExitCode
+from hasteward.domain.errors import ExitCode, RepositoryMissing
+from hasteward.domain.gaps import SHRUNK, BackupGap
 from hasteward.domain.reading import Known
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import SECRETS, Json
@@ -210,6 +211,30 @@ def test_a_cluster_made_from_the_manifest_of_another_gets_its_own_first_backup()
     site.wait(3)
 
     assert site.started(BACKUP) == ["12:01", "12:07"]
+
+
+def test_repositories_that_were_away_for_a_while_leave_nothing_to_accept() -> None:
+    site = Site(copyTo=["far"])
+    site.wait(6)
+    site.failing[TaskKind.STATS] = Fate(1, ExitCode(10), RepositoryMissing.code, "there is no repository")
+    next_census(site)
+    assert reasons(site).count("backup.vanished") == 2
+
+    site.failing.clear()
+    site.wait(5)
+
+    assert reasons(site) == []
+
+
+def test_a_gap_names_the_annotation_instead_of_a_flag() -> None:
+    site = Site()
+    hint = "if it always comes and goes, add --may-shrink crm"
+    gap = BackupGap("0cda14cb", SHRUNK, "crm", "database crm has shrunk", since=START, hint=hint)
+    site.failing[BACKUP] = Fate(1, ExitCode.PARTIAL, facts={"gaps": json.loads(dumps([gap]))})
+
+    site.wait(4)
+
+    assert f"add crm to the annotation {PREFIX}may-shrink\n" in site.status().reasons[0].hint
 
 
 def test_a_repository_that_does_not_answer_has_lost_nothing() -> None:

@@ -130,11 +130,24 @@ def test_the_loss_of_the_last_backup_is_no_gap_and_a_copy_is_older_than_its_run(
     assert corrected(RECORD, span, COPY) == RECORD
 
 
+def test_copies_close_the_gap_only_if_no_run_can_have_made_them_again() -> None:
+    span, copied_again = Span(FIRST, LAST, 2), replace(RECORD, gaps=(GAP,))
+    census = decode_census(encode_census({BOX: span}, NOW))
+    assert census
+
+    during_a_copy = reconcile(
+        EMPTIED, census, cluster=BOX, promise=COPY, previous=PREVIOUS, retention=None, is_writing=True
+    )
+
+    assert during_a_copy == EMPTIED
+    assert corrected(copied_again, span, COPY) == copied_again
+    assert corrected(EMPTIED, span, COPY) == replace(RECORD, baseline="")
+
+
 def test_only_the_old_backups_close_the_gap() -> None:
     other = replace(GAP, code="dump.rights")
     record = replace(EMPTIED, gaps=(GAP, other))
 
-    assert corrected(record, Span(PREVIOUS, LAST, 2), COPY) == record
     assert corrected(record, Span(PREVIOUS + SECOND, LAST, 2)) == record
     assert corrected(record, Span(PREVIOUS, LAST, 2)) == replace(
         record, gaps=(other,), stored_since=PREVIOUS, missing=False

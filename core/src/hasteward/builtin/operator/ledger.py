@@ -12,7 +12,7 @@ from datetime import datetime, timedelta
 
 from hasteward.app.gaps import gaps_of
 from hasteward.builtin.operator.announcer import Announcer
-from hasteward.builtin.operator.censuses import Censuses, census_of
+from hasteward.builtin.operator.censuses import GONE, Censuses, census_of
 from hasteward.builtin.operator.clusters import ManagedCluster
 from hasteward.builtin.operator.outcomes import failure_of
 from hasteward.builtin.operator.policies.facts import (
@@ -145,6 +145,7 @@ class Ledger:
     def _counted(self, repository: str, census: Census | None) -> None:
         """Correct the records of all clusters that use a repository."""
         previous = self._censuses.previous.get(repository)
+        running = {(task.cluster, task.promise) for task in self._queue.running}
         for cluster, managed in self.managed.items():
             records = self._load(cluster)
             for promise, before in records.items():
@@ -158,6 +159,7 @@ class Ledger:
                         promise=promise,
                         previous=previous,
                         retention=managed.policy.retention,
+                        is_writing=(cluster, promise) in running or before.error not in {"", *GONE},
                     )
                 if records[promise] != before or is_missing(promise, records):
                     self.mark(cluster)

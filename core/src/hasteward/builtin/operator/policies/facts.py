@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 import shlex
 from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
@@ -54,7 +55,13 @@ def cluster_facts(found: FoundCluster, policy: ClusterPolicy, records: Records) 
         for gap in open_gaps(record.gaps, policy):
             # with those that are accepted already, because no backup has taken that to the repository yet
             ids = (other.id for other in every if _is_alike(gap, other) or not open_gaps([other], policy))
-            yield Gaps(repository, (gap,), flags, accept + shlex.quote(",".join(ids)))
+            yield Gaps(repository, (_with_annotation(gap),), flags, accept + shlex.quote(",".join(ids)))
+
+
+def _with_annotation(gap: BackupGap) -> BackupGap:
+    """Return the gap with a hint that can be followed: nobody can add a flag to the operator's Jobs."""
+    hint = re.sub("add --may-shrink (.+)", rf"add \1 to the annotation {PREFIX}may-shrink", gap.hint)
+    return replace(gap, hint=hint)
 
 
 def _is_alike(gap: BackupGap, other: BackupGap) -> bool:
