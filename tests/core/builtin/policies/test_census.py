@@ -45,7 +45,7 @@ def corrected(
 
 
 def test_the_document_has_ages_in_seconds() -> None:
-    document = encode_census({"a": Span(FIRST, LAST, 2)}, NOW + SECOND / 2)
+    document = encode_census({"a": Span(FIRST - SECOND / 2, LAST - SECOND / 2, 2)}, NOW + SECOND / 2)
 
     assert document == {"time": 1772452800, "covered": [0, 2**32], "ages": [[3904355907, 32400, 1800, 2]]}
     assert decode_census(document) == Census(NOW, {3904355907: Span(FIRST, LAST, 2)})
