@@ -182,7 +182,9 @@ def test_the_outcomes_of_several_clusters_are_published_at_the_same_time() -> No
     """Each takes some requests, and whatever is due has to wait until all are published."""
     stage = Stage()
     declared = stage.api.get(BOXES, CLUSTER.namespace, CLUSTER.name)
-    stage.api.add(BOXES, declared | {"metadata": declared["metadata"] | {"name": "second", "uid": "2"}})
+    annotations = declared["metadata"]["annotations"] | {f"{PREFIX}promises": BACKED_UP}
+    second = declared["metadata"] | {"name": "second", "uid": "2", "annotations": annotations}
+    stage.api.add(BOXES, declared | {"metadata": second})
     stage.changes.mark(BOXES)
     both, publish = threading.Barrier(2, timeout=60), stage.runs.mark_published
 

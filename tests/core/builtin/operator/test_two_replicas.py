@@ -193,6 +193,8 @@ def test_other_tasks_that_were_killed_with_the_leader_are_done_by_the_other_one(
 
 @pytest.mark.long
 def test_a_leader_that_is_killed_during_a_triage(stage: Stage) -> None:
+    # Otherwise the jump may pass the full hour, and a backup would be killed too.
+    stage.goes_on()
     since = stage.next(10)
     time.sleep(1)
 
