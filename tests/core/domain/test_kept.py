@@ -104,9 +104,9 @@ def test_skipped_data_is_named_with_the_command_that_removes_it() -> None:
     error = still_in_use({"my shop": "it is open", "wiki": "it has changed"})
 
     assert error.code == "discard.in_use"
-    assert (
-        error.message
-        == "kept data may hold new work, so my shop is not discarded: it is open; wiki is not discarded: it has changed"
+    assert error.message == (
+        "kept data may hold new work, so my shop is not discarded: it is open;"
+        " wiki is not discarded: it has changed"
     )
     assert error.hint == (
         "stop what uses it, and save what was written to it; to remove it all the same:"

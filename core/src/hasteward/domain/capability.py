@@ -134,7 +134,7 @@ class EngineInfo:
     `options_of` reverses the hook `layout`, so that a snapshot's id stands for the options that it was made
     with. `new_host_restores` gets the table and the last backup of a cluster of a lost host. It returns the
     engine's options for each restore that ``config init`` prints; by default there is one, without options.
-    with. `shares` means that `put_back` and `kept` stay within `EngineContext.share`; for other engines, core
+    `shares` means that `put_back` and `kept` stay within `EngineContext.share`; for other engines, core
     goes by `KeptData.database`.
     """
 
