@@ -54,6 +54,7 @@ def test_a_backup_reports_its_snapshot_and_sizes(cli: Any, there: tuple[str, ...
         "added": data["added"],
         "seconds": data["seconds"],
         "shrunkFrom": None,
+        "baseline": data["baseline"],
     }
 
 
