@@ -21,10 +21,12 @@ from hasteward_standalone.restore.files_swap import limit
 from hasteward_standalone.restore.ownership import Ownership
 from hasteward_standalone.restore.spread import spread
 
-#: not with -C, which takes a backslash for an escape
-_EXTRACT = """n=$1; shift
+#: Not with -C, which takes a backslash for an escape. tar stops reading at its end marker, and the digest
+#: needs the padding after that too.
+_EXTRACT = """trap : TERM
+n=$1; shift
 unset TAR_OPTIONS
-mkdir -- "$n" && cd -- "$n" && exec tar "$@" --numeric-owner -xpf -"""
+mkdir -- "$n" && cd -- "$n" && tar "$@" --numeric-owner -xpf - && exec cat >/dev/null"""
 #: $1 is where restic has written, $2 the name of the directory in it, $3 its destination
 _TAKE = """if [ -d "$1/$2" ]; then mv -- "$1/$2" "$3"; else mkdir -- "$3"; fi || exit
 [ ! -e "$1" ] || rmdir -- "$1"
