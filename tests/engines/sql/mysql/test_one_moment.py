@@ -286,7 +286,7 @@ def test_a_replica_that_is_delayed_and_stopped_has_a_gap_for_each(site: Site) ->
     site.server.sql(f"CHANGE {source} TO {prefix}_HOST = '127.0.0.1', {prefix}_DELAY = 7200")
     try:
         assert list(site.steward.gaps()) == [("dump.stale", "delay"), ("dump.stale", "pause")]
-        site.server.sql(standalone_kit.BACKUP_USER)
+        site.server.sql(f"DROP USER IF EXISTS keeper@localhost; {standalone_kit.BACKUP_USER}")
         (site.folder / "of-keeper").write_text("x")
         keeper = {"db_user": "keeper", "secret_file": str(site.folder / "of-keeper")}
         assert list(site.steward.gaps(databases=("b",), **keeper)) == [("dump.stale", "pause")]
