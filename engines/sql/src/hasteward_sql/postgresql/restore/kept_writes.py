@@ -10,10 +10,10 @@ from __future__ import annotations
 
 import contextlib
 import json
-from collections.abc import Iterable
+from collections.abc import Sequence
 
 from hasteward import EngineContext, HastewardError
-from hasteward_sql.postgresql.collect.client import Login, query
+from hasteward_sql.postgresql.collect.client import Login, query, query_each
 from hasteward_sql.postgresql.facts.marks import KEPT_OF_D, read_mark
 from hasteward_sql.postgresql.restore.exclusive import Exclusive
 from hasteward_sql.postgresql.restore.sql import store_mark
@@ -43,16 +43,19 @@ SELECT to_json(txid_snapshot_xmax(txid_current_snapshot()) < 2 ^ 32 AND EXISTS (
   oid::regclass, age(({set_aside})) - 1), false, true, '')::text <> ''))"""
 
 
-def record_writes(held: Exclusive, databases: Iterable[str]) -> None:
+def record_writes(held: Exclusive, databases: Sequence[str]) -> None:
     """Add the counts to the marks of databases that were just set aside. A failure leaves the search."""
     login = held.destination.login
-    for name in databases:
-        with contextlib.suppress(HastewardError):
-            counts = query(held.context, login, _COUNTED, database=name)
+    if not databases:
+        return
+    # the restore is done, and must not wait for a standby because of this
+    script = "SET synchronous_commit = local;\n"
+    with contextlib.suppress(HastewardError):
+        counted = query_each(held.context, login, _COUNTED, databases)
+        for name, counts in zip(databases, counted, strict=True):
             mark = json.dumps({**read_mark(counts.pop("mark")), **counts})
-            statement = store_mark(login, held.found.superuser, name, mark)
-            # the restore is done, and must not wait for a standby because of this
-            held.script(f"SET synchronous_commit = local;\n{statement}\n", f"marking {name}")
+            script += f"{store_mark(login, held.found.superuser, name, mark)}\n"
+        held.script(script, "marking the replaced databases")
 
 
 def database_was_written(context: EngineContext, login: Login, database: LiveDatabase) -> bool:
