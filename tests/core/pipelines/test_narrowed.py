@@ -35,7 +35,8 @@ def latest(backups: list[Backup], **wanted: Any) -> tuple[int, list[str]]:
     ("backups", "day"),
     [
         pytest.param([(0, "a", ""), (1, "a", ROWS), (2, "a", MORE_ROWS)], 2, id="a job gains exclusions"),
-        pytest.param([(0, "", ""), (1, "a", ROWS)], 1, id="the first was by hand"),
+        pytest.param([(0, "", ""), (1, "a", ROWS), (2, "a", ROWS)], 2, id="the first was by hand"),
+        pytest.param([(0, "", ""), (1, "a", ROWS)], 0, id="yesterday by hand"),
         pytest.param([(0, "", ""), (1, "", ROWS), (10, "", ROWS)], 10, id="a cron line"),
         pytest.param([(0, "a", ""), (1, "b", ROWS), (7, "b", ROWS)], 0, id="a weekly whole backup"),
         pytest.param([(0, "a", ""), (30, "", ROWS)], 0, id="one partial backup by hand"),

@@ -60,7 +60,8 @@ def _successor(last: SnapshotEntry, backups: Sequence[SnapshotEntry]) -> Snapsho
             return newest
         if Selection.of(newest.selection).databases != Selection.of(last.snapshot.selection).databases:
             continue  # extra backups of one database replace nothing
-        follows_backup_by_hand = not jobs and bool(_jobs(later))
+        # a whole backup from just before the job's last run still counts, as one before a migration should
+        follows_backup_by_hand = not jobs and bool(_jobs(later[1:]))
         # a cron line and a renamed job leave no other trace than time
         if follows_backup_by_hand or newest.time - oldest.time > _LASTING:
             return newest
