@@ -220,6 +220,11 @@ class Database:
                 lambda _: [f"wsrep_cluster_state_uuid\t{HISTORY}"],
             ),
             (rf"^SELECT 1 FROM {_TWO} LIMIT 1$", self._has_row),
+            (
+                rf"^SELECT COUNT\(\*\) FROM \(SELECT 1 FROM {_TWO}",
+                lambda found: self._has_row(found) or ["0"],
+            ),
+            (r"UPDATE_TIME.*CREATE_TIME", lambda _: self._change_times()),
             (r"^XA RECOVER|REFERENTIAL_CONSTRAINTS|^SET ", lambda _: []),
             (r"^SHOW PROCESSLIST", lambda _: ["7\troot\tlocalhost\tshop\tQuery\t0\tx\tSHOW PROCESSLIST"]),
             (r"FROM mysql\.user", lambda _: [_hex(name, "%", "N") for name in self.accounts]),
@@ -249,6 +254,14 @@ class Database:
                 for trigger, body in schema.triggers.items()
             ]
         return lines
+
+    def _change_times(self) -> list[str]:
+        """As after a restart, when InnoDB knows only when a table was created."""
+        return [
+            _hex(name, table, None, "2026-01-02 03:04:05")
+            for name, schema in self.schemas.items()
+            for table in (*schema.tables, *schema.own)
+        ]
 
     def _has_row(self, found: re.Match[str]) -> list[str]:
         return ["1"] if self._schema(found[1]).tables[found[2]] != "no row" else []

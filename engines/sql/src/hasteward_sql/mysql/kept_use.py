@@ -9,7 +9,8 @@ from __future__ import annotations
 
 import contextlib
 import json
-from collections.abc import Iterable, Mapping, Sequence
+from collections import defaultdict
+from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass
 
 from hasteward import EngineContext, HastewardError, KeptData, RunFailed, Warned, some_of
@@ -18,7 +19,7 @@ from hasteward_sql.mysql.catalog import MARK, Schema, read_schemas
 from hasteward_sql.mysql.client import Server, shown
 from hasteward_sql.mysql.gates import sessions
 from hasteward_sql.mysql.kept import check_unneeded
-from hasteward_sql.mysql.quoting import qualified, text_literal
+from hasteward_sql.mysql.quoting import literal, qualified
 from hasteward_sql.mysql.record import read_survey
 from hasteward_sql.mysql.state import mark
 
@@ -26,6 +27,8 @@ from hasteward_sql.mysql.state import mark
 _BASELINE = "baseline"
 #: limits for counting rows, which must not delay a restore
 _COUNTED_TABLES, _COUNTED_ROWS, _TABLES_IN_A_QUERY = 200, 100_000, 25
+#: a query has to fit into the URL of an exec
+_SCHEMAS_IN_A_QUERY = 20
 #: MySQL would answer from a cache that is up to a day old
 _UNCACHED = "SET time_zone = '+00:00' /*!80003 , information_schema_stats_expiry = 0 */;"
 
@@ -38,19 +41,30 @@ class _Baseline:
     rows: Mapping[str, int]
 
 
-def record_baselines(context: EngineContext, server: Server, names: Iterable[str]) -> None:
+def record_baselines(context: EngineContext, server: Server, names: Sequence[str]) -> None:
     """Record the state of schemas that were just set aside. After a failure, only their times tell."""
-    for name in names:
+    for start in range(0, len(names), _SCHEMAS_IN_A_QUERY):
         with contextlib.suppress(HastewardError):
-            schema = read_schemas(context, server, name).get(name)
-            if schema is None or not schema.content:
-                continue
-            tables = [table for table in schema.content if schema.tables[table] == "InnoDB"]
-            tables.sort(key=schema.sizes.__getitem__)
-            rows = _count_rows(context, server, name, tables[:_COUNTED_TABLES])
-            baseline = _Baseline(_change_times(context, server, name), rows)
-            body = json.dumps(asdict(baseline)).encode()
-            server.run(context, mark(name, _BASELINE, body), what=f"marking {name}")
+            _record_together(context, server, names[start : start + _SCHEMAS_IN_A_QUERY])
+
+
+def _record_together(context: EngineContext, server: Server, names: Sequence[str]) -> None:
+    """Starting a client takes longer than these queries, so the schemas share them."""
+    found = read_schemas(context, server, *names)
+    schemas = [found[name] for name in names if name in found and found[name].content]
+    if not schemas:
+        return
+    smallest = {}
+    for schema in schemas:
+        tables = [table for table in schema.content if schema.tables[table] == "InnoDB"]
+        smallest[schema.name] = sorted(tables, key=schema.sizes.__getitem__)[:_COUNTED_TABLES]
+    rows = _count_rows(context, server, smallest)
+    changed = _change_times(context, server, list(smallest))
+    statements = []
+    for name in smallest:
+        baseline = _Baseline(changed[name], rows[name])
+        statements.append(mark(name, _BASELINE, json.dumps(asdict(baseline)).encode()))
+    server.run(context, *statements, what="marking the replaced schemas")
 
 
 def in_use(context: EngineContext, server: Server, chosen: Sequence[KeptData]) -> dict[str, str]:
@@ -81,7 +95,7 @@ def in_use(context: EngineContext, server: Server, chosen: Sequence[KeptData]) -
 def _written_tables(
     context: EngineContext, server: Server, schema: Schema, marks: Mapping[str, bytes]
 ) -> list[str]:
-    changed = _change_times(context, server, schema.name)
+    changed = _change_times(context, server, [schema.name])[schema.name]
     if MARK not in changed:
         return []
     # a swap writes to the marker table last
@@ -90,9 +104,8 @@ def _written_tables(
         known = json.loads(marks["tables"]) if "tables" in marks else schema.content
         return [table for table in schema.content if table not in known or changed.get(table, "") > set_aside]
     baseline = _Baseline(**json.loads(marks[_BASELINE]))
-    rows = _count_rows(
-        context, server, schema.name, [table for table in schema.content if table in baseline.rows]
-    )
+    counted_before = [table for table in schema.content if table in baseline.rows]
+    rows = _count_rows(context, server, {schema.name: counted_before})[schema.name]
     written = []
     for table in schema.content:
         is_new = table not in baseline.changed
@@ -103,24 +116,36 @@ def _written_tables(
     return written
 
 
-def _change_times(context: EngineContext, server: Server, schema: str) -> dict[str, str]:
-    """By table, as ``2026-01-02 03:04:05``; "" if it is not known. The marker table always has a time."""
-    columns = ", ".join(map(shown, ("TABLE_NAME", "UPDATE_TIME", "CREATE_TIME")))
-    select = f"SELECT {columns} FROM information_schema.TABLES WHERE TABLE_SCHEMA = {text_literal(schema)}"
-    times = {}
-    for table, updated, created in server.rows(context, f"{_UNCACHED} {select}"):
+def _change_times(
+    context: EngineContext, server: Server, schemas: Sequence[str]
+) -> dict[str, dict[str, str]]:
+    """By schema and table, as ``2026-01-02 03:04:05``; "" if unknown. The marker table always has a time."""
+    columns = ", ".join(map(shown, ("TABLE_SCHEMA", "TABLE_NAME", "UPDATE_TIME", "CREATE_TIME")))
+    names = ", ".join(map(literal, schemas))
+    select = (
+        f"SELECT {columns} FROM information_schema.TABLES WHERE CAST(TABLE_SCHEMA AS BINARY) IN ({names})"
+    )
+    times: dict[str, dict[str, str]] = defaultdict(dict)
+    for schema, table, updated, created in server.rows(context, f"{_UNCACHED} {select}"):
         fallback = created if table == MARK else None
-        times[str(table)] = updated or fallback or ""
+        times[str(schema)][str(table)] = updated or fallback or ""
     return times
 
 
-def _count_rows(context: EngineContext, server: Server, schema: str, tables: Sequence[str]) -> dict[str, int]:
+def _count_rows(
+    context: EngineContext, server: Server, tables: Mapping[str, Sequence[str]]
+) -> dict[str, dict[str, int]]:
+    """Count the rows of `tables`, which are by schema."""
+    names = [(schema, table) for schema in tables for table in tables[schema]]
     statements = [
         f"SELECT COUNT(*) FROM (SELECT 1 FROM {qualified(schema, table)} LIMIT {_COUNTED_ROWS}) counted;"
-        for table in tables
+        for schema, table in names
     ]
     counts: list[int] = []
     for start in range(0, len(statements), _TABLES_IN_A_QUERY):
         batch = " ".join(statements[start : start + _TABLES_IN_A_QUERY])
         counts += map(int, server.plain(context, f"SET lock_wait_timeout = 2; {batch}").split())
-    return dict(zip(tables, counts, strict=True))
+    rows: dict[str, dict[str, int]] = {schema: {} for schema in tables}
+    for (schema, table), count in zip(names, counts, strict=True):
+        rows[schema][table] = count
+    return rows
