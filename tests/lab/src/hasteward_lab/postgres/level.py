@@ -26,6 +26,12 @@ class Level:
     startup_ok_rejecting: bool = False
     job_recreated: bool = False
     unrecoverable_any_state: bool = False
+    #: initdb, join and recovery run in an init container of the instance's pod instead of a Job
+    bootstrap_in_pod: bool = False
+    #: a replica that has replayed past the primary's fork is fenced until its PVC is replaced
+    fences_diverged: bool = False
+    #: PUBLIC may not connect to `postgres`, `template1` and the application's database of a new cluster
+    connect_revoked: bool = False
 
     def flags(self) -> dict[str, bool]:
         """The flags alone, for an instance manager."""
@@ -60,6 +66,9 @@ LEVELS = {
             "startup_ok_rejecting": True,
             "job_recreated": True,
             "unrecoverable_any_state": True,
+            "bootstrap_in_pod": True,
+            "fences_diverged": True,
+            "connect_revoked": True,
         }
     ),
 }
