@@ -73,6 +73,25 @@ def test_the_spec_may_ask_for_wal_storage_tablespaces_and_a_catalog(site_of: Cal
         assert site.status["instances"] == 1
 
 
+@pytest.mark.long
+def test_an_init_container_fills_the_volumes_from_1_31(site_of: Callable[[Lab], Any]) -> None:
+    """pkg/specs/pods.go AddBootstrapInitContainer: no Job, and only the first pod of a claim has it."""
+    with Lab.up(members=2, volume_size="256Mi", time_scale=0.1, level="1.31") as lab:
+        site = site_of(lab)
+        assert lab.psql("pg-1", "SELECT has_database_privilege('app', 'postgres', 'CONNECT')") == "f"
+        site.mark_unrecoverable("pg-2")
+        site.until(lambda: site.status.get("initializingPVC") == ["pg-2"])
+        assert not site.jobs()
+        site.healthy()
+        (join,) = lab.pod("pg-2")["status"]["initContainerStatuses"]
+        assert (join["name"], join["state"]["terminated"]["exitCode"]) == ("bootstrap-instance", 0)
+        lab.delete_pod("pg-2")
+        site.until(
+            lambda: [bool(pod["spec"].get("initContainers")) for pod in lab.get("pods")] == [True, False]
+        )
+        site.healthy()
+
+
 def test_every_level_has_its_flags() -> None:
     """Each feature flag is set from the version that introduced the behaviour."""
     since = {
@@ -83,6 +102,7 @@ def test_every_level_has_its_flags() -> None:
         "serial_reuse": "1.30",
         "client_certificate": "1.30",
         "rewind_retries": "1.31",
+        "bootstrap_in_pod": "1.31",
     }
     for flag, first in since.items():
         assert [name for name, level in LEVELS.items() if getattr(level, flag)] == [

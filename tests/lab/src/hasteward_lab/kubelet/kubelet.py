@@ -137,6 +137,8 @@ class Kubelet:
         worker = self._workers.get((namespace, pod))
         if worker is not None and worker.is_native(container):
             raise CommandNotFoundError(argv[0])
+        if worker is not None and not worker.runs(container):
+            raise ContainerNotRunningError(pod)
         running = self._running(namespace, pod)
         path = running.container.environment()["PATH"]
         if not has_program(running.pid, "/usr", path):
@@ -163,7 +165,9 @@ class Kubelet:
     def writes(self, namespace: str, pod: str, log: Path) -> bool:
         """Say whether the container that writes this log still runs."""
         worker = self._workers.get((namespace, pod))
-        return worker is not None and worker.running is not None and worker.log_file(previous=False) == log
+        if worker is None or worker.running is None:
+            return False
+        return worker.log_file(previous=False, container=worker.current) == log
 
     def log_clock(self, namespace: str, pod: str, log: Path) -> LogClock:
         """The timestamps of a log."""

@@ -75,6 +75,14 @@ class PodWorker:
         self._state = ContainerState(row["name"], row["image"])
         self._programs = programs
         self._hurried = hurried
+        # Init containers of the pod's own image are real processes; those of other images are `Native`.
+        self._init_states = {
+            init["name"]: ContainerState(init["name"], init["image"])
+            for init in self._spec.get("initContainers") or []
+            if init["image"] == row["image"] and init["image"] not in programs
+        }
+        #: the name of the container that `running` belongs to
+        self.current: str = row["name"]
         self._first: list[Native] = []
         self._beside: list[Native] = []
         self._tasks: set[asyncio.Task[None]] = set()
@@ -83,8 +91,8 @@ class PodWorker:
         self._wake = asyncio.Event()
 
     def container(self, argv: tuple[str, ...] | None = None) -> Container:
-        """Build the container from the pod spec, optionally with a different command."""
-        row = self._spec["containers"][0]
+        """Build the current container from the pod spec, optionally with a different command."""
+        row = self._row
         env = contents.environment(self._store, self._pod, row, self.address)
         return Container(
             pod=self.name,
@@ -97,14 +105,26 @@ class PodWorker:
         )
 
     @property
+    def _row(self) -> Object:
+        """The spec of the current container."""
+        rows: list[Object] = [*self._spec["containers"], *(self._spec.get("initContainers") or [])]
+        return next(row for row in rows if row["name"] == self.current)
+
+    def runs(self, container: str) -> bool:
+        """Whether it is this container's turn to run. No name means the pod's first container."""
+        if container in self._init_states:
+            return container == self.current
+        return self.current == self._state.name
+
+    @property
     def _message(self) -> Path:
         return self.folder / "termination-log"
 
     def _termination_message(self, code: int) -> str:
         """The termination message, or the tail of the log under FallbackToLogsOnError."""
         told = self._message.read_text(encoding="utf-8", errors="replace")[:_MESSAGE]
-        policy = self._spec["containers"][0].get("terminationMessagePolicy")
-        log = self.log_file(previous=False)
+        policy = self._row.get("terminationMessagePolicy")
+        log = self.log_file(previous=False, container=self.current)
         if told or not code or policy != "FallbackToLogsOnError" or log is None:
             return told
         return log.read_text(encoding="utf-8", errors="replace")[-_MESSAGE // 2 :]
@@ -154,9 +174,14 @@ class PodWorker:
             if container == native.state.name:
                 return native.log if native.log.exists() and not previous else None
         # During back-off, the current and the previous log are the same.
-        number = self._state.starts - (1 if previous and "running" in self._state.state else 0)
-        path = self.folder / f"logs/{number}.log"
+        state = self._init_states.get(container, self._state)
+        number = state.starts - (1 if previous and "running" in state.state else 0)
+        path = self._log_of_start(state, number)
         return path if number > 0 and path.exists() else None
+
+    def _log_of_start(self, state: ContainerState, number: int) -> Path:
+        prefix = "" if state is self._state else f"{state.name}-"
+        return self.folder / f"logs/{prefix}{number}.log"
 
     def is_native(self, container: str) -> bool:
         """Whether a container runs in-process, and so does not support exec."""
@@ -170,7 +195,10 @@ class PodWorker:
         """Run the init containers, then keep the others running until the pod ends."""
         try:
             await self._prepare_natives()
-            await self._run_first()
+            for state in self._init_states.values():
+                self._state.state = {"waiting": {"reason": "PodInitializing"}}
+                await self._keep_running(state)
+            await self._keep_running(self._state)
         finally:
             for task in self._tasks:
                 task.cancel()
@@ -186,29 +214,36 @@ class PodWorker:
                 return
         self._tasks = {loop.create_task(native.serve(self._publish)) for native in self._beside}
 
-    async def _run_first(self) -> None:
-        """Keep the first container running."""
-        while not self._ending:
+    async def _keep_running(self, state: ContainerState) -> None:
+        """Restart a container as the pod's policy says; an init container only until it succeeds."""
+        self.current = state.name
+        while not self._ending and not self.over:
             if self._held:
+                state.waiting(300, self.name, self.namespace)
+                self._publish()
                 await self._pause(None)
                 continue
             began = time.monotonic()
-            code = await self._run_once()
+            code = await self._run_once(state)
             if self._is_ending():
                 break
             if time.monotonic() - began > _LONG_RUN * self._scale:
-                self._state.restarts = 0
-            self._state.ended(code, self._termination_message(code))
+                state.restarts = 0
+            state.ended(code, self._termination_message(code))
+            if code == 0 and state.name in self._init_states:
+                state.ready = True
+                self._publish()
+                return
             self.over = _outcome(self._spec.get("restartPolicy", "Always"), code)
             self._publish()
             if self.over:
                 return
-            wait = back_off(self._state.restarts + 1)
+            wait = back_off(state.restarts + 1)
             if wait and not self._held:
-                self._state.waiting(wait, self.name, self.namespace)
+                state.waiting(wait, self.name, self.namespace)
                 self._publish()
                 await self._pause(wait * self._scale)
-            self._state.restarts += 1
+            state.restarts += 1
 
     def _is_ending(self) -> bool:
         return self._ending
@@ -252,27 +287,26 @@ class PodWorker:
         shutil.rmtree(self.folder, ignore_errors=True)
 
     async def _pause(self, seconds: float | None) -> None:
-        if seconds is None:
-            self._state.waiting(300, self.name, self.namespace)
-            self._publish()
         self._wake.clear()
         await woken(self._wake, seconds)
 
-    async def _run_once(self) -> int:
+    async def _run_once(self, state: ContainerState) -> int:
         self._message.write_text("", encoding="utf-8")
-        path = self.folder / f"logs/{self._state.starts + 1}.log"
+        path = self._log_of_start(state, state.starts + 1)
         with path.open("ab") as log:
             try:
                 running = await RunningContainer.start(self.container(), log)
             except RuntimeError:
-                self._state.started()
+                state.started()
                 return _NOT_STARTED
         self.running = running
-        self._state.starting = "startupProbe" in self._spec["containers"][0]
-        self._state.started()
+        state.starting = "startupProbe" in self._row
+        state.started()
         self._publish()
         loop = asyncio.get_running_loop()
-        beside = [loop.create_task(self._probe(running)), loop.create_task(self.clock(path).follow())]
+        beside = [loop.create_task(self.clock(path).follow())]
+        if state is self._state:
+            beside.append(loop.create_task(self._probe(running)))
         try:
             return await running.wait()
         finally:
@@ -301,7 +335,7 @@ class PodWorker:
     def _publish(self) -> None:
         def change(pod: Object) -> None:
             states = [self._state, *(native.state for native in self._beside)]
-            first = [native.state for native in self._first]
+            first = [native.state for native in self._first] + list(self._init_states.values())
             pod["status"] = pod_status(pod, states, self.address, self.over, first)
 
         self._store.modify(PODS, self.namespace, self.name, change)

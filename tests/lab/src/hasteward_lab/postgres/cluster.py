@@ -57,6 +57,10 @@ Say = Callable[[str], None]
 _NOT_IN_IMAGE = ("jq", "rsync", "zstd")
 #: Seconds allowed for one startup step at `time_scale` 0.1 or less; larger scales get longer.
 _READY_WITHIN = 30.0
+_REVOKE_CONNECT = (
+    "REVOKE CONNECT ON DATABASE postgres, template1, app FROM PUBLIC",
+    f"GRANT CONNECT ON DATABASE postgres TO {REPLICATION_USER}",
+)
 
 
 class PostgresCluster:
@@ -270,6 +274,8 @@ class PostgresCluster:
             for kind, user in (("app", "app"), ("superuser", "postgres")):
                 desk.create(SECRETS, objects.user_secret(maker, kind, user, passwords[kind]))
             self._door.initial_sql = initial_sql(passwords)
+            if self._level.connect_revoked:
+                self._door.initial_sql += _REVOKE_CONNECT
         held = self._certificates
         for name, pair in (("server", held.server), ("replication", held.replication)):
             fields = {"tls.crt": pair.certificate.decode(), "tls.key": pair.key.decode()}
@@ -281,6 +287,9 @@ class PostgresCluster:
         """Initialize an instance's volumes and start its pod, skipping the Job during lab startup."""
         maker = self.maker(self._cluster())
         self._instances.make_claims(maker, member)
+        if self._level.bootstrap_in_pod:
+            self._instances.bootstrap(maker, member, role)
+            return
         pod = objects.pod(maker, member)
         job = objects.job(maker, member, role)["spec"]
         command = job["template"]["spec"]["containers"][0]["command"]

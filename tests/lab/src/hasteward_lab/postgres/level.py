@@ -24,7 +24,6 @@ class Level:
     client_certificate: bool = False
     rewind_retries: bool = False
     startup_ok_rejecting: bool = False
-    job_recreated: bool = False
     unrecoverable_any_state: bool = False
     #: initdb, join and recovery run in an init container of the instance's pod instead of a Job
     bootstrap_in_pod: bool = False
@@ -64,7 +63,6 @@ LEVELS = {
             "version": "1.31.0",
             "rewind_retries": True,
             "startup_ok_rejecting": True,
-            "job_recreated": True,
             "unrecoverable_any_state": True,
             "bootstrap_in_pod": True,
             "fences_diverged": True,

@@ -14,6 +14,8 @@ Object = dict[str, Any]
 API_VERSION = "postgresql.cnpg.io/v1"
 PGDATA = "/var/lib/postgresql/data/pgdata"
 MANAGER = "/controller/manager"
+#: The init container that fills a new instance's volumes, from 1.31 on.
+BOOTSTRAP_CONTAINER = "bootstrap-instance"
 #: The time of the last requested restart; on a pod, the last request that it has honoured.
 RESTARTED = "kubectl.kubernetes.io/restartedAt"
 OPERATOR_HASH = hashlib.sha256(b"hasteward-lab").hexdigest()
@@ -211,11 +213,25 @@ def _probe(spec: Object, kind: str) -> Object:
     return numbers
 
 
-def job(maker: Maker, instance: str, role: str) -> Object:
-    """The job that fills an instance's volumes; its pods share labels with the instance's own."""
+def bootstrapping_pod(maker: Maker, instance: str, role: str) -> Object:
+    """The pod of a new instance, whose last init container fills the volumes."""
+    body = pod(maker, instance)
+    container = _container(maker, instance, BOOTSTRAP_CONTAINER, _bootstrap_command(maker, role))
+    del container["ports"]
+    body["spec"].setdefault("initContainers", []).append(container)
+    return body
+
+
+def _bootstrap_command(maker: Maker, role: str) -> list[str]:
     command = [MANAGER, "instance", {"initdb": "init", "full-recovery": "restore"}.get(role, role)]
     if role == "join":
         command += ["--parent-node", f"{maker.name}-rw"]
+    return command
+
+
+def job(maker: Maker, instance: str, role: str) -> Object:
+    """The job that fills an instance's volumes; its pods share labels with the instance's own."""
+    command = _bootstrap_command(maker, role)
     labels = {**maker.labels(instance), "cnpg.io/jobRole": role}
     shape = {
         **_pod_spec(maker, instance, _container(maker, instance, role, command)),

@@ -1,4 +1,4 @@
-"""Makes and removes instances: claims, the job that fills them, the pod. One at a time."""
+"""Makes and removes instances: claims, the Job or init container that fills them, the pod. One at a time."""
 
 from __future__ import annotations
 
@@ -10,7 +10,15 @@ from hasteward_lab.api.resources import CLAIMS, JOBS, PODS
 from hasteward_lab.kubelet.volumes import parse_size
 from hasteward_lab.postgres import objects
 from hasteward_lab.postgres.operator.status import instance_of, micro, set_phase
-from hasteward_lab.postgres.operator.view import Object, View, active, name_of, terminating
+from hasteward_lab.postgres.operator.view import (
+    Object,
+    View,
+    active,
+    bootstrap_failed,
+    bootstrapping,
+    name_of,
+    terminating,
+)
 
 if TYPE_CHECKING:
     from hasteward_lab.postgres.level import Level
@@ -97,10 +105,33 @@ class Instances:
         state = (claim["metadata"].get("annotations") or {}).get("cnpg.io/pvcStatus")
         if state != "initializing":
             return True
-        job = f"{name}-join"
-        if self._level.job_recreated and not any(name_of(row) == job for row in view.jobs):
-            self._desk.create(JOBS, objects.job(self._maker(view.cluster), name, "join"))
+        if self._level.bootstrap_in_pod:
+            role = "join" if view.status.get("currentPrimary") else "full-recovery"
+            self.bootstrap(self._maker(view.cluster), name, role)
         return False
+
+    def bootstrap(self, maker: objects.Maker, name: str, role: str) -> None:
+        """Begin to fill an instance's volumes: in an init container of its pod, or before 1.31 in a Job."""
+        if self._level.bootstrap_in_pod:
+            pod = objects.bootstrapping_pod(maker, name, role)
+            self._desk.create(PODS, automount.mounted(self._desk.store, pod))
+        else:
+            self._desk.create(JOBS, objects.job(maker, name, role))
+
+    def mark_bootstrapped(self, view: View) -> None:
+        """Mark the claims that an init container has filled, so that the next pod leaves their data alone."""
+        for pod in view.pods:
+            if self._level.bootstrap_in_pod and not bootstrapping(pod):
+                self._ready_claims(view, name_of(pod))
+
+    def init_containers(self, view: View) -> float | None:
+        """Wait for an init container that fills volumes, and report its failure in the phase."""
+        for pod in view.active_pods:
+            if bootstrap_failed(pod):
+                reason = f"Bootstrap of instance {name_of(pod)} failed"
+                self._desk.phase(view, "Cluster is unrecoverable and needs manual intervention", reason)
+                return _JOB
+        return _JOB if any(bootstrapping(pod) for pod in view.active_pods) else None
 
     def start(self, view: View, name: str) -> None:
         """Create the pod of an instance whose volumes are filled."""
@@ -162,10 +193,10 @@ class Instances:
         return next(serial for serial in range(1, 1000) if serial not in taken)
 
     def _join(self, view: View, name: str, serial: int) -> None:
-        job = f"{name}-join"
+        worker = name if self._level.bootstrap_in_pod else f"{name}-join"
 
         def change(status: Object) -> None:
-            set_phase(status, "Creating a new replica", f"Creating replica {job}")
+            set_phase(status, "Creating a new replica", f"Creating replica {worker}")
             if not self._level.serial_reuse:
                 status["latestGeneratedNode"] = serial
 
@@ -173,7 +204,7 @@ class Instances:
         self._desk.event(view.cluster, "CreatingInstance", f"Creating instance {name}")
         maker = self._maker(view.cluster)
         self.make_claims(maker, name)
-        self._desk.create(JOBS, objects.job(maker, name, "join"))
+        self.bootstrap(maker, name, "join")
 
     def recover(self, view: View) -> float:
         """Make the first instance of a Cluster from an archive."""
@@ -187,7 +218,7 @@ class Instances:
 
         maker = self._maker(view.cluster)
         self.make_claims(maker, name)
-        self._desk.create(JOBS, objects.job(maker, name, "full-recovery"))
+        self.bootstrap(maker, name, "full-recovery")
         self._desk.event(view.cluster, "CreatingInstance", "Primary instance (from backup)")
         self._desk.write_status(view, change)
         return _SOON

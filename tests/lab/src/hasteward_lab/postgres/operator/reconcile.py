@@ -58,6 +58,7 @@ class Pass:
         due = adoption.step(desk, self._parts.maker(view.cluster), view)
         if due is not None:
             return due
+        self._parts.instances.mark_bootstrapped(view)
         view = self._derive(view)
         status = view.status
         if "recovery" in view.spec.get("bootstrap", {}) and not status.get("currentPrimary"):
@@ -69,10 +70,13 @@ class Pass:
         return self._judge(view, rows, reports)
 
     def _recover(self, view: View) -> float | None:
+        due = self._parts.instances.init_containers(view)
+        if due is not None:
+            return due
         if view.pods:
             view = self._parts.desk.phase(view, "Waiting for the instances to become active")
         if view.status.get("targetPrimary"):
-            return self._parts.instances.jobs(view)
+            return self._parts.instances.jobs(view) or self._parts.instances.reattach(view)
         self._parts.make_secrets(view.cluster)
         return self._parts.instances.recover(view)
 
@@ -140,6 +144,7 @@ class Pass:
             lambda: instances.jobs(view),
             lambda: self._sweep(view),
             lambda: instances.unrecoverable(view),
+            lambda: instances.init_containers(view),
         )
         if due is not None:
             return due

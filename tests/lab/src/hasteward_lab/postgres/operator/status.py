@@ -9,7 +9,16 @@ from hasteward_lab.api.store import now
 from hasteward_lab.pki import LIFE
 from hasteward_lab.postgres import objects
 from hasteward_lab.postgres.config import service_names
-from hasteward_lab.postgres.operator.view import View, active, label, name_of, ready, running, terminating
+from hasteward_lab.postgres.operator.view import (
+    View,
+    active,
+    bootstrapping,
+    label,
+    name_of,
+    ready,
+    running,
+    terminating,
+)
 
 if TYPE_CHECKING:
     from hasteward_lab.postgres.level import Level
@@ -64,8 +73,9 @@ def classify(view: View) -> tuple[list[str], dict[str, list[str]]]:
         detached = _annotation(claim, "cnpg.io/pvcStatus") == "detached"
         if not (terminating(claim) or lost or detached):
             groups.setdefault(instance_of(claim), []).append(name_of(claim))
-    with_pod = {name_of(pod) for pod in view.pods}
-    with_job = {instance_of(job) for job in view.jobs}
+    with_pod = {name_of(pod) for pod in view.pods if not bootstrapping(pod)}
+    being_filled = {instance_of(job) for job in view.jobs}
+    being_filled |= {name_of(pod) for pod in view.pods if bootstrapping(pod)}
     names: list[str] = []
     found: dict[str, list[str]] = {}
     for instance, claims in sorted(groups.items(), key=lambda row: objects.serial_of(row[0])):
@@ -77,7 +87,7 @@ def classify(view: View) -> tuple[list[str], dict[str, list[str]]]:
         key = "danglingPVC"
         if instance in with_pod:
             key = "healthyPVC"
-        elif instance in with_job:
+        elif instance in being_filled:
             key = "initializingPVC"
         found.setdefault(key, []).extend(claims)
     return names, found

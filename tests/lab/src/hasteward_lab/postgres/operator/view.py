@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING, Any
 
 from hasteward_lab.api.resources import CLAIMS, CLUSTERS, JOBS, PODS
 from hasteward_lab.kubelet.status import is_ready
+from hasteward_lab.postgres.objects import BOOTSTRAP_CONTAINER
 
 if TYPE_CHECKING:
     from hasteward_lab.api.store import Store
@@ -44,6 +45,24 @@ def running(pod: Object) -> bool:
 def ready(pod: Object) -> bool:
     """Whether a pod is active and Ready; a terminating pod may still have the condition."""
     return active(pod) and is_ready(pod)
+
+
+def bootstrapping(pod: Object) -> bool:
+    """Whether the pod has an init container that has yet to fill its volumes."""
+    names = [container["name"] for container in pod["spec"].get("initContainers", [])]
+    return BOOTSTRAP_CONTAINER in names and _bootstrap_exit_code(pod, "state") != 0
+
+
+def bootstrap_failed(pod: Object) -> bool:
+    """Whether the last attempt to fill the pod's volumes failed."""
+    return bootstrapping(pod) and bool(_bootstrap_exit_code(pod, "lastState"))
+
+
+def _bootstrap_exit_code(pod: Object, field: str) -> int | None:
+    for status in pod.get("status", {}).get("initContainerStatuses", []):
+        if status["name"] == BOOTSTRAP_CONTAINER and "terminated" in status[field]:
+            return int(status[field]["terminated"]["exitCode"])
+    return None
 
 
 def out_of_space(pod: Object) -> bool:
