@@ -93,7 +93,8 @@ class Severity(StrEnum):
 class Diagnosis:
     """A finding with a stable `id`, a `summary`, the `evidence` for it, and a `remedy`.
 
-    The remedy is a shell command, or several, each on its own line.
+    The remedy is a shell command, or several, each on its own line. List the most urgent finding first:
+    in an outage, triage prints the remedy of the first critical finding that does more than display a log.
     """
 
     id: str

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import partial
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Command, Work
@@ -37,7 +38,8 @@ def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.triage.request import TriageRequest
     from hasteward.builtin.triage.text import triage
 
-    return Work(TriageRequest(inputs.cluster(), depth_of(inputs.settings)), triage)
+    verbose = "verbose" in inputs.settings and inputs.settings.flag("verbose")
+    return Work(TriageRequest(inputs.cluster(), depth_of(inputs.settings)), partial(triage, verbose=verbose))
 
 
 COMMAND = Command(
@@ -46,7 +48,8 @@ COMMAND = Command(
     " unhealthy. Missing rights cause a warning. With --deep, it may create read-only helper pods on volumes"
     " that no pod uses. With --deep=stop, it also stops servers that run but do not answer (never the"
     " primary), reads their files, and starts them again; it shows a plan, takes the cluster's Lease, and"
-    " needs the rights of a repair. If the run dies in between, `hasteward undo` starts the server again.",
+    " needs the rights of a repair. If the run dies in between, `hasteward undo` starts the server again."
+    " In an outage it prints one screen with the next step; --verbose prints all evidence and commands.",
     settings=(DEEP, *CLUSTER, *REPOSITORY),
     needs_repository=False,
     bare_cluster=True,

@@ -1,10 +1,22 @@
-"""The text output of `triage`."""
+"""The text output of `triage`: one screen in an outage, otherwise the full report."""
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable
+import re
+from collections.abc import Iterable, Sequence
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
+from hasteward.builtin.triage.merging import (
+    fill_template,
+    first_named,
+    joint_name,
+    merge_clauses,
+    merge_findings,
+    merge_sentences,
+    template_of,
+)
+from hasteward.builtin.triage.urgency import finding_to_act_on, is_outage, only_displays, worst_first
 from hasteward.cli.human import dry_run
 from hasteward.cli.paint import Paint
 from hasteward.cli.render.hints import indented_hint
@@ -14,9 +26,10 @@ from hasteward.domain.report import Authority, Health, Severity
 if TYPE_CHECKING:
     from hasteward.builtin.triage.request import DiagnosisData, MemberData, TriageData
 
-_WORST_FIRST = (Severity.CRITICAL, Severity.WARNING, Severity.INFO)
-
-
+#: in an outage, the table shows this many of a member's facts; engines list the state and the position first
+_FACTS_IN_OUTAGE = 2
+#: an opening parenthesis and its clauses, up to the last clause
+_EARLIER_CLAUSES = re.compile(r"\((?:[^()]|\([^()]*\))*; ")
 _VERDICTS = {
     Authority.LEADER_NOT_PRIMARY: "the latest data is not on the primary",
     Authority.DIVERGED: "the members have diverged (split-brain)",
@@ -25,27 +38,87 @@ _VERDICTS = {
 }
 
 
-def triage(data: TriageData, paint: Paint) -> Iterable[str]:
-    """The verdict with its reason, the members, and the diagnoses."""
-    name = f"{data.cluster.namespace}/{data.cluster.name}"
-    verdict = paint.good("healthy") if data.healthy else paint.bad("not healthy")
-    grave = next((found.summary for found in data.diagnoses if found.severity == Severity.CRITICAL), "")
-    verdict += f": {grave};" if grave else ":"
-    yield f"{paint.bold(name)} ({data.cluster.engine}): {verdict} {_latest(data)}"
-    yield f"  because {data.authority_reason}"
+def triage(data: TriageData, paint: Paint, *, verbose: bool = False) -> Iterable[str]:
+    """The verdict with its reason, the members, and the findings."""
+    if is_outage(data) and data.diagnoses and not verbose:
+        yield from _outage_report(data, paint)
+    else:
+        yield from _full_report(data, paint)
+    if data.plan is not None:
+        yield ""
+        yield from dry_run(data.plan, paint)
+
+
+def _full_report(data: TriageData, paint: Paint) -> Iterable[str]:
+    """All evidence and all findings. A remedy stands below the first finding that it helps with."""
+    findings = worst_first(data)
+    headline = _title(data, paint)
+    if findings and findings[0].severity == Severity.CRITICAL:
+        headline += f" {findings[0].summary};"
+    yield f"{headline} {_latest(data)}"
+    yield f"  because {merge_clauses(data.authority_reason, _names(data))}"
     if data.recovery:
         yield f"  {'; '.join((data.recovery, *data.recovery_hint.splitlines()))}"
     if data.members:
         yield ""
-        rows = [row for member in data.members for row in _member(member, paint)]
-        yield from table(("MEMBER", "ROLE", "HEALTH", "EVIDENCE"), rows)
-    shown = {member.member: _texts(member) for member in data.members}
-    for found in sorted(data.diagnoses, key=lambda one: _WORST_FIRST.index(Severity(one.severity))):
+        yield from _table(data.members, paint)
+    printed: set[str] = set()
+    for finding in merge_findings(_without_repetition(data, finding, data.members) for finding in findings):
         yield ""
-        yield from _diagnosis(found, paint, shown.get(found.member, ()))
-    if data.plan is not None:
+        yield _finding_line(finding, paint)
+        yield from _evidence_lines(finding)
+        if not printed.issuperset(finding.remedy.splitlines()):
+            yield from indented_hint(finding.remedy)
+        printed.update(finding.remedy.splitlines())
+
+
+def _outage_report(data: TriageData, paint: Paint) -> Iterable[str]:
+    """What is wrong, who has the latest data, and at the end what to do."""
+    findings = worst_first(data)
+    worst, to_act_on = findings[0], finding_to_act_on(data)
+    headline, *others = merge_findings(replace(finding, evidence=(), remedy="") for finding in findings)
+    reason = _short_reason(data)
+    members = [_with_main_facts(member, reason) for member in data.members]
+
+    yield f"{_title(data, paint)} {_summary(headline)}"
+    yield from _evidence_lines(_without_repetition(data, worst, members))
+    yield f"  {paint.bold(_latest(data))}"
+    if reason not in headline.summary:
+        yield f"  because {merge_clauses(reason, _names(data))}"
+    yield ""
+    yield from _table(_merge_members(members), paint)
+    yield ""
+    for finding in others:
+        yield _finding_line(finding, paint)
+    yield paint.dim("triage --verbose shows all evidence, and the commands for every finding.")
+    if to_act_on is not worst and worst.remedy and not only_displays(worst):
+        # This remedy may keep an operator from destroying data while a person thinks about the choices.
         yield ""
-        yield from dry_run(data.plan, paint)
+        yield f"First, for [{worst.id}]:"
+        yield from indented_hint(worst.remedy)
+    if to_act_on.remedy:
+        yield ""
+        if to_act_on is not worst:
+            yield f"For [{to_act_on.id}]:"
+            yield from _evidence_lines(_without_repetition(data, to_act_on, data.members))
+        yield from indented_hint(to_act_on.remedy)
+
+
+def _title(data: TriageData, paint: Paint) -> str:
+    name = f"{data.cluster.namespace}/{data.cluster.name}"
+    verdict = paint.good("healthy") if data.healthy else paint.bad("not healthy")
+    return f"{paint.bold(name)} ({data.cluster.engine}): {verdict}:"
+
+
+def _names(data: TriageData) -> list[str]:
+    return [member.member for member in data.members]
+
+
+def _short_reason(data: TriageData) -> str:
+    """Shorten "pg-1 could not be read (its pod ...; its files ...)" to the last thing that was tried."""
+    if data.authority == Authority.UNDETERMINABLE:
+        return _EARLIER_CLAUSES.sub("(", data.authority_reason)
+    return data.authority_reason
 
 
 def _latest(data: TriageData) -> str:
@@ -66,21 +139,69 @@ def _health(value: str, paint: Paint) -> str:
     return paint.bad(value) if value == Health.DOWN else paint.warn(value)
 
 
-def _texts(member: MemberData) -> list[str]:
-    return [*member.evidence, *(f"not known: {text}" for text in member.missing)]
+def _with_main_facts(member: MemberData, reason: str) -> MemberData:
+    """Keep a member's first facts, the data that only this member has, and the first thing not known."""
+    facts = list(member.evidence[:_FACTS_IN_OUTAGE])
+    if member.branch is not None and member.branch.text not in reason:
+        facts += [text for text in member.evidence[_FACTS_IN_OUTAGE:] if member.branch.text in text]
+    missing = [text for text in member.missing if text not in reason]
+    return replace(member, evidence=tuple(facts), missing=tuple(missing[:1]))
 
 
-def _member(member: MemberData, paint: Paint) -> list[tuple[str, str, str, str]]:
-    first, *rest = _texts(member) or [""]
-    rows = [(member.member, member.role, _health(member.health, paint), first)]
-    return [*rows, *(("", "", "", text) for text in rest)]
+def _merge_members(members: Iterable[MemberData]) -> list[MemberData]:
+    """Merge the members whose rows in the table would differ only in the name."""
+    groups: dict[tuple[str, ...], list[MemberData]] = {}
+    for member in members:
+        templates = [template_of(text, member.member) for text in _cells(member)]
+        groups.setdefault((member.role, member.health, *templates), []).append(member)
+    merged = []
+    for (_, _, *templates), group in groups.items():
+        names = [member.member for member in group]
+        cells = tuple(fill_template(template, names) for template in templates)
+        merged.append(replace(group[0], member=joint_name(names), evidence=cells, missing=()))
+    return merged
 
 
-def _diagnosis(found: DiagnosisData, paint: Paint, shown: Collection[str]) -> Iterable[str]:
-    """A diagnosis. Evidence that the table has already `shown` for the member is not repeated."""
-    marks = {Severity.INFO: paint.dim, Severity.WARNING: paint.warn, Severity.CRITICAL: paint.bad}
-    about = f" {found.member}:" if found.member else ""
-    yield f"{marks[Severity(found.severity)](found.severity)}{about} {found.summary} [{found.id}]"
-    yield from (f"  - {text}" for text in found.evidence if text not in shown)
-    for command in found.remedy.splitlines():
-        yield from indented_hint(command)
+def _cells(member: MemberData) -> list[str]:
+    missing = [text.removeprefix(f"{member.member}: ") for text in member.missing]
+    return [*member.evidence, *(f"not known: {text}" for text in missing)]
+
+
+def _table(members: Iterable[MemberData], paint: Paint) -> list[str]:
+    rows = []
+    for member in members:
+        first, *rest = _cells(member) or [""]
+        rows.append((member.member, member.role, _health(member.health, paint), first))
+        rows += [("", "", "", text) for text in rest]
+    return table(("MEMBER", "ROLE", "HEALTH", "EVIDENCE"), rows)
+
+
+def _without_repetition(
+    data: TriageData, finding: DiagnosisData, members: Sequence[MemberData]
+) -> DiagnosisData:
+    """Remove the evidence that the finding's summary, the verdict's reason or the table of `members` has."""
+    shown = {finding.summary}
+    for member in members:
+        if finding.member in {member.member, ""}:
+            shown.update(member.evidence, member.missing, _cells(member))
+    evidence = []
+    for text in finding.evidence:
+        fact = text.removeprefix("unknown: ")
+        if fact not in shown and fact not in data.authority_reason:
+            evidence.append(text)
+    return replace(finding, evidence=tuple(merge_sentences(evidence, _names(data))))
+
+
+def _summary(finding: DiagnosisData) -> str:
+    if finding.member and not first_named(finding.summary, [finding.member]):
+        return f"{finding.member}: {finding.summary} [{finding.id}]"
+    return f"{finding.summary} [{finding.id}]"
+
+
+def _finding_line(finding: DiagnosisData, paint: Paint) -> str:
+    colours = {Severity.INFO: paint.dim, Severity.WARNING: paint.warn, Severity.CRITICAL: paint.bad}
+    return f"{colours[Severity(finding.severity)](finding.severity)} {_summary(finding)}"
+
+
+def _evidence_lines(finding: DiagnosisData) -> list[str]:
+    return [f"  - {text}" for text in finding.evidence]

@@ -14,6 +14,9 @@ from hasteward.pipelines.repair.unfinished import with_unfinished_repair
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
 
+#: the id of the finding that names a person's choices
+CHOICE_FINDING = "repair-choice"
+
 
 def advised(engine: Engine, context: EngineContext, report: TriageReport) -> TriageReport:
     """The report as a person gets it."""
@@ -32,7 +35,7 @@ def _with_choices(engine: Engine, context: EngineContext, report: TriageReport) 
     if not refusal.choices:
         return report
     found = Diagnosis(
-        "repair-choice", Severity.CRITICAL, "only you can decide whose data stays", (), refusal.hint
+        CHOICE_FINDING, Severity.CRITICAL, "only you can decide whose data stays", (), refusal.hint
     )
     return replace(report, diagnoses=(*map(_without_repair, report.diagnoses), found))
 
