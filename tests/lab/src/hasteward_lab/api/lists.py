@@ -8,11 +8,11 @@ from typing import Any
 
 from aiohttp import web
 
-from hasteward_lab.api import events, table
+from hasteward_lab.api import events, quota, table
 from hasteward_lab.api.context import ApiContext
 from hasteward_lab.api.errors import ApiError
 from hasteward_lab.api.requests import Target
-from hasteward_lab.api.resources import Resource
+from hasteward_lab.api.resources import CLAIMS, PODS, QUOTAS, Resource
 from hasteward_lab.api.selectors import both
 
 Object = dict[str, Any]
@@ -41,6 +41,9 @@ def answer(request: web.Request, target: Target, context: ApiContext) -> web.Res
         raise
     rows = [events.shown(target.resource, item) for item in rows if _key(item) > start]
     items = [item for item in rows if match(item)]
+    if stored == QUOTAS and namespace:
+        pods, claims = context.store.listing(PODS, namespace), context.store.listing(CLAIMS, namespace)
+        items = [quota.with_status(item, pods, claims) for item in items]
     meta: Object = {"resourceVersion": str(version)}
     limit = int(query.get("limit") or 0)
     if limit and len(items) > limit:

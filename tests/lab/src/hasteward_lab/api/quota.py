@@ -1,4 +1,4 @@
-"""ResourceQuota admission for pods and claims. Scopes and status are not emulated."""
+"""ResourceQuota admission for pods and claims. Scopes are not emulated, and only lists have a status."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ _OF_CLAIMS = {"persistentvolumeclaims", "requests.storage"}
 
 def admit(plural: str, item: Object, quotas: list[Object], others: list[Object]) -> None:
     """Refuse a new pod or claim as the admission plugin does; `others` are those of its namespace."""
-    counted = [one for one in others if one.get("status", {}).get("phase") not in {"Succeeded", "Failed"}]
+    counted = _counted(others)
     for quota in quotas:
         name, limited = quota["metadata"]["name"], quota["spec"].get("hard") or {}
         keys = sorted(key for key in limited if (key in _OF_CLAIMS) != (plural == "pods"))
@@ -31,6 +31,19 @@ def admit(plural: str, item: Object, quotas: list[Object], others: list[Object])
             said = [",".join(f"{key}={_written(row[key])}" for key in over) for row in (wanted, used, hard)]
             text = "exceeded quota: {}, requested: {}, used: {}, limited: {}".format(name, *said)
             raise _forbidden(plural, item, text)
+
+
+def with_status(quota: Object, pods: list[Object], claims: list[Object]) -> Object:
+    """The quota with what the pods and claims of its namespace use."""
+    hard, used = quota["spec"].get("hard") or {}, {}
+    for key in hard:
+        items = claims if key in _OF_CLAIMS else _counted(pods)
+        used[key] = _written(sum((_usage(item, key) for item in items), Decimal()))
+    return quota | {"status": {"hard": hard, "used": used}}
+
+
+def _counted(items: list[Object]) -> list[Object]:
+    return [item for item in items if item.get("status", {}).get("phase") not in {"Succeeded", "Failed"}]
 
 
 def _usage(item: Object, key: str) -> Decimal:

@@ -9,6 +9,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Any
 
+from hasteward_lab.postgres import sidecar
+
 Object = dict[str, Any]
 
 API_VERSION = "postgresql.cnpg.io/v1"
@@ -186,6 +188,8 @@ def pod(maker: Maker, instance: str) -> Object:
         "restartPolicy": "Always",
         "terminationGracePeriodSeconds": int(spec.get("stopDelay", 1800)),
     }
+    if sidecars := sidecar.containers(maker.cluster):
+        shape["initContainers"] = sidecars
     told = {"cnpg.io/podSpec": json.dumps(shape, separators=(",", ":"))}
     asked = (maker.cluster["metadata"].get("annotations") or {}).get(RESTARTED)
     if asked:

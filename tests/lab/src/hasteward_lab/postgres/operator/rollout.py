@@ -1,10 +1,11 @@
-"""A restart of all instances that was asked for by annotation: the replicas one by one, the primary last."""
+"""A restart that an annotation or an outdated pod asks for: the replicas one by one, the primary last."""
 
 from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
 from hasteward_lab.api.resources import PODS
+from hasteward_lab.postgres import sidecar
 from hasteward_lab.postgres.objects import RESTARTED
 from hasteward_lab.postgres.operator.status import HEALTHY, IN_PLACE, WITHOUT_SWITCHOVER, micro, set_phase
 from hasteward_lab.postgres.operator.view import Object, View
@@ -39,6 +40,8 @@ def step(desk: Desk, view: View, reports: list[Report]) -> float | None:
 def _is_due(view: View, name: str) -> bool:
     asked = view.annotation(RESTARTED)
     pod = view.pod(name) or {"metadata": {}}
+    if sidecar.is_outdated(view.cluster, pod):
+        return True
     return bool(asked) and (pod["metadata"].get("annotations") or {}).get(RESTARTED) != asked
 
 
