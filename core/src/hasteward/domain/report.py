@@ -166,6 +166,8 @@ class TriageReport:
 
     `forced_relief` is set only if all members but its replicas are proven to have no commit that the primary
     lacks, and those are not known to have one.
+
+    `failover_off` is set while the database's operator is paused in the way that a repair pauses it.
     """
 
     cluster: ClusterRef
@@ -183,6 +185,7 @@ class TriageReport:
     illegible: tuple[str, ...] = ()
     unrepaired: str = ""
     forced_relief: ForcedRelief | None = None
+    failover_off: bool = False
 
     def evidence_as(self, kind: type[EvidenceT]) -> EvidenceT:
         """The evidence, if it is of type `kind`; otherwise RunFailed."""

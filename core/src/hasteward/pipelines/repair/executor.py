@@ -38,17 +38,25 @@ class RepairRun:
     repository: Repository | None
     request: RepairRequest
     escrow: Escrow = field(init=False)
+    is_guarded: bool = False
 
     def __post_init__(self) -> None:
         self.escrow = Escrow(self.engine, self.context, self.cluster, self.repository)
 
     @contextlib.contextmanager
     def guarded(self) -> Iterator[None]:
-        """Within the block, the approval of a plan locks the cluster."""
+        """Within the block, the approval of a plan locks the cluster. Nested blocks share the Lease."""
+        if self.is_guarded:
+            yield
+            return
         before = self.context
         with guarded(before, lock=self.cluster) as context:
             self.context = self.escrow.context = context
-            yield
+            self.is_guarded = True
+            try:
+                yield
+            finally:
+                self.is_guarded = False
         self.context = self.escrow.context = before
 
 
@@ -259,6 +267,7 @@ class EarlierRun:
     treated: tuple[Target, ...] = ()
     journal: StoredJournal | None = None
     held: Held | None = None
+    undone: tuple[Target, ...] = ()
 
 
 def finish_earlier_run(run: RepairRun, journal: StoredJournal) -> EarlierRun:
@@ -284,11 +293,12 @@ def finish_earlier_run(run: RepairRun, journal: StoredJournal) -> EarlierRun:
                 with contextlib.suppress(Overtaken):  # it is undone below, and planned anew
                     advance(run, journal.treatment(place))
         treated = tuple(record.target for record in journal.records if record.forward)
+        undone = tuple(record.target for record in journal.records if record.backward)
         held = roll_back(run, journal, replans=True)
         if held or any(record.postponed for record in journal.records):
-            return EarlierRun(agreed=True, treated=treated, journal=journal, held=held)
+            return EarlierRun(agreed=True, treated=treated, journal=journal, held=held, undone=undone)
         journal.remove()
-    return EarlierRun(agreed=True, treated=treated)
+    return EarlierRun(agreed=True, treated=treated, undone=undone)
 
 
 def reread_journal(run: RepairRun, journal: StoredJournal) -> StoredJournal:

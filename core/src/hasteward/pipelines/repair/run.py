@@ -65,7 +65,7 @@ class RepairResult:
     """The result of a repair. `before` and `after` are the reports; `after` is None if nothing was done.
 
     `settled` is the id of a dead run whose treatments were finished or undone first. `saved` describes
-    each of the `snapshots`.
+    each of the `snapshots`. `finished` and `undone` are the dead run's targets, by what became of them.
     """
 
     before: TriageReport | None
@@ -77,6 +77,8 @@ class RepairResult:
     settled: str = ""
     dry_run: bool = False
     saved: tuple[Escrowed, ...] = ()
+    finished: tuple[Target, ...] = ()
+    undone: tuple[Target, ...] = ()
 
     @property
     def well(self) -> bool:
@@ -113,11 +115,14 @@ def repair(
         if repository is not None:  # its errors come before a long triage, but never hold up a resumption
             run.escrow.require()
         return _repair_stopped(run)
-    settled = finish_earlier_run(run, left)
-    if not settled.agreed:
-        return RepairResult(None, None, dry_run=True)
-    # a new run: the Lease is released, and the cluster may be identified now that more servers answer
-    result = _repair_rest(RepairRun(engine, context, cluster, repository, request), settled)
+    # One Lease for both parts: without it, our operator would take the journal for that of a dead run.
+    with run.guarded():
+        settled = finish_earlier_run(run, left)
+        if not settled.agreed:
+            return RepairResult(None, None, dry_run=True)
+        # the copy has a new escrow: the cluster may be identified now that more servers answer
+        result = _repair_rest(replace(run), settled)
+    result = replace(result, finished=settled.treated, undone=settled.undone)
     saved = (*run.escrow.snapshots, *result.saved)
     return replace(result, settled=left.run, snapshots=tuple(one.snapshot for one in saved), saved=saved)
 

@@ -73,6 +73,7 @@ def report(
         donors=tuple(one.member for one in analysis.assessments if one.health is Health.HEALTHY),
         evidence=evidence,
         maintenance=_maintenance(evidence),
+        failover_off=isinstance(evidence.cluster, Known) and evidence.cluster.value.reconciliation_off,
         illegible=analysis.illegible,
         forced_relief=forced_relief(cluster, evidence, analysis),
     )

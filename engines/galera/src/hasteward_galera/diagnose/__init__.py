@@ -49,6 +49,7 @@ def report(cluster: ClusterRef, evidence: Evidence) -> TriageReport:
         evidence=evidence,
         switchable=_switchable(evidence, synced),
         maintenance="the MariaDB is suspended (spec.suspend)" if evidence.cluster.suspended else "",
+        failover_off=evidence.cluster.suspended and evidence.cluster.held,
         illegible=verdict.illegible,
     )
 
