@@ -400,6 +400,8 @@ class MemberEvidence:
     too_small: bool = False
     #: its pod waits at our scheduling gate, and counts as Absent
     gated: bool = False
+    #: its log says that its last server could not use its files
+    logs_damage: bool = False
 
     @property
     def job(self) -> RecoveryJob | None:

@@ -14,17 +14,19 @@ from hasteward import (
     Known,
     Unread,
 )
-from hasteward_galera.analyse.components import server_of, serves_by_probe, unasked
+from hasteward_galera.analyse.components import cannot_accept_writes, server_of, serves_by_probe, unasked
 from hasteward_galera.analyse.outage import Outage
 from hasteward_galera.analyse.remedy import remedy_of
 from hasteward_galera.analyse.space import hangs
 from hasteward_galera.analyse.standing import Kind, Standing
 from hasteward_galera.analyse.verdict import Verdict
-from hasteward_galera.evidence import Evidence, MemberEvidence, ServerFacts
+from hasteward_galera.evidence import BY_HELPER, BY_STOP, Evidence, MemberEvidence, PodFacts, ServerFacts
 from hasteward_galera.facts.formatting import counted, human, listed
 
 #: a server with more write-sets to apply than this is lagging
 LAG_SETS = 1000
+#: why every server ends that is started during an outage
+FOUND_NO_PRIMARY = "its last server found no Primary component to join"
 #: evidence for a server that is Primary without the others
 _APART = {
     Standing.OWN: "in another component than the others",
@@ -63,18 +65,19 @@ def assess(
     state = _state(member, standing, conflict)
     remedy = remedy_of(member, evidence, verdict, state.health, outage)
     cause = cause_of(member) if state.health is not Health.HEALTHY else ""
+    condition = (*state.evidence, cause) if cause else state.evidence
+    position = _position_evidence(member, verdict)
+    # in an outage the position matters most, and the short report shows only the first facts
+    facts = (*condition, *position) if outage is None else (*position, *condition)
+    missing = state.missing
+    if outage is not None and missing and _is_unread_for_outage(member):
+        missing = ("its position",)
     return Assessment(
         member=member.name,
         role=_role(member, verdict),
         health=state.health,
-        evidence=(
-            *_pod_evidence(member),
-            *state.evidence,
-            *filter(None, (cause,)),
-            *_position_evidence(member, verdict),
-            *_disk_evidence(member),
-        ),
-        missing=state.missing,
+        evidence=(*_pod_evidence(member), *facts, *_disk_evidence(member)),
+        missing=missing,
         details=_details(member, verdict, standing),
         ordinal=member.ordinal,
         remediation=remedy.remediation,
@@ -86,13 +89,27 @@ def assess(
     )
 
 
+def awaits_deep_read(member: MemberEvidence) -> bool:
+    """Whether the member's files are unread only because that takes a helper pod, or a stopped server."""
+    reason = member.files.reason if isinstance(member.files, Unread) else ""
+    return BY_HELPER in reason or BY_STOP in reason
+
+
+def _is_unread_for_outage(member: MemberEvidence) -> bool:
+    """Whether the member is unread for a reason that every outage has, and that the verdict gives."""
+    return cannot_accept_writes(member) if member.alive else awaits_deep_read(member)
+
+
 def cause_of(member: MemberEvidence) -> str:
     """Why its server has ended or hangs, as far as its pod, its log or its files say it."""
     if isinstance(member.pod, Known) and member.pod.value.out_of_memory and not member.pod.value.ready:
         return "its server was killed at its memory limit (OOMKilled)"
-    if member.cause:
+    only_waited = member.found_nobody and not (member.disk_full or member.logs_damage)
+    if member.cause and not only_waited:
         return f"its log says: {member.cause}"
-    return member.recovered.proof if member.damaged and isinstance(member.recovered, Absent) else ""
+    if member.damaged and isinstance(member.recovered, Absent):
+        return member.recovered.proof
+    return FOUND_NO_PRIMARY if only_waited else ""
 
 
 def _role(member: MemberEvidence, verdict: Verdict) -> str:
@@ -105,7 +122,17 @@ def _role(member: MemberEvidence, verdict: Verdict) -> str:
         return "synced"
     if verdict.leader and member.name in verdict.newest:
         return "furthest"
-    return "stopped" if isinstance(member.pod, Known) and not member.pod.value.alive else "unknown"
+    return _role_by_pod(member)
+
+
+def _role_by_pod(member: MemberEvidence) -> str:
+    if not isinstance(member.pod, Known):
+        return "unknown"
+    if not member.pod.value.running:
+        return "stopped"
+    if member.pod.value.terminating:
+        return "stopping"
+    return "starting" if cannot_accept_writes(member) else "unknown"
 
 
 # --- health -----------------------------------------------------------------------------------------------
@@ -184,13 +211,23 @@ def _branch(member: MemberEvidence, verdict: Verdict, standing: Standing) -> Bra
 # --- words ------------------------------------------------------------------------------------------------
 
 
+def _process_state(member: MemberEvidence, pod: PodFacts) -> str:
+    if not pod.running:
+        return "not running"
+    if pod.terminating:
+        return "shutting down"
+    if hangs(member):
+        return "waiting for free space"
+    return "starting" if cannot_accept_writes(member) else "running"
+
+
 def _pod_evidence(member: MemberEvidence) -> tuple[str, ...]:
     match member.pod:
         case Known(pod):
-            state = "waiting for free space" if hangs(member) else "running" if pod.running else "not running"
+            phase = "Terminating" if pod.terminating else pod.phase
             reason = f" ({pod.reason})" if pod.reason else ""
-            text = f"pod {pod.phase}, server {state}{reason}, {counted(pod.restarts, 'restart')}"
-            return (text, "the pod is being deleted") if pod.terminating else (text,)
+            restarts = counted(pod.restarts, "restart")
+            return (f"pod {phase}, server {_process_state(member, pod)}{reason}, {restarts}",)
         case Absent(proof):
             return (proof,)
         case Unread():

@@ -78,6 +78,16 @@ def loops_in_transfer(member: MemberEvidence) -> bool:
     return member.transfer_failed and (not member.pod.value.alive or has_no_socket(member))
 
 
+def is_ruined(member: MemberEvidence) -> bool:
+    """Whether the member is down with files that no server can use, and a restart has not helped.
+
+    Other failures get more restarts: after a kill, the first restart fails and the second rejoins.
+    """
+    if not isinstance(member.pod, Known) or member.alive or is_full(member):
+        return False
+    return member.pod.value.restarts > 0 and (member.damaged or member.logs_damage)
+
+
 def _wait(reason: str) -> Remedy:
     return Remedy(Remediation.WAIT, reason)
 
@@ -134,6 +144,12 @@ def _down(member: MemberEvidence, pod: PodFacts, standing: Standing, peers: list
         return Remedy(
             Remediation.RESEED, "it has, or may have, commits of its own and cannot rejoin with them"
         )
+    return _failing(member, pod, standing)
+
+
+def _failing(member: MemberEvidence, pod: PodFacts, standing: Standing) -> Remedy:
+    if is_ruined(member) and standing is Standing.CONTAINED:
+        return Remedy(Remediation.RESEED, "its files are damaged, and it has no data of its own")
     if pod.restarts < CRASHES or not pod.node:
         return _wait(f"the kubelet restarts its container{f' ({pod.reason})' if pod.reason else ''}")
     return _crashing(counted(pod.restarts, "restart"), standing)

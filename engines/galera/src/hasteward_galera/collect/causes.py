@@ -14,6 +14,7 @@ from hasteward_galera.facts.logs import (
     found_nobody,
     refused_bytes,
     refused_to_bootstrap,
+    reports_damage,
 )
 from hasteward_galera.resources import STORAGE_CLASSES, pod_of
 
@@ -38,6 +39,7 @@ def with_logs(context: EngineContext, cluster: ClusterRef, member: MemberEvidenc
         transfer_failed=ended_in_transfer(last),
         found_nobody=found_nobody(last if decisive_line(last) else previous),
         cause=decisive_line(last) or decisive_line(previous),
+        logs_damage=reports_damage(last),
     )
 
 

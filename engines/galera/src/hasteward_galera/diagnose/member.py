@@ -12,23 +12,25 @@ from hasteward import (
     Health,
     Known,
     Severity,
-    Unread,
 )
 from hasteward_galera.analyse import (
     Analysis,
     Standing,
+    cannot_accept_writes,
     cause_of,
     has_no_socket,
     is_full,
     loops_in_transfer,
     server_of,
+    unasked,
     work_of,
 )
+from hasteward_galera.analyse.members import FOUND_NO_PRIMARY, awaits_deep_read
+from hasteward_galera.analyse.remedy import is_ruined
 from hasteward_galera.diagnose.availability import DESYNCED, is_slow
 from hasteward_galera.diagnose.commands import logs_of, overwrite, repair_for, repair_of, sql_on, triage_of
 from hasteward_galera.diagnose.login import refuses_login
-from hasteward_galera.diagnose.outage import next_command
-from hasteward_galera.evidence import BY_HELPER, BY_STOP, Evidence, MemberEvidence, ServerFacts
+from hasteward_galera.evidence import Evidence, MemberEvidence, ServerFacts
 from hasteward_galera.facts.formatting import counted
 
 Finding = tuple[str, Severity, str, str]
@@ -43,31 +45,35 @@ def about_member(
         return []
     found: list[Finding] = []
     if work_of(evidence) is None and not refuses_login(member):
-        remedy = _remedy(cluster, evidence, member, assessment, analysis)
-        found = _cause(member, analysis, remedy) or _health(cluster, member, assessment, analysis, remedy)
+        remedy = _remedy(cluster, member, assessment, analysis)
+        found = _cause(member, analysis, remedy)
+        if not found and not _outage_explains(evidence, member, analysis):
+            found = _health(cluster, member, assessment, analysis, remedy)
     found += [*_server(cluster, evidence, member), *_object_findings(cluster, member)]
     missing = tuple(f"unknown: {what}" for what in assessment.missing)
     words = (*assessment.evidence, *missing)
     return [Diagnosis(name, level, text, words, remedy, member.name) for name, level, text, remedy in found]
 
 
-def _remedy(
-    cluster: ClusterRef,
-    evidence: Evidence,
-    member: MemberEvidence,
-    assessment: Assessment,
-    analysis: Analysis,
-) -> str:
+def _outage_explains(evidence: Evidence, member: MemberEvidence, analysis: Analysis) -> bool:
+    """Whether the cluster is known to be down, and the member has no fault beyond that."""
+    if analysis.outage is None or unasked(evidence):
+        return False
+    return cause_of(member) in {"", FOUND_NO_PRIMARY}
+
+
+def _remedy(cluster: ClusterRef, member: MemberEvidence, assessment: Assessment, analysis: Analysis) -> str:
     """The command that brings an unwell member back, or shows what is in the way."""
     standing = analysis.verdict.standings[member.name]
     if analysis.outage is not None:
-        return next_command(cluster, evidence, analysis)
+        return ""  # the finding about the outage has the command for all members
     if standing is Standing.OWN or analysis.verdict.illegible:
         return repair_of(cluster)  # it names the choices
     if command := repair_for(cluster, analysis, member.name):
         return command
-    if isinstance(member.files, Unread) and any(why in member.files.reason for why in (BY_HELPER, BY_STOP)):
-        return triage_of(cluster)
+    if awaits_deep_read(member):
+        # a repair reads the files itself
+        return repair_of(cluster) if is_ruined(member) else triage_of(cluster)
     if standing in {Standing.PRESUMED, Standing.UNJOINED, Standing.UNFINISHED} and not is_full(member):
         return overwrite(cluster, assessment)
     return _describe(cluster, member)
@@ -113,6 +119,10 @@ def _health(
                 finding = "galera-second-cluster"
                 summary = f"{name} is a second, empty cluster: clients that connect to it find no data"
             return [(finding, Severity.CRITICAL, summary, remedy)]
+        case Health.UNDETERMINABLE if cannot_accept_writes(member):
+            summary = "; ".join(filter(None, (f"{name} accepts no connections yet", cause_of(member))))
+            remedy = logs_of(cluster, name) if analysis.outage is None else ""
+            return [("galera-member-unread", Severity.WARNING, summary, remedy)]
         case Health.UNDETERMINABLE:
             summary = f"the state of {name} is unknown"
             if isinstance(member.pod, Known) and server_of(member) is None and not has_no_socket(member):

@@ -13,6 +13,11 @@ _REQUEST = re.compile(r"Requested size (\d+) .* exceeds available storage space"
 _TRANSFER = re.compile(
     r"State transfer required|Requesting state transfer|Receiving IST|SST started on joiner"
 )
+_DAMAGE = re.compile(
+    r"InnoDB: .*(?:corrupt|checksum mismatch|consists of zero bytes|bad Space ID|Missing FILE_CHECKPOINT)"
+    r"|InnoDB: File .*ib_logfile0 was not found|Can't open and lock privilege tables",
+    re.IGNORECASE,
+)
 _ERROR = re.compile(r"\[(?:ERROR|FATAL)\]:? +(.+)")
 _COMPLAINT = re.compile(r"\[(?:ERROR|FATAL|Warning)\]:? +(.+)")
 #: errors that only follow from an earlier one
@@ -43,6 +48,12 @@ def refused_to_bootstrap(log: str) -> bool:
 def found_nobody(log: str) -> bool:
     """Whether a server gave up waiting for a Primary component."""
     return "failed to reach primary view" in log
+
+
+def reports_damage(log: str) -> bool:
+    """Whether a server has found its own files damaged or missing since it was last Synced."""
+    errors = _ERROR.findall(_since_synced(log))
+    return any(_DAMAGE.search(error) for error in errors)
 
 
 def disk_full(log: str) -> bool:
