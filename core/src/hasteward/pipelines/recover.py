@@ -14,6 +14,7 @@ from functools import cached_property, partial
 
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.contents import holds
 from hasteward.domain.errors import HastewardError, Refused, Untried
 from hasteward.domain.events import Planned, StepDone
 from hasteward.domain.history import own_backups
@@ -38,6 +39,10 @@ from hasteward.ports.repository import Repository
 
 #: how long a prune keeps a recovered snapshot
 _LIFETIME = timedelta(days=7)
+#: The codes of gates about the live server. The restore of a backup has to pass the same gates.
+_RESTORE_GATES = ("restore.", "lock.")
+#: how many backups are searched for one to suggest; each costs a read of the repository
+_SEARCHED = 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -207,6 +212,8 @@ def _naming_a_backup(history: ClusterHistory, options: RecoveryOptions, command:
     try:
         yield
     except (Refused, Untried) as error:
+        if error.code.startswith(_RESTORE_GATES):
+            raise
         with suppress(HastewardError):  # the refusal matters more
             _add_nearest(error, history, options, command)
         raise
@@ -215,8 +222,9 @@ def _naming_a_backup(history: ClusterHistory, options: RecoveryOptions, command:
 def _add_nearest(
     error: HastewardError, history: ClusterHistory, options: RecoveryOptions, command: str
 ) -> None:
-    """The last one before the moment, because a later one may have the accident in it."""
+    """Suggest the last backup before the moment, because a later backup may have the accident in it."""
     time, databases = options.target.time, options.selection.databases
+    entries = {entry.snapshot.id: entry for entry in history.backups}
     snapshots = (entry.snapshot for entry in history.backups)
     holding = [backup for backup in snapshots if all(map(Selection.of(backup.selection).holds, databases))]
     if not holding:
@@ -232,10 +240,22 @@ def _add_nearest(
             error, f"no backup is known to precede {options.target.before}; `get backups` lists their times"
         )
         return
-    nearest = earlier[0] if earlier else holding[-1]
-    error.message += f"; the nearest backup is {dated(nearest)}"
-    error.message += "" if earlier else ", which is after that moment"
-    _add_hint(error, f"to restore that backup: {command} --snapshot {nearest.short_id}")
+    candidates = earlier or holding[::-1]
+    for backup in candidates[:_SEARCHED]:
+        if _may_restore(history, entries[backup.id], options):
+            error.message += f"; the nearest backup is {dated(backup)}"
+            error.message += "" if earlier else ", which is after that moment"
+            _add_hint(error, f"to restore that backup: {command} --snapshot {backup.short_id}")
+            return
+    error.message += f"; the nearest backup, {dated(candidates[0])}, lacks that database or table"
+
+
+def _may_restore(history: ClusterHistory, entry: SnapshotEntry, options: RecoveryOptions) -> bool:
+    """False if the backup is known to lack a database or table that is asked for."""
+    if options.restore is None or not options.restore.databases:
+        return True
+    manifest = manifest_of(history.repository, entry)
+    return holds(manifest, options.restore.databases, options.restore.table) is not False
 
 
 def _add_hint(error: HastewardError, line: str) -> None:

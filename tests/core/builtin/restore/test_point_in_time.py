@@ -201,6 +201,37 @@ def test_only_a_backup_that_precedes_the_change_is_suggested(cli: Cli, known: bo
     assert ("no backup is known to precede 1" in said) != known
 
 
+@pytest.mark.parametrize("code", ["restore.no_primary", "restore.name_taken", "lock.held"])
+def test_no_backup_is_suggested_that_the_same_gate_would_refuse(cli: Cli, code: str) -> None:
+    back_up(cli, 4)
+
+    @hookimpl
+    def recover(context: Any, cluster: Any, options: Any) -> Any:
+        raise Refused("the live server is not ready", hint="fix it", code=code)
+
+    cli.toy.recover = recover
+
+    assert error(restore(cli, *AT, *JSON))["hint"] == "fix it"
+
+
+def test_no_backup_is_suggested_that_lacks_the_database(cli: Cli) -> None:
+    dump, databases = cli.toy.dump, ["shop"]
+
+    @hookimpl
+    def listing_dump(context: Any, cluster: Any, sink: Any, options: Any) -> Any:
+        return replace(dump(context, cluster, sink, options), catalog={"databases": databases})
+
+    cli.toy.dump = listing_dump
+    with_shop = back_up(cli, 9)[:8]
+    databases = ["wiki"]
+    back_up(cli, 7)
+
+    assert with_shop in last_suggested(restore(cli, "--at", "5 hours ago", "--database", "shop").err)
+    mistyped = error(restore(cli, "--at", "5 hours ago", "--database", "shoq", *JSON))
+    assert mistyped["message"].endswith("lacks that database or table")
+    assert mistyped["hint"] == "choose a later one"
+
+
 def test_an_engine_gets_the_own_backups_before_the_moment(cli: Cli) -> None:
     wanted, plan, given = back_up(cli, 4), cli.toy.recover, []
     back_up(cli, 1)
