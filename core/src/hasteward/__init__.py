@@ -172,6 +172,8 @@ if TYPE_CHECKING:
     from hasteward.kit.helperpod import SecretMount as SecretMount
     from hasteward.kit.helperpod import Scratch as Scratch
     from hasteward.kit.admission import Provisions as Provisions
+    from hasteward.kit.quota import small_quotas as small_quotas
+    from hasteward.kit.quota import SmallQuota as SmallQuota
     from hasteward.kit.helperpod import manifest as manifest
     from hasteward.kit.helperpod import start_helper as start_helper
     from hasteward.kit.helperpod import end_helper as end_helper
@@ -190,6 +192,7 @@ if TYPE_CHECKING:
     from hasteward.kit.scratch import ScratchLocation as ScratchLocation
     from hasteward.kit.scratch import scratch_folder as scratch_folder
     from hasteward.kit.scratch import like_scratch as like_scratch
+    from hasteward.kit.scratch import require_scratch_space as require_scratch_space
     from hasteward.kit.kept_scratch import keep_scratch as keep_scratch
     from hasteward.kit.kept_scratch import scratch_command as scratch_command
     from hasteward.kit.kept_scratch import kept_scratch as kept_scratch

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
+import shlex
 import subprocess
 import sys
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from datetime import datetime
 from pathlib import Path
 from typing import Any
@@ -53,7 +55,7 @@ def commit(lab: Lab) -> tuple[datetime, str]:
 
 def succeeds(hasteward: Tool, *argv: str) -> Any:
     status, answer = hasteward(*argv, *CLUSTER)
-    assert status == 0, answer
+    assert status == 0, str(answer["errors"])
     return answer["data"]
 
 
@@ -194,3 +196,67 @@ def test_what_can_be_known_is_refused_in_the_plan(lab: Lab, hasteward: Tool, tmp
         ],
     )
     assert fails(hasteward, *argv)["code"] == "recovery.not_isolated"
+
+
+@pytest.mark.parametrize("level", ["1.31", pytest.param("1.30", marks=pytest.mark.long)])
+def test_the_plugins_pod_outlives_the_dump_and_its_failure_is_read(level: str, tmp_path: Path) -> None:
+    with archived_lab(plugin=True, level=level, spec=SPEC, volume_size="1Gi") as lab:
+        hasteward = tool(lab, tmp_path)
+        fill(lab)
+        time, moment = commit(lab)
+        commit(lab)
+        assert (restored(hasteward, moment), sql(lab, "TABLE t")) == (time, "1")
+
+        switch_wal(lab).unlink()
+        error = fails(hasteward, "restore", "--at", commit(lab)[1], "--yes")
+        assert (error["code"], scratch_objects(lab)) == ("recovery.not_reached", [])
+
+
+@pytest.mark.long
+def test_the_plan_shows_an_unknown_database_and_a_small_quota(lab: Lab, hasteward: Tool) -> None:
+    lab.psql("pg-1", "CREATE DATABASE gone")
+    backup = succeeds(hasteward, "backup")["snapshot"][:8]
+    argv = ("restore", "--dry-run", "--at", commit(lab)[1], "--database")
+    lab.psql("pg-1", "DROP DATABASE gone")
+
+    assert f"backup {backup} has it" in str(succeeds(hasteward, *argv, "gone")["plan"]["notes"])
+    assert "database apq is unknown" in str(succeeds(hasteward, *argv, "apq")["plan"]["notes"])
+    assert "--snapshot" not in fails(hasteward, *argv, "app", "--table", "public.t")["hint"]
+
+    quota = {"metadata": {"name": "team"}, "spec": {"hard": {"pods": "1", "requests.storage": "3Gi"}}}
+    lab.client.call("POST", f"/api/v1/namespaces/{lab.namespace}/resourcequotas", quota)
+    error = fails(hasteward, *argv, "app")
+    assert (error["code"], backup in error["hint"]) == ("recovery.not_admitted", True)
+    assert "--snapshot" not in fails(hasteward, *argv, "apq")["hint"]
+    subprocess.run(shlex.split(error["hint"].splitlines()[0]), env=hasteward.environment, check=True)
+    succeeds(hasteward, *argv, "app")
+
+
+@pytest.mark.long
+def test_a_failing_archive_names_a_time_that_can_be_restored(lab: Lab, hasteward: Tool) -> None:
+    def plan_while_archiver_retries(moment: str) -> Any:
+        with ThreadPoolExecutor() as pool:
+            run = pool.submit(hasteward, "restore", *CLUSTER, "--dry-run", "--at", moment)
+            while not run.done():
+                sql(lab, "SELECT pg_reload_conf(), pg_sleep(1)")
+            return run.result()[1]
+
+    time, _ = commit(lab)
+    commit(lab)
+    switch_wal(lab)
+    late = commit(lab)[1]
+    obstacle = archive_folder(lab) / "wals" / sql(lab, "SELECT pg_walfile_name(pg_current_wal_lsn())")
+    obstacle.mkdir()
+    sql(lab, "SELECT pg_switch_wal()")
+    lab.wait(
+        lambda: sql(lab, "SELECT last_failed_time > last_archived_time FROM pg_stat_archiver") == "t", 60
+    )
+
+    (error,) = plan_while_archiver_retries(late)["errors"]
+
+    assert error["code"] == "recovery.archiver"
+    reachable = error["hint"].split("'")[1]
+    assert reachable in str(plan_while_archiver_retries(reachable)["data"]["plan"]["notes"])
+    assert restored(hasteward, reachable, "--as", "past") == time
+    obstacle.rmdir()
+    assert plan_while_archiver_retries(late)["errors"] == []

@@ -17,7 +17,7 @@ from hasteward.domain.events import Warned
 from hasteward.domain.prefix import command_line, is_this_machine, stays_here
 from hasteward.domain.units import size
 from hasteward.kit.dead_scratch import NOBODY, TEMPLATE, in_use, remove_dead, remove_dead_recoveries
-from hasteward.kit.scratch_host import KEPT, RECOVERY, REMOVE, as_user
+from hasteward.kit.scratch_host import KEPT, RECOVERY, REMOVE, as_user, find_folders
 from hasteward.kit.streaming import capture
 from hasteward.ports.context import EngineContext
 from hasteward.ports.host import HostRef, Place
@@ -42,6 +42,8 @@ fi
 printf '%s\\n' "$d"
 cat >/dev/null
 [ -z "$1" ] || [ ! -f "$d/{KEPT}" ] || exit 0{REMOVE}"""
+#: prints where `_GUARD` would create the folder of a recovery
+_RECOVERY_PARENT = 'l=/tmp; [ ! -w /var/tmp ] || l=/var/tmp; cd / && cd "${TMPDIR:-$l}" && pwd'
 
 
 @dataclass(frozen=True, slots=True)
@@ -86,8 +88,7 @@ def scratch_folder(
         context.host.run(host, argv, stall_seconds=context.tuning.stall_seconds) as guard,
         contextlib.ExitStack() as lock,
     ):
-        # sudo, ssh and docker do not pass our variables on
-        how = ": add `env TMPDIR=DIR` to the end of --via" if beside and beside.prefix else ""
+        how = _how_to_set_tmpdir(beside)
         folder = _first_line(guard, how)
         try:
             if beside is None:
@@ -98,14 +99,38 @@ def scratch_folder(
             prefix = command_line(host.prefix, [*with_path, "env", f"TMPDIR={folder}"])
             place = HostRef(tuple(prefix), "the scratch server", scratch=local)
             if (free := _free(context, place, folder)) < room:
-                has = f"{folder} has {size(free)} free"
-                hint = f"set TMPDIR to a folder with more space{how}"
-                if beside is None:
-                    raise Untried(f"{has}, but the drill needs {size(room)}", hint=hint)
-                raise Refused(f"{has}, but the recovery needs {size(room)}", hint=hint, code="recovery.space")
+                raise _no_space(folder, free, room, beside)
             yield ScratchLocation(place, folder, host)
         finally:
             _end(context, guard, folder)
+
+
+def require_scratch_space(context: EngineContext, room: int, *, beside: HostRef, user: str = "") -> None:
+    """For the plan of a recovery: raise Refused if `scratch_folder` would not have `room` bytes free."""
+    host = as_user(context, beside, user or str(NOBODY))
+    answer = capture(context, host, ["sh", "-c", _RECOVERY_PARENT])
+    if answer.exit_status:
+        return  # `scratch_folder` says what is wrong with TMPDIR
+    parent = os.fsdecode(answer.stdout).rstrip("\n")
+    free = _free(context, host, parent)
+    if free >= room:
+        return
+    if any(not folder.mark for folder in find_folders(context, beside)):
+        return  # the folder of a killed run is removed first, which may free enough
+    raise _no_space(parent, free, room, beside)
+
+
+def _no_space(folder: str, free: int, room: int, beside: HostRef | None) -> HastewardError:
+    has = f"{folder} has {size(free)} free"
+    hint = f"set TMPDIR to a folder with more space{_how_to_set_tmpdir(beside)}"
+    if beside is None:
+        return Untried(f"{has}, but the drill needs {size(room)}", hint=hint)
+    return Refused(f"{has}, but the recovery needs {size(room)}", hint=hint, code="recovery.space")
+
+
+def _how_to_set_tmpdir(beside: HostRef | None) -> str:
+    # sudo, ssh and docker do not pass our variables on
+    return ": add `env TMPDIR=DIR` to the end of --via" if beside and beside.prefix else ""
 
 
 def like_scratch(context: EngineContext, beside: HostRef, user: str, programs: str) -> HostRef:

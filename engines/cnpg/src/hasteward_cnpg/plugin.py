@@ -97,6 +97,7 @@ _RECOVER = (
     ),
     Right("list", "postgresql.cnpg.io", "backups", always=False),
     Right("get", "barmancloud.cnpg.io", "objectstores", always=False),
+    Right("list", "", "resourcequotas", always=False),
 )
 #: a repair changes annotations of the Cluster, the member's pod, and runs a helper pod on its volumes
 _REPAIR = (

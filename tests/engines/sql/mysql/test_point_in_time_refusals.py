@@ -199,7 +199,7 @@ def test_mysql_is_refused(site: LoggedSite) -> None:
 @pytest.mark.long
 def test_too_little_space_is_refused(site: LoggedSite) -> None:
     small = f"bwrap --dev-bind / / --size 9000000 --perms 1777 --tmpfs {site.tool.folder}/tmp"
-    words = shlex.join(["hasteward", "restore", "--at", moment(), "--yes", *site.flags])
+    words = shlex.join(["hasteward", "restore", "--at", moment(), "--dry-run", *site.flags])
     assert re.search(
         "free, but the recovery needs .* nearest backup", site.tool.shell(f"{small} {words}").stdout
     )

@@ -340,7 +340,10 @@ def test_a_failing_archiver_leaves_only_the_archived_moments(site: Site) -> None
     early = site.commit()
     site.commit()
     site.configure(archive_command=f"false && {' '.join(site.db.pgbackrest)} archive-push %p")
-    assert site.refusal(site.commit())["code"] == "recovery.archiver"
+    late = site.commit()
+    assert site.refusal(late)["code"] == "recovery.archiver"
+    reachable = site.refusal(late, "--dry-run")["hint"].split("--at '")[1].partition("'")[0]
+    assert site.orders_at(reachable).startswith("1,2")
     assert site.verify().returncode not in {0, UNTRIED}
     assert site.orders_at(early) == "1,2"
 
@@ -377,7 +380,7 @@ def test_what_cannot_work_is_refused_with_the_plan(bare: Site) -> None:
     assert site.refusal(db.now())["code"] == "recovery.off"
     db.run("touch", db.data / "standby.signal")
     site.configure()
-    assert "is a standby" in site.refusal(db.now())["message"]
+    assert site.refusal(db.now())["code"] == "restore.standby"
     db.stop()
     assert "Is the server running" in site.tool.said(*site.argv(early), status=1)
 

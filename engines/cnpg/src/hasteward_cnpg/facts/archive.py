@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
 from datetime import datetime
 
 from hasteward import Json
@@ -11,17 +11,40 @@ from hasteward_cnpg.facts.objects import mapping, name_of, uid_of
 from hasteward_cnpg.resources import BARMAN_PLUGIN, SKIP_ARCHIVING
 from hasteward_sql.postgresql.recovery.history import BaseBackup, parse_lsn
 
+_CLOUD_IDENTITIES = (
+    ("s3Credentials", "inheritFromIAMRole"),
+    ("azureCredentials", "inheritFromAzureAD"),
+    ("azureCredentials", "useDefaultAzureCredentials"),
+    ("googleCredentials", "gkeEnvironment"),
+)
+
 
 @dataclass(frozen=True, slots=True)
 class Archive:
     """`method` is that of its Backups, and the key of `access` in an entry of ``externalClusters``. `server`
-    is the folder in the bucket, and `store` the plugin's ObjectStore.
+    is the folder in the bucket, and `store` the name of the plugin's ObjectStore. `store_body` is that
+    object, if it was read.
     """
 
     method: str
     access: Json
     server: str
     store: str = ""
+    store_body: Json | None = field(default=None, repr=False)
+
+    @property
+    def uses_cloud_identity(self) -> bool:
+        """Whether the bucket is opened by the pod's ServiceAccount instead of keys in a Secret."""
+        configuration = self.access
+        if self.store_body:
+            configuration = self.store_body["spec"]["configuration"]
+        return any(mapping(configuration.get(cloud)).get(flag) for cloud, flag in _CLOUD_IDENTITIES)
+
+    @property
+    def windows(self) -> Mapping[str, Json]:
+        """The times of the first and last base backup that the ObjectStore reports, by server."""
+        status = mapping(mapping(self.store_body).get("status"))
+        return mapping(status.get("serverRecoveryWindow"))
 
     def __str__(self) -> str:
         return f"the archive in ObjectStore {self.store}" if self.store else f"the archive in {self.method}"
@@ -64,6 +87,30 @@ def base_backups(cluster: Json, archive: Archive, objects: Iterable[Json]) -> It
             ended, timeline = datetime.fromisoformat(status["stoppedAt"]), int(status["endWal"][:8], 16)
             start, stop = parse_lsn(status["beginLSN"]), parse_lsn(status["endLSN"])
             yield BaseBackup(status["backupId"], ended, timeline, start, stop)
+
+
+def without_other_servers(backups: Iterable[BaseBackup], archive: Archive) -> list[BaseBackup]:
+    """Leave out the plugin's backups that were made under another ``serverName``.
+
+    Its Backups name no server, but the ObjectStore has the time of each server's last backup. A backup that
+    is merely newer than that time stays, because the plugin skips an update of the status that fails.
+    """
+    last_backups = {
+        server: datetime.fromisoformat(window["lastSuccessfulBackupTime"])
+        for server, window in archive.windows.items()
+        if window.get("lastSuccessfulBackupTime")
+    }
+    own_last = last_backups.pop(archive.server, None)
+    own_backups, is_own = [], True
+    # newest first: the last backup of a server tells where the backups before it went
+    for backup in sorted(backups, key=lambda backup: backup.ended, reverse=True):
+        if own_last and backup.ended <= own_last:
+            is_own = True
+        elif backup.ended in last_backups.values():
+            is_own = False
+        if is_own:
+            own_backups.append(backup)
+    return own_backups
 
 
 def first_point(cluster: Json, archive: Archive, objects: Iterable[Json]) -> str | None:

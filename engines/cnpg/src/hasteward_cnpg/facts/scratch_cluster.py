@@ -30,6 +30,13 @@ NO_WORKERS: Final = {"max_logical_replication_workers": "0", "timescaledb.max_ba
 #: Other parameters stay: replay needs the limits, and by some the operator creates or drops extensions.
 _OMITTED: Final = ("archive_", "pg_failover_slots.", "sync_replication_slots", "log_", "lc_messages", PRELOAD)
 _NO_LOGINS: Final = "host all all all reject"
+_ANNOTATIONS: Final = {
+    SKIP_ARCHIVING: "enabled",
+    "clinic.hasteward.prplanit.com/exclude": "true",
+    # The Barman Cloud plugin 0.15 drops its sidecar once there is a primary. Without this, the operator would
+    # recreate the pod in the middle of our dump.
+    "cnpg.io/reconcilePodSpec": "disabled",
+}
 _RUN, _JOB, _NAME = (f"hasteward.prplanit.com/{key}" for key in ("run", "job", "name"))
 
 
@@ -68,8 +75,7 @@ def scratch_body(source: Json, spec: Json, target: Json, *, name: str, run: str,
             "name": name,
             "namespace": source["metadata"]["namespace"],
             "labels": {"app.kubernetes.io/managed-by": "hasteward", LABEL_RECOVERY_OF: name_of(source)},
-            "annotations": {SKIP_ARCHIVING: "enabled", "clinic.hasteward.prplanit.com/exclude": "true"}
-            | identity,
+            "annotations": _ANNOTATIONS | identity,
         },
         "spec": spec
         | {"bootstrap": {"recovery": recovery | {"recoveryTarget": target}}}
@@ -97,6 +103,17 @@ def scratch_spec(source: Json, pods: Iterable[Json], archive: Archive, options: 
     }
 
 
+def parse_version(text: str) -> tuple[int, ...]:
+    """The numbers of a version such as ``1.31.0-rc1``; empty if it has none."""
+    return tuple(map(int, re.findall(r"\d+", text)))
+
+
+def operator_version(pods: Iterable[Json]) -> tuple[int, ...]:
+    """The newest version of the operator that has created one of `pods`; empty if none tells."""
+    versions = [mapping(pod["metadata"].get("annotations")).get(OPERATOR_VERSION, "") for pod in pods]
+    return max(map(parse_version, versions), default=())
+
+
 def _only(given: object, keys: Collection[str]) -> Json:
     return {key: value for key, value in mapping(given).items() if key in keys}
 
@@ -104,9 +121,7 @@ def _only(given: object, keys: Collection[str]) -> Json:
 def _account(source: Json, pods: Iterable[Json], archive: Archive) -> Json:
     """A cloud's role is granted to the name of a ServiceAccount, which Clusters can share since 1.29."""
     given = _only(source["spec"], ("serviceAccountName", "serviceAccountTemplate"))
-    versions = (mapping(pod["metadata"].get("annotations")).get(OPERATOR_VERSION, "") for pod in pods)
-    shares = any(tuple(map(int, re.findall(r"\d+", version))) >= (1, 29) for version in versions)
-    if shares and (given or mapping(archive.access.get("s3Credentials")).get("inheritFromIAMRole")):
+    if operator_version(pods) >= (1, 29) and (given or archive.uses_cloud_identity):
         return {"serviceAccountName": given.get("serviceAccountName") or name_of(source)}
     return given
 

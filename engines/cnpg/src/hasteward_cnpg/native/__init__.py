@@ -26,6 +26,7 @@ from hasteward import (
 )
 from hasteward_cnpg.collect import cluster_body
 from hasteward_cnpg.diagnose import commands
+from hasteward_cnpg.facts.archive import archive_of
 from hasteward_cnpg.facts.native import (
     BackupState,
     Declared,
@@ -39,7 +40,7 @@ from hasteward_cnpg.facts.native import (
     stuck_backups,
 )
 from hasteward_cnpg.facts.objects import mapping, parse_cluster
-from hasteward_cnpg.resources import BACKUPS, HIBERNATION
+from hasteward_cnpg.resources import BACKUPS, BARMAN_PLUGIN, HIBERNATION
 
 _POLL_SECONDS = 1.0
 #: seconds between progress messages
@@ -78,7 +79,11 @@ def native(context: EngineContext, cluster: ClusterRef) -> NativeOutcome:
         text = f"Backup {name} continues in the background: {_look(cluster, name)}"
         context.reporter.emit(Warned("native.goes_on", text))
         raise
-    member, details = state.member, state.details
+    member, details = state.member, dict(state.details)
+    archive = archive_of(body)
+    if archive and archive.store and method.plugin == BARMAN_PLUGIN:
+        # the plugin's Backups do not say where they are
+        details.setdefault("serverName", archive.server)
     return NativeOutcome(name, method.method.value, member, state.started, state.stopped, details)
 
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
-from dataclasses import dataclass
+from collections.abc import Iterator, Sequence
+from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
 
@@ -27,16 +27,27 @@ from hasteward import (
 from hasteward_cnpg.collect import cluster_body
 from hasteward_cnpg.collect.clusters import member_pods
 from hasteward_cnpg.collect.login import login_of
-from hasteward_cnpg.facts.objects import mapping
-from hasteward_cnpg.facts.scratch_cluster import PRELOAD, scratch_body, scratch_name, scratch_spec
+from hasteward_cnpg.facts.archive import Archive
+from hasteward_cnpg.facts.objects import mapping, parse_cluster
+from hasteward_cnpg.facts.recovery_job import UPGRADE_PLUGIN
+from hasteward_cnpg.facts.scratch_cluster import (
+    PRELOAD,
+    operator_version,
+    parse_version,
+    scratch_body,
+    scratch_name,
+    scratch_spec,
+)
 from hasteward_cnpg.recover.proof import archived_history, last_commit, require_isolation
+from hasteward_cnpg.recover.quota import check_quotas
 from hasteward_cnpg.recover.servers import await_recovery, keep, require_role, scratch_cluster
-from hasteward_cnpg.recover.window import require_archive, usable_backups
-from hasteward_cnpg.resources import CLUSTERS, pod_of
+from hasteward_cnpg.recover.window import require_archive, usable_backups, with_store
+from hasteward_cnpg.resources import BARMAN_PLUGIN, CLUSTERS, DATA_DIRECTORY, pod_of
 from hasteward_cnpg.restore import verified_primary
 from hasteward_cnpg.restore.related_objects import check_related_objects
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.collect.server import connect
+from hasteward_sql.postgresql.recovery.failing_archive import read_reach, require_archiver
 from hasteward_sql.postgresql.recovery.history import BaseBackup, choose_backup, in_utc, parse_lsn
 from hasteward_sql.postgresql.recovery.live import WalState, archive_now, read_wal_state
 from hasteward_sql.postgresql.recovery.plan import with_restore
@@ -63,26 +74,58 @@ def recover(context: EngineContext, cluster: ClusterRef, options: RecoveryOption
         live = read_wal_state(context, primary.login)
         live.require_past(options.target.time)
         require_isolation(context, primary.login)
-    backup = choose_backup(usable_backups(context, cluster, source, live), options.target.time)
-    spec = scratch_spec(source, member_pods(context, cluster).values(), archive, options.scratch)
+    archive = with_store(context, cluster, archive)
+    backups = usable_backups(context, cluster, source, live, archive)
+    backup = choose_backup(backups, options.target.time)
+    members = list(member_pods(context, cluster).values())
+    spec = scratch_spec(source, members, archive, options.scratch)
     recovery = _Recovery(
         context, cluster, options, source, spec, backup, primary.login if primary else None, live
     )
     recovery.require_admitted()
-    base = f"base backup {backup.name}" if backup.name else "the nearest base backup"
-    steps = (
-        *([Step("commit two empty transactions, and wait until their WAL is archived")] if primary else []),
-        Step("create a scratch Cluster of one instance, with a member's volumes", Reversal.REVERSIBLE),
-        Step(f"let the operator recover it from {base} and the WAL of {archive}"),
-    )
-    notes = (
-        [] if primary else ["no primary is proven: only archived WAL counts; unlogged tables will be empty"]
-    )
+    plan = Plan(f"recover {cluster.namespace}/{cluster.name}", ())
+    if primary:
+        plan = with_restore(context, primary, plan, options)
+    notes = check_quotas(context, cluster, spec, members)
+    if not primary:
+        notes.append("no primary is proven: only archived WAL counts; unlogged tables will be empty")
+        if archive_error := parse_cluster(source).archive_error:
+            notes.append(f"archiving has failed ({archive_error}), and the last reachable time is unknown")
+    elif live and live.failing:
+        # checked last, because it may wait for the archiver
+        place, hint = primary.login.place, f"hasteward triage {cluster.flags}"
+        reach = read_reach(context, live, place=place, directory=DATA_DIRECTORY, stops_at="COMMIT|ABORT")
+        if reach.excludes(options.target.time):
+            require_archiver(context, primary.login, reach, earliest=backups[0].earliest, hint=hint)
+            recovery = replace(recovery, live=replace(live, failing=False))
+        else:
+            notes.append(f"archiving fails, and {reach}")
+    notes += plugin_notes(source, members, archive)
     libraries = mapping(source["spec"].get("postgresql")).get(PRELOAD) or ()
     if omitted := [name for name in libraries if name not in spec["postgresql"][PRELOAD]]:
         notes.append(f"the scratch Cluster does not preload {', '.join(omitted)}, so that no job runs")
-    plan = Plan(f"recover {cluster.namespace}/{cluster.name}", steps, notes=tuple(notes))
-    return PlannedRecovery(with_restore(context, primary, plan, options) if primary else plan, recovery.start)
+    plan = replace(plan, steps=recovery.steps(archive), notes=(*notes, *plan.notes))
+    return PlannedRecovery(plan, recovery.start)
+
+
+def plugin_notes(source: Json, members: Sequence[Json], archive: Archive) -> list[str]:
+    """Return reasons to doubt that the plugin can recover. None refuses, because a status can be outdated."""
+    if not archive.store:
+        return []
+    notes = []
+    if archive.store_body and not mapping(archive.windows.get(archive.server)).get(
+        "firstRecoverabilityPoint"
+    ):
+        notes.append(
+            f"ObjectStore {archive.store} reports no base backup of server {archive.server}; if the Backup"
+            " went to another archive, the recovery fails"
+        )
+    plugins = mapping(source.get("status")).get("pluginStatus") or ()
+    versions = {plugin["name"]: plugin.get("version", "") for plugin in plugins}
+    version = parse_version(versions.get(BARMAN_PLUGIN, ""))
+    if version and version < (0, 15) and operator_version(members) >= (1, 31):
+        notes.append(f"the plugin reports version {versions[BARMAN_PLUGIN]}: {UPGRADE_PLUGIN}")
+    return notes
 
 
 def _primary(context: EngineContext, cluster: ClusterRef, options: RecoveryOptions) -> Destination | None:
@@ -112,6 +155,22 @@ class _Recovery:
     backup: BaseBackup
     primary: Login | None
     live: WalState | None
+
+    def steps(self, archive: Archive) -> tuple[Step, ...]:
+        base = f"base backup {self.backup.name}" if self.backup.name else "the nearest base backup"
+        steps = (
+            Step("create a scratch Cluster of one instance, with a member's volumes", Reversal.REVERSIBLE),
+            Step(f"let the operator recover it from {base} and the WAL of {archive}"),
+        )
+        if self.primary and self._needs_archiver:
+            return (Step("commit two empty transactions, and wait until their WAL is archived"), *steps)
+        return steps
+
+    @property
+    def _needs_archiver(self) -> bool:
+        """An archiver that has failed only after the moment does not matter."""
+        time, live = self.options.target.time, self.live
+        return not (time and live and live.failing and time < (live.archived or live.now))
 
     def require_admitted(self) -> None:
         body = self._body(_until(self.options.target.time or self.context.clock.now()))
@@ -145,9 +204,9 @@ class _Recovery:
             yield server
 
     def _archived_moment(self) -> datetime:
-        """The target, with a later commit in the archive. An archiver that failed only later is no matter."""
-        time, live = self.options.target.time, self.live
-        if self.primary and live and not (time and live.failing and time < (live.archived or live.now)):
+        """The target, with a later commit in the archive."""
+        time = self.options.target.time
+        if self.primary and self._needs_archiver:
             marked = archive_now(self.context, self.primary, f"hasteward triage {self.cluster.flags}")
             return time or marked
         assert time  # noqa: S101  seen by _primary

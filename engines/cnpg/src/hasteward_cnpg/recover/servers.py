@@ -33,11 +33,17 @@ from hasteward import (
 )
 from hasteward_cnpg import restore
 from hasteward_cnpg.facts.objects import name_of, parse_cluster, parse_pod
-from hasteward_cnpg.facts.recovery_job import failure_of, logged_commit, state_of
+from hasteward_cnpg.facts.recovery_job import (
+    SIDECAR,
+    RecoveryContainer,
+    failure_of,
+    logged_commit,
+    recovery_container,
+    state_of,
+)
 from hasteward_cnpg.facts.scratch_cluster import as_kept
 from hasteward_cnpg.resources import (
     CLUSTERS,
-    LABEL_JOB_ROLE,
     LABEL_KEPT,
     LABEL_RECOVERY_OF,
     all_pods_selector,
@@ -58,7 +64,7 @@ def require_role(context: EngineContext, namespace: str, *verbs: str) -> None:
 @contextlib.contextmanager
 def scratch_cluster(context: EngineContext, cluster: ClusterRef, body: Json) -> Iterator[ClusterRef]:
     """Create it, after those of dead runs have freed their share of a quota. It ends unless it is kept."""
-    for data in _listed(context, cluster):
+    for data in scratch_clusters(context, cluster):
         if data.kind is KeptKind.LEFTOVER:
             with _or_warn(context, data.name), temporary_lease(context, replace(cluster, name=data.name)):
                 _remove_unless_kept(context, cluster, data.name)
@@ -83,7 +89,9 @@ def _or_warn(context: EngineContext, name: str) -> Iterator[None]:
 
 
 def _remove_unless_kept(context: EngineContext, cluster: ClusterRef, name: str) -> None:
-    if any(data.name == name and data.kind is KeptKind.LEFTOVER for data in _listed(context, cluster)):
+    if any(
+        data.name == name and data.kind is KeptKind.LEFTOVER for data in scratch_clusters(context, cluster)
+    ):
         _remove(context, cluster.namespace, name)
 
 
@@ -104,9 +112,9 @@ def _remove(context: EngineContext, namespace: str, name: str) -> None:
 
 
 def await_recovery(context: EngineContext, scratch: ClusterRef) -> tuple[str, datetime | None]:
-    """The ready instance, and the last commit if it was seen in the log before the operator deleted the Job.
+    """The ready instance, and the last commit if it was seen in the log of the recovery.
 
-    A Job that runs has no time limit: it is silent while it downloads a base backup.
+    A recovery that runs has no time limit: it is silent while it downloads a base backup.
     """
     api, clock, namespace = context.kubernetes, context.clock, scratch.namespace
     commit, reported, active = None, "", clock.monotonic()
@@ -123,13 +131,11 @@ def await_recovery(context: EngineContext, scratch: ClusterRef) -> tuple[str, da
                 raise
             pods, state = [], error.message
         for pod in pods:
-            if LABEL_JOB_ROLE in pod["metadata"]["labels"]:
-                log = _log(context, namespace, pod)
-                if failure := failure_of(pod, log):
-                    raise failure
-                commit = logged_commit(log) or commit
-                active = clock.monotonic() if parse_pod(pod).phase == "Running" else active
-            elif parse_pod(pod).ready:
+            if container := recovery_container(pod):
+                commit = logged_commit(_checked_log(context, pod, container)) or commit
+                if container.is_running:
+                    active = clock.monotonic()
+            if parse_pod(pod).ready:
                 return name_of(pod), commit
         if state != reported:
             context.reporter.emit(PhaseStarted("recover", f"waiting for the scratch Cluster: {state}"))
@@ -143,9 +149,23 @@ def await_recovery(context: EngineContext, scratch: ClusterRef) -> tuple[str, da
         clock.sleep(1)
 
 
-def _log(context: EngineContext, namespace: str, pod: Json) -> str:
-    container = PodRef(namespace, name_of(pod), pod["metadata"]["labels"][LABEL_JOB_ROLE])
-    log = attempt("the log", lambda: context.kubernetes.log(container, lines=200))
+def _checked_log(context: EngineContext, pod: Json, container: RecoveryContainer) -> str:
+    """Return the log of the recovery's latest attempt. Raises the error of a recovery that cannot succeed."""
+    log = _log(context, pod, container.name)
+    evidence, sidecar_log = log, ""
+    if container.failures:
+        sidecar_log = _log(context, pod, SIDECAR)
+        if container.is_running:
+            evidence = f"{log}\n{_log(context, pod, container.name, previous=True)}"
+    if failure := failure_of(pod, evidence, sidecar_log):
+        raise failure
+    return log
+
+
+def _log(context: EngineContext, pod: Json, name: str, *, previous: bool = False) -> str:
+    """Return the end of a container's log; "" if it cannot be read, or the pod has no such container."""
+    container = PodRef(pod["metadata"]["namespace"], name_of(pod), name)
+    log = attempt("the log", lambda: context.kubernetes.log(container, previous=previous, lines=200))
     return log.value if isinstance(log, Known) else ""
 
 
@@ -158,7 +178,8 @@ def keep(context: EngineContext, scratch: ClusterRef, member: str) -> KeptServer
     return KeptServer(scratch.name, f"kubectl exec -n {namespace} {member} -it -c postgres -- psql")
 
 
-def _listed(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
+def scratch_clusters(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
+    """Return the scratch Clusters of `cluster`: those that are kept, in use, or left by a killed run."""
     selector = f"{LABEL_RECOVERY_OF}={cluster.name}"
     try:
         bodies = context.kubernetes.list(CLUSTERS, cluster.namespace, labels=selector)
@@ -169,7 +190,7 @@ def _listed(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]
 
 def list_kept(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
     """Scratch Clusters, also of a source that is down or gone, and what restores have left on the primary."""
-    servers = _listed(context, cluster)
+    servers = scratch_clusters(context, cluster)
     try:
         return (*servers, *restore.list_kept(context, cluster))
     except HastewardError as error:
@@ -181,13 +202,13 @@ def list_kept(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ..
 
 def discard(context: EngineContext, cluster: ClusterRef, chosen: Sequence[KeptData]) -> None:
     """Refuses a scratch Cluster whose run is alive."""
-    servers = [data for data in _listed(context, cluster) if data in chosen]
+    servers = [data for data in scratch_clusters(context, cluster) if data in chosen]
     if servers:
         require_role(context, cluster.namespace, "delete")
     if others := [data for data in chosen if data not in servers]:
         restore.discard(context, cluster, others)
     for data in servers:
         with temporary_lease(context, replace(cluster, name=data.name)):
-            require_listed([data], _listed(context, cluster))
+            require_listed([data], scratch_clusters(context, cluster))
             context.check_lease()
             _remove(context, cluster.namespace, data.name)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-import contextlib
+from dataclasses import replace
 from datetime import datetime
 
 from hasteward import (
@@ -20,7 +20,14 @@ from hasteward import (
 )
 from hasteward_cnpg.collect import cluster_body
 from hasteward_cnpg.collect.login import login_of
-from hasteward_cnpg.facts.archive import Archive, archive_of, base_backups, first_point, since_first
+from hasteward_cnpg.facts.archive import (
+    Archive,
+    archive_of,
+    base_backups,
+    first_point,
+    since_first,
+    without_other_servers,
+)
 from hasteward_cnpg.facts.objects import mapping, parse_cluster
 from hasteward_cnpg.resources import BACKUPS, OBJECT_STORES, pod_of
 from hasteward_sql.postgresql.recovery.history import BaseBackup, in_utc
@@ -38,24 +45,42 @@ def require_archive(cluster: ClusterRef, body: Json) -> Archive:
     )
 
 
-def usable_backups(
-    context: EngineContext, cluster: ClusterRef, body: Json, live: WalState | None
-) -> list[BaseBackup]:
-    """Oldest first, and at least one."""
-    api, archive = context.kubernetes, require_archive(cluster, body)
+def with_store(context: EngineContext, cluster: ClusterRef, archive: Archive) -> Archive:
+    """Return the archive with the plugin's ObjectStore, if there is one and the caller may read it."""
+    if not archive.store:
+        return archive
     try:
-        objects, forbidden = api.list(BACKUPS, cluster.namespace), None
+        store = context.kubernetes.get(OBJECT_STORES, cluster.namespace, archive.store)
+    except ApiForbidden:
+        return archive
+    except ApiNotFound as error:
+        raise Refused(
+            f"ObjectStore {archive.store}, which says where the archive is, does not exist",
+            hint=f"create it again; kubectl get objectstores.barmancloud.cnpg.io -n {cluster.namespace}",
+            code="recovery.archive",
+        ) from error
+    return replace(archive, store_body=store)
+
+
+def usable_backups(
+    context: EngineContext,
+    cluster: ClusterRef,
+    body: Json,
+    live: WalState | None,
+    archive: Archive | None = None,
+) -> list[BaseBackup]:
+    """Return the base backups, oldest first and at least one. `archive` is read unless it is given."""
+    archive = archive or with_store(context, cluster, require_archive(cluster, body))
+    try:
+        objects, forbidden = context.kubernetes.list(BACKUPS, cluster.namespace), None
     except ApiForbidden as error:
         objects, forbidden = [], error
     first = first_point(body, archive, objects)
-    if archive.store:
-        with contextlib.suppress(ApiForbidden, ApiNotFound):
-            status = mapping(api.get(OBJECT_STORES, cluster.namespace, archive.store).get("status"))
-            windows = mapping(status.get("serverRecoveryWindow"))
-            first = mapping(windows.get(archive.server)).get("firstRecoverabilityPoint")
+    if archive.store_body:
+        first = mapping(archive.windows.get(archive.server)).get("firstRecoverabilityPoint")
     if forbidden and not first:
         raise forbidden
-    backups = base_backups(body, archive, objects)
+    backups = without_other_servers(base_backups(body, archive, objects), archive)
     if usable := since_first(live.history.usable(backups) if live else backups, first):
         return usable
     raise Refused(

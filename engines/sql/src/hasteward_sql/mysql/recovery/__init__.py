@@ -32,6 +32,7 @@ from hasteward import (
     Step,
     Untried,
     Warned,
+    require_scratch_space,
     scratch_folder,
     some_of,
 )
@@ -91,6 +92,7 @@ def recover(
             )
         names = [*filter(options.selection.holds, names)]
         plan = preview(context, cluster, server, base, restore, schemas=names)
+    require_scratch_space(context, _room(base, route), beside=_host(server))
     last = f", up to {route.gtid} of {utc(route.time)}" if route.gtid else ""
     steps = (
         Step(

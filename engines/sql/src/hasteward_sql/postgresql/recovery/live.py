@@ -78,12 +78,21 @@ def archive_now(context: EngineContext, login: Login, hint: str) -> datetime:
     """
     printed = run_script(context, login, _MARK, what="switching to a new WAL segment")
     moment, failures, segment = printed.strip().splitlines()[-1].split("|")
+    await_archived(context, login, segment, failures=int(failures), hint=hint)
+    return datetime.fromisoformat(moment)
+
+
+def await_archived(context: EngineContext, login: Login, segment: str, *, failures: int, hint: str) -> None:
+    """Wait until the WAL file `segment` is archived. `failures` is the archiver's count so far.
+
+    Raises Refused once a whole round of attempts has failed, or if the archiver hangs.
+    """
     sql, clock = _ARCHIVER.format(literal(f"pg_wal/archive_status/{segment}.ready")), context.clock
-    failed_before, archived_before, since = int(failures), None, clock.monotonic()
+    failed_before, archived_before, since = failures, None, clock.monotonic()
     while True:
         done, archived, failed, failed_segment = query(context, login, sql)
         if done:
-            return datetime.fromisoformat(moment)
+            return
         if archived_before not in {None, archived}:
             failed_before, since = failed, clock.monotonic()
         archived_before, waited = archived, clock.monotonic() - since
@@ -91,7 +100,7 @@ def archive_now(context: EngineContext, login: Login, hint: str) -> datetime:
             why = f"fails on {failed_segment}" if failed > failed_before else f"hangs for {waited:.0f} s now"
             raise Refused(
                 f"the newest WAL is not in the archive: the archiver in {login} {why}",
-                hint=hint,
+                hint=f"fix the archiver\n{hint}",
                 code="recovery.archiver",
             )
         clock.sleep(min(0.05 + waited / 4, 2))

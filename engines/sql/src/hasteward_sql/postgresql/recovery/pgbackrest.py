@@ -5,7 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from datetime import datetime
 from functools import partial
 
 from hasteward import (
@@ -29,12 +30,15 @@ from hasteward import (
     capture,
     download,
     keep_scratch,
+    like_scratch,
+    require_scratch_space,
     scratch_command,
     scratch_folder,
 )
 from hasteward_sql.formatting import human
 from hasteward_sql.postgresql.collect.client import Login, run_script
 from hasteward_sql.postgresql.collect.server import Server
+from hasteward_sql.postgresql.recovery.failing_archive import read_reach, require_archiver
 from hasteward_sql.postgresql.recovery.history import BaseBackup, choose_backup, format_lsn, in_utc
 from hasteward_sql.postgresql.recovery.live import WalState, archive_now, read_wal_state
 from hasteward_sql.postgresql.recovery.plan import with_restore
@@ -83,6 +87,9 @@ def recover(
     destination_of: Callable[[ClusterRef, Server], Destination],
 ) -> PlannedRecovery:
     """Implements the hook `recover`."""
+    if options.restore:
+        # Refuse a standby or a pooler as a restore does, so that no backup is suggested instead.
+        destination_of(cluster, server)
     live = _read(context, server)
     live.state.require_past(options.target.time)
     backup = choose_backup(live.backups, options.target.time)
@@ -96,11 +103,34 @@ def recover(
         Step("replay the WAL in an isolated server, up to the last commit of that moment"),
     )
     notes = _check_process_1(context, live.host, force=options.force)
-    if live.state.failing:
-        notes.append(f"the archiver fails, so recent moments are out of reach: {live.stanza.hint('check')}")
     plan = Plan(f"recover {cluster}", steps, notes=tuple(notes))
     plan = with_restore(context, destination_of(cluster, server), plan, options)
+    require_scratch_space(context, _room(live, backup), beside=live.host, user=live.stanza.owner)
+    if live.state.failing:
+        note = _check_archiver(context, live, setup, options.target.time)
+        plan = replace(plan, notes=(note, *plan.notes))
     return PlannedRecovery(plan, partial(_start, context, cluster, live, options, backup=backup, setup=setup))
+
+
+def _room(live: ArchivedServer, backup: BaseBackup) -> int:
+    return backup.size + OVERLAP + 2 * BATCH * live.state.history.segment_size + SPARE
+
+
+def _check_archiver(
+    context: EngineContext, live: ArchivedServer, setup: ReplaySetup, moment: datetime | None
+) -> str:
+    """Return the plan's note about an archiver that has failed. Raises Refused if `moment` needs it."""
+    place, hint = (
+        like_scratch(context, live.host, live.stanza.owner, setup.programs),
+        live.stanza.hint("check"),
+    )
+    reach = read_reach(context, live.state, place=place, directory=live.server.directory, stops_at="COMMIT")
+    if live.stanza.repositories > 1:
+        return f"the archiver fails, and {reach}, unless one of the repositories has later WAL: {hint}"
+    if not reach.excludes(moment):
+        return f"the archiver fails, and {reach}: {hint}"
+    require_archiver(context, live.server.login, reach, earliest=live.backups[0].earliest, hint=hint)
+    return "the archiver has failed, and works again"
 
 
 def _check_process_1(context: EngineContext, host: HostRef, *, force: bool) -> list[str]:
@@ -154,7 +184,7 @@ def _start(
     stanza, history, asked = live.stanza, live.state.history, options.target.time
     archive = partial(archive_now, context, live.server.login, stanza.hint("check"))
     moment = asked or archive()
-    room = backup.size + OVERLAP + 2 * BATCH * history.segment_size + SPARE
+    room = _room(live, backup)
     with scratch_folder(context, setup.programs, room, beside=live.host, user=stanza.owner) as location:
         wal = WalReader(context, location, stanza, history, backup)
         context.reporter.emit(PhaseStarted("recover", f"restoring base backup {backup.name}"))

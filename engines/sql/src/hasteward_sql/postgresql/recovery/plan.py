@@ -4,9 +4,10 @@ a refusal. That restore checks everything again.
 
 from __future__ import annotations
 
+from contextlib import suppress
 from dataclasses import replace
 
-from hasteward import EngineContext, Plan, RecoveryOptions, RestoreOptions, Selection
+from hasteward import EngineContext, HastewardError, Plan, RecoveryOptions, RestoreOptions, Selection, some_of
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.collect.lock import require_free
 from hasteward_sql.postgresql.facts.marks import has_our_name
@@ -49,6 +50,8 @@ def with_restore(
         _check_table(context, login, options)
     elif (taken := found.databases.get(options.rename)) and not taken.incomplete:
         raise gates.name_taken(f"{texts.whole} has a database {options.rename} already")
+    absent = [name for name in options.databases if name not in found.databases]
+    notes += [_absent_database_note(name, found, asked) for name in absent]
     job, replaced = with_free_job(context, found).run.job, []
     if options.only_adds:
         databases = [live for live in found.databases.values() if live.name == options.rename]
@@ -60,6 +63,26 @@ def with_restore(
         item = Replacement(live.name, kept_name(job, number, live.name), now)
         replaced.append(gives_up(item, now, keep_old=options.keep_old))
     return replace(plan, gives_up=tuple(replaced), notes=tuple(notes), after=restores_of(found).last)
+
+
+def _absent_database_note(name: str, server: Survey, asked: RecoveryOptions) -> str:
+    """Tell a dropped database from a mistyped name, as far as the last backup before the moment can.
+
+    This never refuses: a database that was created and dropped since that backup is only in the WAL.
+    """
+    evidence = "the live server does not have it"
+    with suppress(HastewardError):  # the recovery needs no backup
+        backup = next(iter(asked.backups()), None)
+        if backup is not None:
+            short_id = backup.snapshot_id[:8]
+            if name in backup.manifest.catalog.get("databases", ()):
+                return f"database {name} is gone from the live server; backup {short_id} has it"
+            evidence = f"neither the live server nor backup {short_id} has it"
+    names = some_of([database.name for database in _selected(server, Selection())])
+    return (
+        f"database {name} is unknown: {evidence}. Unless it was dropped or renamed after that moment, the"
+        f" run fails after the replay. The server has {names}"
+    )
 
 
 def _selected(found: Survey, selection: Selection) -> list[LiveDatabase]:

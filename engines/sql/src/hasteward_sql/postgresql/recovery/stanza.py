@@ -47,6 +47,7 @@ class Stanza:
     backups: tuple[BaseBackup, ...]
     #: why some of several repositories could not be read
     unread: tuple[str, ...] = ()
+    repositories: int = 1
 
     def __str__(self) -> str:
         return f"pgBackRest stanza {self.name}"
@@ -114,7 +115,8 @@ def find_stanza(context: EngineContext, host: HostRef, server: Server, archive_c
     if len(ours) == 1:
         name = ours[0]["name"]
         named = tuple(dict.fromkeys([*command, f"--stanza={name}"]))
-        return Stanza(name, named, place, owner, _backups(ours[0], _generations(ours[0], server)), unread)
+        backups = _backups(ours[0], _generations(ours[0], server))
+        return Stanza(name, named, place, owner, backups, unread, len(ours[0].get("repo", ())))
     if ours or not _PROGRAM.search(archive_command):
         hint = "if a script calls pgBackRest: --via 'env PGBACKREST_CONFIG=FILE PGBACKREST_STANZA=NAME'"
         raise switched_off("archive_command names no stanza of pgBackRest", hint)

@@ -1,0 +1,71 @@
+"""Whether the namespace's quotas have room for what the operator creates for a scratch Cluster."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from hasteward import ClusterRef, EngineContext, HastewardError, Json, KeptKind, Untried, small_quotas
+from hasteward_cnpg.facts.objects import mapping
+from hasteward_cnpg.facts.recovery_job import SIDECAR
+from hasteward_cnpg.facts.scratch_cluster import operator_version
+from hasteward_cnpg.recover.servers import scratch_clusters
+from hasteward_cnpg.resources import CONTAINER
+
+
+def check_quotas(
+    context: EngineContext, cluster: ClusterRef, spec: Json, members: Sequence[Json]
+) -> list[str]:
+    """Return notes for the plan. Raises Untried if the scratch Cluster with this `spec` cannot fit.
+
+    `members` are the pods of the source.
+    """
+    try:
+        quotas = small_quotas(
+            context, cluster.namespace, pod=_pod(spec, members), claims=_claims(spec), counts=_counts(members)
+        )
+    except HastewardError as error:
+        return [f"the namespace's quotas are not checked: {error.message}"]
+    if not quotas:
+        return []
+    problem = ", and ".join(quota.text for quota in quotas)
+    if all(quota.is_temporary for quota in quotas):
+        return [f"{problem}, so the scratch Cluster has to wait until other pods have ended"]
+    hints = [quota.command for quota in quotas]
+    for other in scratch_clusters(context, cluster):
+        if other.kind is KeptKind.LEFTOVER:
+            return [f"{problem}; scratch Cluster {other.name} frees its share once its run is over"]
+        hints.append(f"or remove a server that was kept: hasteward discard {other.name} {cluster.flags}")
+    raise Untried(
+        f"the scratch Cluster does not fit: {problem}", hint="\n".join(hints), code="recovery.not_admitted"
+    )
+
+
+def _pod(spec: Json, members: Sequence[Json]) -> Json:
+    """The instance's containers. A member shows the plugin's sidecar, and the defaults of a LimitRange."""
+    member = mapping(members[0].get("spec")) if members else {}
+    containers = [*member.get("containers", ()), *member.get("initContainers", ())]
+    resources = {container["name"]: container.get("resources") for container in containers}
+    server = spec.get("resources") or resources.get(CONTAINER)
+    return {"containers": [{"resources": server}, {"resources": resources.get(SIDECAR)}]}
+
+
+def _claims(spec: Json) -> list[Json]:
+    volumes = [spec[key] for key in ("storage", "walStorage") if key in spec]
+    volumes += [tablespace["storage"] for tablespace in spec["tablespaces"]]
+    claims = []
+    for volume in volumes:
+        template = mapping(volume.get("pvcTemplate"))
+        requests = mapping(mapping(template.get("resources")).get("requests"))
+        size = volume.get("size") or requests.get("storage", 0)
+        storage_class = volume.get("storageClass") or template.get("storageClassName")
+        claims.append({"storageClassName": storage_class, "resources": {"requests": {"storage": size}}})
+    return claims
+
+
+def _counts(members: Sequence[Json]) -> dict[str, int]:
+    """The Services are -rw, -ro and -r; the Secrets hold the CA and two certificates."""
+    counts = {"services": 3, "secrets": 3}
+    version = operator_version(members)
+    if version and version < (1, 31):
+        counts["jobs.batch"] = 1
+    return counts

@@ -1,0 +1,83 @@
+"""How far an archive reaches while its archiver fails, for the plan of a recovery."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from hasteward import EngineContext, Known, PhaseStarted, Place, Refused, attempt, capture
+from hasteward_sql.postgresql.collect.client import Login, query
+from hasteward_sql.postgresql.recovery.history import in_utc
+from hasteward_sql.postgresql.recovery.live import WalState, await_archived
+
+#: $1 is the data directory, and $2 a pattern for kinds of records. Prints the last such record before the
+#: first segment that waits for the archiver, if the server still has that WAL:
+#: ``rmgr: Transaction ... desc: COMMIT 2026-01-02 03:04:05.678901 UTC``
+_LAST_ARCHIVED = r"""
+export LC_ALL=C TZ=UTC
+cd "$1/pg_wal" || exit
+waiting=$(ls archive_status | sed -n 's/^\([0-9A-F]\{24\}\)\.ready$/\1/p' | sed -n 1p)
+[ -n "$waiting" ] || exit
+for segment in $(ls -r | sed -n "/^$waiting\$/,\$p" | grep -Ex '[0-9A-F]{24}' | sed -n 2,33p); do
+  record=$({ pg_waldump -p . -r Transaction "$segment" || echo 'desc: COMMIT unread'; } |
+    grep -E "desc: ($2)" | tail -n 1 | cut -c 1-300)
+  [ -z "$record" ] || { echo "$record"; exit; }
+done
+"""
+_RECORD_TIME = re.compile(r"(\d{4}-\S+ \S+) UTC")
+_FAILURES = "SELECT json_build_array(coalesce(last_failed_wal, ''), failed_count) FROM pg_stat_archiver"
+
+
+@dataclass(frozen=True, slots=True)
+class ArchiveReach:
+    """No moment after `time` can be recovered; None if that is unknown. If `is_exact`, `time` itself can."""
+
+    time: datetime | None
+    is_exact: bool = False
+
+    def __str__(self) -> str:
+        if self.time is None:
+            return "the last reachable time is unknown"
+        if self.is_exact:
+            return f"the last reachable time is {in_utc(self.time)}"
+        return f"the last reachable time is before the archiver's last success at {in_utc(self.time)}"
+
+    def excludes(self, moment: datetime | None) -> bool:
+        """Whether the archive is known to end before `moment`. None means the present."""
+        return moment is None or (self.time is not None and moment > self.time)
+
+
+def read_reach(
+    context: EngineContext, state: WalState, *, place: Place, directory: str, stops_at: str
+) -> ArchiveReach:
+    """Read the end of the archive from the live server's own WAL, with the pg_waldump in `place`.
+
+    A replay stops at the first record after its moment that matches `stops_at`. So the archive reaches only
+    to just before the last such record, which can be much older than the archiver's last success.
+    """
+    argv = ["sh", "-c", _LAST_ARCHIVED, "sh", directory, stops_at]
+    output = attempt("the WAL", lambda: capture(context, place, argv).stdout.decode(errors="replace"))
+    record = _RECORD_TIME.search(output.value) if isinstance(output, Known) else None
+    if record is None:
+        return ArchiveReach(state.archived)
+    return ArchiveReach(datetime.fromisoformat(f"{record[1]}Z") - timedelta(microseconds=1), is_exact=True)
+
+
+def require_archiver(
+    context: EngineContext, login: Login, reach: ArchiveReach, *, earliest: datetime, hint: str
+) -> None:
+    """Raise Refused unless the archiver's next attempts succeed. `earliest` is where the archive begins.
+
+    The archiver pauses for a minute after it fails, so its statistics still show a fault that was just fixed.
+    """
+    segment, failures = query(context, login, _FAILURES)
+    text = f"archiving fails, and {reach}; waiting for the archiver's next attempt, due within a minute"
+    context.reporter.emit(PhaseStarted("recover", text))
+    try:
+        await_archived(context, login, segment, failures=failures, hint=hint)
+    except Refused as refusal:
+        refusal.message += f"; {reach}"
+        if reach.is_exact and reach.time and reach.time >= earliest:
+            refusal.hint += f"\nor restore what is archived, with --at '{in_utc(reach.time)}'"
+        raise
