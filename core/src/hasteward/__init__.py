@@ -167,6 +167,7 @@ if TYPE_CHECKING:
 
     # Helper pods
     from hasteward.kit.helperpod import helper_pod as helper_pod
+    from hasteward.kit.helperpod import helper_pods as helper_pods
     from hasteward.kit.helperpod import Helper as Helper
     from hasteward.kit.helperpod import Mount as Mount
     from hasteward.kit.helperpod import SecretMount as SecretMount

@@ -20,13 +20,14 @@ from hasteward.kit.helperpod import (
     SecretMount,
     end_helper,
     helper_pod,
+    helper_pods,
     left_helpers,
     manifest,
     start_helper,
 )
 from hasteward.kit.streaming import stream_mark
 from hasteward.ports.context import EngineContext, Run
-from hasteward.ports.kubernetes import PODS, PodRef, Resource
+from hasteward.ports.kubernetes import PODS, ApiForbidden, Json, PodRef, Resource
 from hasteward.streams.wrapper import READ_MARK, download_argv
 from hasteward.testing.clock import VirtualClock
 from hasteward.testing.kubernetes import FakeKubernetes, Result
@@ -325,3 +326,27 @@ def test_the_pod_of_a_dead_run_ends_when_no_stream_of_ours_is_in_it(mark: str) -
     )
 
     assert done.stdout.splitlines() == ["the stream", "the pod"]
+
+
+class Crowded(FakeKubernetes):
+    """Each pod meets the fate that its name says."""
+
+    def create(self, resource: Resource, namespace: str, body: Any) -> Json:
+        name = body["metadata"]["name"]
+        if name == "over-quota":
+            raise ApiForbidden("exceeded quota")
+        no_node = {"conditions": [{"type": "PodScheduled", "reason": "Unschedulable"}]}
+        status = {"no-node": no_node, "fails": {"phase": "Failed"}}.get(name, {"phase": "Running"})
+        return super().create(resource, namespace, body | {"status": status})
+
+
+def test_pods_side_by_side_do_not_wait_for_the_room_that_the_others_take() -> None:
+    api = Crowded()
+    context = replace(world()[1], kubernetes=api)
+    helpers = [replace(HELPER, name=name) for name in ("first", "over-quota", "no-node", "fails", "last")]
+    begun = context.clock.monotonic()
+
+    with helper_pods(context, "db", helpers) as pods:
+        assert [type(pod) for pod in pods] == [PodRef, type(None), type(None), RunFailed, PodRef]
+
+    assert (api.objects, context.clock.monotonic()) == ({}, begun)

@@ -84,6 +84,15 @@ def create_pod(context: EngineContext, namespace: str, body: Json) -> None:
         context.clock.sleep(1)
 
 
+def create_pod_if_room(context: EngineContext, namespace: str, body: Json) -> bool:
+    """Create a pod of ours as it is. Return False if a quota or a policy does not admit it now."""
+    try:
+        context.kubernetes.create(PODS, namespace, body)
+    except (ApiForbidden, InvalidInput):
+        return False
+    return True
+
+
 def can_be_tried(body: object) -> bool:
     """Whether it is the manifest of a pod or a claim."""
     return isinstance(body, dict) and body.get("kind") in _KINDS

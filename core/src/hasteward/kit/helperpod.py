@@ -10,14 +10,14 @@ a sidecar, because it would keep the pod running.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, RunFailed
 from hasteward.domain.events import PhaseStarted, Warned
-from hasteward.kit.admission import Provisions, create_pod
+from hasteward.kit.admission import Provisions, create_pod, create_pod_if_room
 from hasteward.kit.lease import holder_of, is_dead_here
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import PODS, ApiNotFound, Json, PodRef
@@ -260,16 +260,61 @@ def helper_pod(context: EngineContext, namespace: str, helper: Helper) -> Iterat
     """Run a helper pod for the duration of the block. Raises RunFailed with the scheduler's or kubelet's
     message if it cannot start, and Refused if it is not admitted.
     """
+    with helper_pods(context, namespace, [helper]) as (pod,):
+        if isinstance(pod, HastewardError):
+            raise pod
+        assert pod is not None  # noqa: S101  the first pod waits for room
+        yield pod
+
+
+@contextlib.contextmanager
+def helper_pods(
+    context: EngineContext, namespace: str, helpers: Sequence[Helper]
+) -> Iterator[list[PodRef | HastewardError | None]]:
+    """Run helper pods side by side for the duration of the block. The list has each pod, or its error.
+
+    It has None for a pod that finds no room beside the first, in a quota or on a node. Try that pod again
+    after the block.
+    """
+    with contextlib.ExitStack() as cleanup:
+        pods: list[PodRef | HastewardError | None] = []
+        for helper in helpers:
+            cleanup.callback(_remove, context, namespace, helper.name)
+            cleanup.callback(_IN_USE.discard, helper.name)
+            _IN_USE.add(helper.name)
+            pods.append(_create(context, namespace, helper, first=not pods))
+        for index, pod in enumerate(pods):
+            if isinstance(pod, PodRef):
+                pods[index] = _started(context, pod, first=index == 0)
+        yield pods
+
+
+def _create(
+    context: EngineContext, namespace: str, helper: Helper, *, first: bool
+) -> PodRef | HastewardError | None:
     doing = helper.purpose or f"reading the files of {helper.mounts[0].claim} by a helper pod"
     context.reporter.emit(PhaseStarted("triage", doing))
+    body = manifest(namespace, helper, context.run.id)
     try:
-        _IN_USE.add(helper.name)
-        create_pod(context, namespace, manifest(namespace, helper, context.run.id))
-        _wait_until_running(context, namespace, helper.name)
-        yield PodRef(namespace, helper.name, _CONTAINER)
-    finally:
-        _IN_USE.discard(helper.name)
-        _remove(context, namespace, helper.name)
+        if first:
+            create_pod(context, namespace, body)
+        elif not create_pod_if_room(context, namespace, body):
+            return None
+    except HastewardError as error:
+        return error
+    return PodRef(namespace, helper.name, _CONTAINER)
+
+
+def _started(context: EngineContext, pod: PodRef, *, first: bool) -> PodRef | HastewardError | None:
+    try:
+        if not first:
+            status = context.kubernetes.get(PODS, pod.namespace, pod.name).get("status") or {}
+            if _unschedulable(status):
+                return None
+        _wait_until_running(context, pod.namespace, pod.name)
+    except HastewardError as error:
+        return error
+    return pod
 
 
 def start_helper(context: EngineContext, namespace: str, body: Json) -> PodRef:
