@@ -111,7 +111,8 @@ class Assessment:
 
     `ordinal` is the number that ``-i`` takes. `remediation` is the least that would make the member healthy,
     for the given `reason`. `branch` is the data that only this member has, None if it is proven to have none.
-    `blank` is set if it is proven to have no files, so that there is nothing to capture.
+    `blank` is set if it is proven to have no files, so that there is nothing to capture. `behind` names a
+    member that is known to have all its data and more; then its promotion is never suggested.
     """
 
     member: str
@@ -125,6 +126,7 @@ class Assessment:
     reason: str = ""
     branch: Branch | None = None
     blank: bool = False
+    behind: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -168,6 +170,8 @@ class TriageReport:
     lacks, and those are not known to have one.
 
     `failover_off` is set while the database's operator is paused in the way that a repair pauses it.
+    `recovering` says what the database's operator does, if the evidence shows that it ends an outage without
+    help and without loss. A repair only watches as long as it is set.
     """
 
     cluster: ClusterRef
@@ -186,6 +190,7 @@ class TriageReport:
     unrepaired: str = ""
     forced_relief: ForcedRelief | None = None
     failover_off: bool = False
+    recovering: str = ""
 
     def evidence_as(self, kind: type[EvidenceT]) -> EvidenceT:
         """The evidence, if it is of type `kind`; otherwise RunFailed."""

@@ -112,6 +112,7 @@ class EngineContext:
     `own_paths` lists what hasteward needs on this machine (repositories, passwords, configuration, state): a
     restore of files MUST NOT move or replace them. `databases` are those that a backup or a restore names: a
     login may be allowed into no other. `share` is the cluster's part of a server that it shares with others.
+    In `memo`, an engine keeps what the hooks of one operation must agree on, such as the chosen member.
     """
 
     kubernetes: Kubernetes
@@ -128,6 +129,7 @@ class EngineContext:
     own_paths: Callable[[], Sequence[str]] = field(default=tuple, compare=False)
     databases: tuple[str, ...] = ()
     share: ServerShare = field(default_factory=ServerShare)
+    memo: dict[object, object] = field(default_factory=dict, compare=False, repr=False)
 
 
 class DumpSink(Protocol):

@@ -35,7 +35,9 @@ def repair(data: RepairData, paint: Paint) -> Iterable[str]:
         yield f"  saved first: {what}, as snapshot {saved.snapshot[:8]}"
     yield from (f"  {text}" for text in (*data.skipped, *data.waiting))
     last = data.after
-    if not data.treated:
+    if not data.treated and last is not None and data.before is not None and data.before.recovering:
+        yield "The database's operator has recovered the cluster. This run only watched."
+    elif not data.treated:
         # if the cluster is unhealthy and nothing was repaired, the report says what is wrong and what helps
         well = data.before is None or data.before.healthy
         last = last if well else last or data.before

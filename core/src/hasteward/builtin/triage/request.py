@@ -71,6 +71,7 @@ class TriageData(Result):
     `illegible` are stopped members whose files give no position, if that is all that is unknown.
     `unrepaired` says why the engine does not repair this kind of cluster, "" if it does. `recovery` says from
     when to when a point in time can be restored, or why not; then `recoveryHint` says what to do.
+    `recovering` says what the database's operator does, if it is ending an outage and needs no help.
     """
 
     cluster: ClusterData
@@ -89,6 +90,7 @@ class TriageData(Result):
     unrepaired: str = ""
     recovery: str = ""
     recovery_hint: str = ""
+    recovering: str = ""
 
     @property
     def status(self) -> ExitCode:
@@ -157,4 +159,5 @@ def data_of(report: TriageReport) -> TriageData:
         maintenance=report.maintenance,
         illegible=report.illegible,
         unrepaired=report.unrepaired,
+        recovering=report.recovering,
     )

@@ -22,9 +22,10 @@ def candidates(report: TriageReport) -> Iterator[RepairRequest]:
     serving = set(report.primaries) & set(report.donors)
     if not report.illegible and not serving <= {one.member for one in apart}:
         return  # the engine does not say what the primary would lose
-    for one in (*([] if serving else newest[:1]), *apart):
-        if {one.member} != serving:  # a primary is kept by overwriting the others
-            yield RepairRequest(promote=one.ordinal, force=True)
+    for member in (*([] if serving else newest[:1]), *apart):
+        # a primary is kept by overwriting the others
+        if {member.member} != serving and not member.behind:
+            yield RepairRequest(promote=member.ordinal, force=True)
 
 
 def choice(report: TriageReport, request: RepairRequest, target: Target) -> Choice:

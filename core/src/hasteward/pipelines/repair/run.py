@@ -50,6 +50,7 @@ from hasteward.pipelines.repair.stopped import (
     releases,
     with_hanging,
 )
+from hasteward.pipelines.repair.watch import watch_plan, watch_recovery
 from hasteward.pipelines.triage import triage_once, triage_started
 from hasteward.plugins import Engine
 from hasteward.ports.context import Approve, Depth, EngineContext
@@ -114,7 +115,7 @@ def repair(
     if left is None:
         if repository is not None:  # its errors come before a long triage, but never hold up a resumption
             run.escrow.require()
-        return _repair_stopped(run)
+        return _triage_and_repair(run)
     # One Lease for both parts: without it, our operator would take the journal for that of a dead run.
     with run.guarded():
         settled = finish_earlier_run(run, left)
@@ -135,7 +136,7 @@ def _repair_rest(run: RepairRun, settled: EarlierRun) -> RepairResult:
         after = _triage(run) if settled.journal is None else _finish_postponed(run, settled.journal)
         return RepairResult(None, after, treated=settled.treated, dry_run=after is None)
     if settled.journal is None:
-        return _repair_stopped(run, settled=True)
+        return _triage_and_repair(run, settled=True)
     if settled.held is None:
         return _plan_and_run(run, settled.journal, _triage_started(run))
     return _plan_and_run(run, settled.journal, _triage(run), settled.held)
@@ -153,7 +154,7 @@ def _recovered(run: RepairRun, report: TriageReport) -> TriageReport:
     """
     clock = run.context.clock
     deadline = clock.monotonic() + _RECOVERY_SECONDS
-    while all_recovering(report) and clock.monotonic() < deadline:
+    while all_recovering(report) and not report.recovering and clock.monotonic() < deadline:
         first = next(one for one in report.assessments if one.remediation is Remediation.WAIT)
         run.context.reporter.emit(StepDone("triage", f"waiting for {first.member}: {first.reason}"))
         clock.sleep(_PAUSE_SECONDS)
@@ -165,27 +166,54 @@ def _triage_started(run: RepairRun, enough: Callable[[TriageReport], bool] = lam
     return _recovered(run, triage_started(run.engine, run.context, run.cluster, enough))
 
 
-def _repair_stopped(run: RepairRun, *, settled: bool = False) -> RepairResult:
+def _triage_and_repair(run: RepairRun, *, settled: bool = False) -> RepairResult:
+    """Triage the cluster and repair it, unless its operator turns out to need no help."""
+
+    def shows_the_way(report: TriageReport) -> bool:
+        stop = plan_harmless_stop(run.engine, run.context, run.cluster, report, quiet=True)
+        return bool(stop.treatments or report.recovering)
+
+    before = _triage_started(run, shows_the_way) if settled else _triage(run)
+    if not before.recovering or _names_member(run.request):
+        return _stop_and_repair(run, before)
+    if not run.context.approve(watch_plan(before)):
+        unready = [member for member in before.assessments if member.remediation is Remediation.WAIT]
+        waiting = tuple(f"waiting for {member.member}: {member.reason}" for member in unready)
+        return RepairResult(before, None, waiting=waiting, dry_run=True)
+    after = watch_recovery(run, before)
+    return RepairResult(before, after) if after.healthy else _stop_and_repair(run, after)
+
+
+def _names_member(request: RepairRequest) -> bool:
+    return request.instance is not None or request.promote is not None
+
+
+def _stop_plan(run: RepairRun, before: TriageReport) -> RepairPlan:
+    context = run.context
+    if run.request.force:
+        # after an earlier stop, a server that hangs again seems to be starting; --force does not wait for it
+        context = replace(context, tuning=replace(context.tuning, heal_seconds=0))
+    if context.depth is Depth.STOP:
+        return plan_stop(run.engine, context, run.cluster, before)
+    if before.authority is Authority.DIVERGED and _names_member(run.request):
+        return RepairPlan(())  # a person has chosen, and that plan has its own fence
+    return plan_harmless_stop(run.engine, context, run.cluster, before)
+
+
+def _stop_and_repair(run: RepairRun, before: TriageReport) -> RepairResult:
     """First triage the members whose data can be read only while they are stopped. Without ``--deep=stop``,
     they are stopped only if nobody would notice it.
     """
     context = run.context
-    asked = context.depth is Depth.STOP
-
-    def harmless(report: TriageReport) -> bool:
-        quietly = plan_harmless_stop(run.engine, context, run.cluster, report, quiet=True)
-        return bool(quietly.treatments)
-
-    before = _triage_started(run, harmless) if settled else _triage(run)
-    # after an earlier stop, a server that hangs again seems to be starting; --force does not wait for it
-    hasty = replace(context, tuning=replace(context.tuning, heal_seconds=0)) if run.request.force else context
-    plan = (plan_stop if asked else plan_harmless_stop)(run.engine, hasty, run.cluster, before)
+    plan = _stop_plan(run, before)
     if not plan.treatments:
         return _plan_and_run(run, None, before)
     try_needs(context, run.cluster, plan)
     last = "repair the cluster, or undo all of this" if plan.harmless else "undo all of this"
     with run.guarded():
         if not run.context.approve(describe_stop(run.cluster, plan, last)):
+            if before.authority is Authority.DIVERGED and plan.harmless:
+                return _plan_and_run(run, None, before)  # a dry run names the choices too
             return RepairResult(before, None, dry_run=True)
         with members_stopped(run, plan) as held:
             result = _start_stopped(run, held, context.approve, harmless=plan.harmless)

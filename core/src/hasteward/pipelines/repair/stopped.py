@@ -83,11 +83,8 @@ def plan_harmless_stop(
     engine: Engine, context: EngineContext, cluster: ClusterRef, before: TriageReport, *, quiet: bool = False
 ) -> RepairPlan:
     """The engine's plan if it is needed and nobody would notice it; otherwise an empty one."""
-    if (
-        not engine.supports("plan_stop")
-        or before.primaries
-        or before.authority is not Authority.UNDETERMINABLE
-    ):
+    in_doubt = before.authority in {Authority.UNDETERMINABLE, Authority.DIVERGED}
+    if not engine.supports("plan_stop") or before.primaries or not in_doubt:
         return RepairPlan(())
     plan = plan_stop(engine, context, cluster, before, quiet=quiet)
     return plan if plan.harmless else RepairPlan(())

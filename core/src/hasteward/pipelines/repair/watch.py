@@ -1,0 +1,44 @@
+"""Watch the database's operator end an outage, where stepping in would only make it longer."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from hasteward.domain.capability import Capability
+from hasteward.domain.events import PhaseStarted
+from hasteward.domain.plan import Plan, Step
+from hasteward.domain.report import TriageReport
+from hasteward.pipelines.repair.executor import RepairRun
+from hasteward.ports.context import Depth
+
+_PAUSE_SECONDS = 3.0
+_REPORT_SECONDS = 30.0
+
+
+def watch_plan(report: TriageReport) -> Plan:
+    """Return the plan of a repair that begins by watching."""
+    return Plan(
+        f"repair {report.cluster.namespace}/{report.cluster.name}",
+        (Step("watch the operator's recovery"), Step("if it gets stuck, take over with a new plan")),
+        notes=(report.recovering,),
+    )
+
+
+def watch_recovery(run: RepairRun, report: TriageReport) -> TriageReport:
+    """Repeat the triage until the recovery has ended, needs help, or outlasts ``--heal-timeout``.
+
+    Nothing is changed, and no Lease is held.
+    """
+    context, clock = run.context, run.context.clock
+    triage = run.engine.require(Capability.TRIAGE).triage
+    begun = next_report = clock.monotonic()
+    while report.recovering and clock.monotonic() - begun < context.tuning.heal_seconds:
+        if clock.monotonic() >= next_report:
+            context.reporter.emit(PhaseStarted("triage", f"watching: {report.recovering}"))
+            next_report = clock.monotonic() + _REPORT_SECONDS
+        clock.sleep(_PAUSE_SECONDS)
+        # Helper pods would hold the volumes that the operator's pods need.
+        report = triage(context=replace(context, depth=Depth.PLAIN), cluster=run.cluster)
+        if not report.recovering and not report.healthy:
+            report = triage(context=context, cluster=run.cluster)
+    return report
