@@ -14,3 +14,7 @@ rules:
   - apiGroups: [apps]
     resources: [statefulsets]
     verbs: [create, patch, delete]
+  # A recovery Job of the operator that fails on damaged files. Without this, a repair waits up to five minutes longer.
+  - apiGroups: [batch]
+    resources: [jobs]
+    verbs: [delete]

@@ -53,7 +53,7 @@ TESTS = {
 #: The modules of `analyse` that decide whose data is newest. Their tests are in tests/engines/ENGINE/analyse.
 NEWEST = {
     "cnpg": "authority promotion",
-    "galera": "bootstrap components gtids hazard outage release standing verdict",
+    "galera": "bootstrap components gtids hazard last_stop outage release standing verdict",
     "vault": "__init__ survival verdict",
 }
 #: The tenth mutant of every function. It is the same in each run, so no run fails by chance.

@@ -13,6 +13,7 @@ from hasteward_galera.evidence import (
     Evidence,
     FileFacts,
     Grastate,
+    LastStop,
     MemberEvidence,
     PodFacts,
     Position,
@@ -84,6 +85,12 @@ def stopped(
     number: int, seqno: int, nodes: str = "abc", uuid: str = "U", *, safe: bool = False
 ) -> MemberEvidence:
     return member(number, files=files(uuid=uuid, safe=safe), recovered=innodb(seqno, nodes, uuid))
+
+
+def waiting(number: int, seqno: int, nodes: str = "", uuid: str = "U", **facts: Any) -> MemberEvidence:
+    """A restarted server without a socket, whose log says where the server before it stopped."""
+    stop = LastStop(uuid, position(uuid, seqno), view=view(nodes, uuid), **facts)
+    return member(number, pod=pod(ready=False), server=NO_SOCKET, last_stop=stop)
 
 
 def damaged(number: int, seqno: int = -1, nodes: str = "") -> MemberEvidence:

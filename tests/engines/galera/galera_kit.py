@@ -24,6 +24,7 @@ from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward.testing.reporter import Approval, RecordingReporter
 from hasteward.testing.repository import FakeRepository
 from hasteward_galera.facts import shell
+from hasteward_galera.facts.last_stop import WAITING_FILES
 from hasteward_galera.plugin import plugin
 from hasteward_galera.resources import MARIADBS, STATEFUL_SETS, STORAGE_CLASSES, ZERO
 
@@ -49,6 +50,24 @@ def grastate(uuid: str = U, seqno: int = -1, safe: int = 0) -> str:
     return (
         f"# GALERA saved state\nversion: 2.1\nuuid:    {uuid}\nseqno:   {seqno}\nsafe_to_bootstrap: {safe}\n"
     )
+
+
+def start_log(seqno: int, safe: int = 0, uuid: str = U) -> str:
+    """What a starting server logs of its ``grastate.dat``."""
+    return f"[Note] WSREP: Found saved state: {uuid}:{seqno}, safe_to_bootstrap: {safe}\n"
+
+
+def members_page(uuid: str, nodes: Sequence[str], names: Sequence[str], deleted: str = "") -> bytes:
+    """The root page of ``mysql.wsrep_cluster_members``. The row of member `deleted` is marked as such."""
+    page = bytearray(bytes(99) + b"infimum\0" + bytes(5) + b"supremum")
+    records = [99]
+    for process, name in zip(nodes, names, strict=True):
+        page += bytes([0x20 if name == deleted else 0]) + bytes(4)
+        records.append(len(page))
+        page += process.encode() + bytes(13) + uuid.encode() + name.ljust(32).encode()
+    for record, following in zip(records, [*records[1:], 112], strict=True):
+        page[record - 2 : record] = (following - record).to_bytes(2, signed=True)
+    return bytes(page)
 
 
 @dataclass
@@ -178,6 +197,10 @@ class World:
             answer = self.database(pod, argv, stdin) if self.database is not None else None
             return answer if answer is not None else Result()
         text, words = argv[4], list(argv[6:])
+        if text == WAITING_FILES:
+            server = self.servers[pod.name]
+            page = base64.encodebytes(members_page(server.uuid, server.view, server.view_names)).decode()
+            return Result(f"@@ grastate 0\n{server.grastate}\n@@ members 0\n{page}".encode())
         if text == shell.STATUS:
             server = self.servers[pod.name]
             if self.on_ask is not None:

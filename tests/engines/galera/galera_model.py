@@ -9,7 +9,7 @@ the wrong member, rejoining by IST or SST, and aborted transfers. Every transact
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from random import Random
 
 from hypothesis import strategies as st
@@ -19,9 +19,11 @@ from hasteward.domain.repair import RepairRequest
 from hasteward_galera.evidence import (
     ClaimFacts,
     ClusterFacts,
+    Condition,
     Evidence,
     FileFacts,
     Grastate,
+    LastStop,
     MemberEvidence,
     PodFacts,
     Position,
@@ -335,6 +337,20 @@ def shown(world: World, sights: Sequence[Sight]) -> Evidence:
     members = tuple(member(world, one, sight) for one, sight in zip(world.nodes, sights, strict=False))
     found = SetFacts(len(world.nodes), 0, deletes_claims=False)
     return Evidence(cluster, Known(found, "api"), Known(3, "api"), members)
+
+
+def restarted(world: World) -> Evidence:
+    """All were down, and their servers wait for a Primary component: only their logs and views are seen."""
+    members = []
+    for node in world.nodes:
+        history = ZERO if node.zero or node.wiped else uuid(node)
+        stop = LastStop(history, None, safe=node.safe or node.wiped)
+        if node.clean:
+            stop = replace(stop, position=Position(history, node.seqno), view=view_of(node))
+        members.append(replace(member(world, node, Sight(files=False)), last_stop=stop))
+    evidence = shown(world, SEEN)
+    latched = replace(evidence.cluster, conditions={"GaleraReady": Condition("False", "", "")})
+    return replace(evidence, cluster=latched, members=tuple(members))
 
 
 KINDS = [

@@ -104,7 +104,7 @@ def test_the_fence_outlasts_a_resume_and_the_run_says_so() -> None:
     assert b"jug" in captures(world)
 
 
-def test_a_resume_while_positions_are_read_is_named_before_the_next_member_is_read() -> None:
+def test_a_resume_while_positions_are_read_is_named_before_any_file_is_changed() -> None:
     truth, world = galera_busy.make("job fails")
 
     def recover() -> None:
@@ -123,7 +123,7 @@ def test_a_resume_while_positions_are_read_is_named_before_the_next_member_is_re
     with pytest.raises(Overtaken, match=r"somebody has resumed .* stays suspended"):
         world.repair(ENGINE, PROMOTE)
 
-    assert "storage-db-1" not in str(world.reporter.events).partition("heal.overtaken")[0]
+    assert truth.ran == []
 
 
 def test_a_resume_is_named_as_the_cause_of_an_outage_while_a_member_joins() -> None:
@@ -244,6 +244,7 @@ def test_the_stop_does_not_end_while_a_pod_whose_containers_have_ended_is_left()
     client = ClusterClient(world.cluster)
     ended = copy.deepcopy(truth.api.objects["pods", "db", "db-0"])
     ended["metadata"]["name"], ended["status"]["phase"] = "db-3", "Failed"
+    ended["status"]["containerStatuses"] = []
     ended["spec"]["volumes"] = [{"persistentVolumeClaim": {"claimName": "storage-db-3"}}]
     truth.api.objects["pods", "db", "db-3"] = ended
 

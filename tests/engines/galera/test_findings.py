@@ -160,7 +160,7 @@ def test_a_server_that_has_no_socket_yet_takes_no_writes(stage: Stage, ready: bo
     assert report.authority is Authority.UNDETERMINABLE
 
 
-def test_a_recovery_that_has_read_no_position_yet_is_under_way(stage: Stage) -> None:
+def test_a_recovery_that_has_read_no_position_yet_is_not_stuck(stage: Stage) -> None:
     """The operator needs most of a minute to stop all members and recover their positions."""
     stage.world.latch = "False"
     for name in ("db-0", "db-1", "db-2"):
@@ -168,8 +168,7 @@ def test_a_recovery_that_has_read_no_position_yet_is_under_way(stage: Stage) -> 
     stage.world.recovery = {"state": {f"db-{n}": {"uuid": U, "seqno": -1} for n in range(3)}}
 
     assert (
-        found(stage.triage(), "galera-operator-recovery").remedy
-        == "kubectl wait mariadb db -n db --for=condition=Ready --timeout=5m"
+        found(stage.triage(), "galera-operator-recovery").remedy == "hasteward repair -e galera -c db -n db"
     )
 
     stage.world.spec = {"suspend": True}

@@ -9,6 +9,7 @@ from galera_kit import OTHER, ZERO, Stage, U, found, ids
 
 UNSAFE = "galera-operator-unsafe"
 SUSPEND = """kubectl patch mariadb db -n db --type merge -p '{"spec":{"suspend":true}}'"""
+REPAIR = "hasteward repair -e galera -c db -n db"
 SCALE = "kubectl scale statefulset db -n db --replicas=0"
 
 
@@ -55,19 +56,32 @@ def test_the_flag_of_the_member_that_was_shut_down_last_is_right(stage: Stage) -
     report = stage.triage()
 
     assert UNSAFE not in ids(report)
-    assert found(report, "galera-operator-recovery").remedy.startswith("kubectl wait")
+    assert found(report, "galera-operator-recovery").remedy == REPAIR
+    assert report.recovering == "mariadb-operator is starting the cluster from db-2, which stopped last"
 
 
 def test_members_that_have_not_joined_the_wrong_one_yet_can_still_be_saved(stage: Stage) -> None:
     stage.world.stop("db-0")
     stage.world.stop("db-1")
     stage.world.among("db-2")
-    chose_db_2(stage, (U, 90), (U, -1))
+    chose_db_2(stage, (U, 90), (U, 91))
 
     report = stage.triage()
 
     assert report.diagnoses[0].remedy.splitlines() == [SUSPEND, SCALE]
     assert "galera-operator-recovery" not in ids(report)
+
+
+def test_a_serving_member_is_not_stopped_for_a_mere_lack_of_evidence(stage: Stage) -> None:
+    stage.world.stop("db-0")
+    stage.world.among("db-1", "db-2")
+    chose_db_2(stage, (U, 90), (U, -1))
+
+    suspend, gate, delete = stage.triage().diagnoses[0].remedy.splitlines()
+
+    assert suspend == SUSPEND
+    assert "schedulingGates" in gate
+    assert delete == "kubectl delete pod db-0 -n db --grace-period=1 --ignore-not-found"
 
 
 def test_nobody_is_told_to_scale_down_if_that_deletes_volumes(stage: Stage) -> None:
@@ -82,4 +96,6 @@ def test_a_recovery_that_has_not_read_the_flags_yet_is_not_waited_for(stage: Sta
     stage.world.kill(100, 102, 101)
     stage.world.latch = "False"
 
-    assert found(stage.triage(), "galera-operator-recovery").remedy.endswith("--deep")
+    report = stage.triage()
+
+    assert (report.recovering, found(report, "galera-operator-recovery").remedy) == ("", REPAIR)

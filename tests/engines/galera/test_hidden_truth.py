@@ -12,7 +12,7 @@ from random import Random
 
 import pytest
 from galera_kit import CLUSTER
-from galera_model import BLIND, REQUESTS, SEEN, WORLDS, Sight, World, drawn_by, play, shown
+from galera_model import BLIND, REQUESTS, SEEN, WORLDS, Sight, World, drawn_by, play, restarted, shown
 from hypothesis import given, settings
 
 from hasteward.domain.errors import Refused
@@ -163,6 +163,22 @@ def test_every_short_history_of_two_members_is_judged_as_it_was() -> None:
     for chosen in product(events, repeat=3):
         world = play((3, [("write", 0, 2), *chosen]))
         check(world, Seen.of(shown(world, SEEN), RepairRequest()), RepairRequest())
+
+
+@pytest.mark.parametrize(
+    "histories", [1500, pytest.param(100_000, marks=[pytest.mark.long, pytest.mark.timeout(900)])]
+)
+def test_no_recovery_that_is_left_alone_loses_an_acknowledged_transaction(histories: int) -> None:
+    random, left_alone = Random(27), 0  # noqa: S311
+    for _ in range(histories):
+        (size, events), _, _ = drawn_by(random)
+        world = play((size, [*events, ("down", random.randrange(5), 3)]))
+        if analyse(restarted(world)).recovering:
+            left_alone += 1
+            first = next(node for node in world.nodes if node.safe or node.wiped)
+            assert all(world.acknowledged(node) <= world.acknowledged(first) for node in world.nodes), events
+
+    assert left_alone > histories / 10
 
 
 def test_the_model_does_plan_and_start_something() -> None:

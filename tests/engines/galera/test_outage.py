@@ -45,12 +45,9 @@ def test_a_recovery_by_the_operator_that_goes_well_is_left_alone(stage: Stage) -
 
     result = stage.plan()
 
-    assert stage.approval.plans == []
+    assert [plan.steps[0].text for plan in stage.approval.plans] == ["watch the operator's recovery"]
     assert result.waiting[0] == "waiting for db-0: mariadb-operator is recovering the cluster"
-    assert (
-        found(stage.triage(deep=True), "galera-operator-recovery").remedy
-        == "kubectl wait mariadb db -n db --for=condition=Ready --timeout=5m"
-    )
+    assert found(stage.triage(deep=True), "galera-operator-recovery").remedy == REPAIR
 
 
 def test_a_recovery_that_is_past_its_first_step_may_take_longer(stage: Stage) -> None:
@@ -66,13 +63,10 @@ def test_while_the_operator_stops_the_members_nobody_is_told_to_delete_a_claim(s
         server.terminating = True
     latch(stage)
 
-    with pytest.raises(Refused) as caught:
-        stage.plan()
+    reason = stage.triage(deep=True).authority_reason
 
-    said = caught.value.message
-    assert said.startswith("waiting for db-0, db-1, db-2: mariadb-operator is recovering the cluster; until")
-    assert "db-0: its server is being stopped" in said
-    assert "delete claim" not in said
+    assert "db-0: its server is being stopped" in reason
+    assert "delete claim" not in reason
 
 
 def test_servers_that_the_operator_has_started_are_described_in_plain_words(stage: Stage) -> None:
@@ -166,7 +160,7 @@ def test_a_mariadb_that_a_person_suspended_stays_suspended(stage: Stage) -> None
 
     stage.plan()
 
-    assert Kind.RELEASE not in stage.planned.kinds()
+    assert "resume the MariaDB" not in [step.text for step in stage.approval.plans[-1].steps]
     assert "the MariaDB stays suspended, as it was before" in stage.approval.plans[-1].notes
 
 

@@ -62,6 +62,21 @@ class View:
 
 
 @dataclass(frozen=True, slots=True)
+class LastStop:
+    """Where a member's server stopped, as the next server found it. `position` is None after a crash.
+
+    `safe` is `safe_to_bootstrap`, and `view` the last component, if that is known. `joined` is set if a
+    server has been in a Primary component since, so that the data may have changed.
+    """
+
+    uuid: str
+    position: Position | None
+    safe: bool = False
+    view: View | None = None
+    joined: bool = False
+
+
+@dataclass(frozen=True, slots=True)
 class Hint:
     """A position recorded by someone else. Shown, but never used for a decision."""
 
@@ -192,6 +207,16 @@ class ClusterFacts:
         return "GaleraReady" in self.conditions and self.conditions["GaleraReady"].status == "False"
 
     @property
+    def chosen_pod(self) -> str:
+        """The member that the operator's current recovery bootstraps; "" until it has chosen one."""
+        return self.bootstrap_pod if self.latched else ""
+
+    @property
+    def idle(self) -> bool:
+        """Whether the operator has confirmed a suspension, which it does when its pass has ended."""
+        return "Ready" in self.conditions and self.conditions["Ready"].reason == "Suspended"
+
+    @property
     def would_switch(self) -> bool:
         """Whether the operator would make another member the primary now."""
         return self.switches and not self.suspended and not self.latched
@@ -210,6 +235,8 @@ class SetFacts:
     template: PodFacts | None = None
     storage: str = ""
     gated: bool = False
+    #: changes with the template and with the number of replicas
+    generation: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -402,6 +429,15 @@ class MemberEvidence:
     gated: bool = False
     #: its log says that its last server could not use its files
     logs_damage: bool = False
+    #: only read while the cluster is down or being recovered; None if its logs do not tell
+    last_stop: LastStop | None = None
+    #: UID and resourceVersion of the pod that waits at the gate
+    gated_pod: str = ""
+
+    @property
+    def only_waits(self) -> bool:
+        """Whether its server has done nothing since its start but wait for a Primary component."""
+        return self.last_stop is not None and not self.last_stop.joined
 
     @property
     def job(self) -> RecoveryJob | None:
@@ -427,6 +463,8 @@ class Evidence:
     stateful_set: Reading[SetFacts]
     inventory: Reading[int]
     members: tuple[MemberEvidence, ...]
+    #: the member that an earlier triage of this run and this outage has proven to have stopped last
+    proven_last: str = ""
 
     @property
     def gated(self) -> bool:

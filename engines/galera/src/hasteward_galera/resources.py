@@ -8,6 +8,7 @@ from hasteward import ClusterRef, PodRef, Resource
 
 MARIADBS: Final = Resource("k8s.mariadb.com", "v1alpha1", "mariadbs")
 STATEFUL_SETS: Final = Resource("apps", "v1", "statefulsets")
+JOBS: Final = Resource("batch", "v1", "jobs")
 STORAGE_CLASSES: Final = Resource("storage.k8s.io", "v1", "storageclasses")
 
 #: the server's container; the status may list the container ``agent`` first

@@ -12,6 +12,7 @@ from galera_evidence import (
     files,
     innodb,
     member,
+    recovering,
     seen,
     serving,
     stopped,
@@ -20,9 +21,17 @@ from galera_evidence import (
 )
 
 from hasteward import Remediation, Target
-from hasteward_galera.analyse.bootstrap import Choice, NoChoice, choose, confirm_chosen, objection, positions
+from hasteward_galera.analyse.bootstrap import (
+    Choice,
+    NoChoice,
+    choose,
+    confirm_chosen,
+    objection,
+    operator_agrees,
+    positions,
+)
 from hasteward_galera.analyse.verdict import judge
-from hasteward_galera.evidence import MemberEvidence, Position
+from hasteward_galera.evidence import MemberEvidence, OperatorState, Position
 
 TEN = Position("U", 10)
 STAIRS = seen(stopped(0, 8), stopped(1, 9), stopped(2, 10))
@@ -167,3 +176,42 @@ def test_once_a_split_is_stopped_only_the_chosen_member_must_be_read_and_all_oth
         Choice("db-1", None, ("db-0", "db-2", "db-3"), "asked"),
         *[NoChoice(f"its files could not be read: {verdict.reason}")] * 3,
     ]
+
+
+@pytest.mark.parametrize(
+    ("facts", "first"),
+    [
+        ({}, "db-2"),
+        ({"bootstrap_pod": "db-1"}, "db-1"),
+        ({"bootstrap_pod": "db-3"}, "db-2"),
+        ({"reason": "Suspended"}, "db-0"),
+        ({"state": {}}, "db-0"),
+    ],
+)
+def test_among_equals_a_running_recovery_gets_its_way(facts: dict[str, Any], first: str) -> None:
+    members = (stopped(0, 10), stopped(1, 10), stopped(2, 10), stopped(3, 9))
+    evidence = recovering(*members, **{"state": {"db-0": OperatorState("U", -1)}, **facts})
+
+    assert choose(evidence, judge(evidence)) == Choice(
+        first, Position("U", 10), (), f"{first} is the most advanced (U:10)"
+    )
+
+
+@pytest.mark.parametrize(
+    ("facts", "agrees"),
+    [
+        ({}, True),
+        ({"recovered": {"db-0": OperatorState("U", 10)}}, True),
+        ({"recovered": {"db-0": OperatorState("U", 0)}}, False),
+        ({"state": {"db-0": OperatorState("V", 10)}}, False),
+        ({"state": {}}, False),
+        ({"bootstrap_pod": "db-1"}, False),
+        ({"forced_pod": "db-1"}, False),
+    ],
+)
+def test_the_operator_agrees_if_it_starts_the_same_member_at_no_other_position(
+    facts: dict[str, Any], agrees: bool
+) -> None:
+    evidence = recovering(**{"bootstrap_pod": "db-0", "state": {"db-0": OperatorState("U", -1)}, **facts})
+
+    assert operator_agrees(evidence.cluster, "db-0", Position("U", 10)) is agrees

@@ -5,9 +5,16 @@ from __future__ import annotations
 from typing import Any
 
 import pytest
-from galera_evidence import FAILED, NO_SOCKET, NOTHING, member, pod, seen, serving, view
+from galera_evidence import FAILED, NO_SOCKET, NOTHING, member, pod, seen, serving, view, waiting
 
-from hasteward_galera.analyse.components import Component, components, new_and_empty, serves_by_probe, unasked
+from hasteward_galera.analyse.components import (
+    Component,
+    components,
+    new_and_empty,
+    servers_keep_starting,
+    serves_by_probe,
+    unasked,
+)
 from hasteward_galera.evidence import MemberEvidence
 
 
@@ -71,3 +78,19 @@ def test_a_ready_pod_stands_in_for_a_query_only_if_our_role_allows_none(doubt: d
 
     assert serves_by_probe(member(0, **facts))
     assert not serves_by_probe(member(0, **facts | doubt))
+
+
+@pytest.mark.parametrize(
+    ("other", "starting"),
+    [
+        (waiting(1, 9), True),
+        (member(1, pod=pod(terminating=True)), True),
+        (member(1, pod=pod(running=False, reason="ContainerCreating")), True),
+        (member(1, pod=pod(running=False, reason="PodInitializing")), True),
+        (member(1, pod=pod(running=False, reason="CrashLoopBackOff")), False),
+        (member(1, pod=NOTHING), False),
+    ],
+)
+def test_servers_keep_starting_only_in_an_outage(other: MemberEvidence, starting: bool) -> None:
+    assert servers_keep_starting(seen(serving(0, 9, primary=False), other)) is starting
+    assert not servers_keep_starting(seen(serving(0, 9), other))

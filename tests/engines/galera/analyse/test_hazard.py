@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from galera_evidence import FAILED, NOTHING, member, pod, recovering, seen, serving, stopped
+from galera_evidence import FAILED, NOTHING, member, pod, recovering, seen, serving, stopped, waiting
 
 from hasteward import Known
 from hasteward_galera.analyse.hazard import can_halt, hazard_of, unread_flags
@@ -154,3 +154,24 @@ def test_the_gate_ends_the_hazard_once_no_pod_is_left_from_before_it() -> None:
     assert hazard(replace(recovering(*gone), stateful_set=gate)) == ""
     assert hazard(replace(recovering(STALE_FLAG[0], gone[1]), stateful_set=gate)) == LACKS
     assert hazard(recovering(*gone)) == LACKS
+
+
+@pytest.mark.parametrize(
+    ("chosen", "why"), [("db-0", "it would start from db-0, which lacks data"), ("db-1", "")]
+)
+def test_a_choice_without_a_flag_must_be_the_most_advanced_member(chosen: str, why: str) -> None:
+    recovered = {"db-0": OperatorState("U", 9), "db-1": OperatorState("U", 10)}
+
+    assert hazard(recovering(*READ, bootstrap_pod=chosen)) == why
+    assert hazard(recovering(*UNREAD, bootstrap_pod=chosen, recovered=recovered)) == why
+
+
+def test_the_log_of_a_waiting_server_shows_its_flag() -> None:
+    assert hazard(seen(waiting(0, -1), waiting(1, -1))) == ""
+    assert hazard(seen(waiting(0, 10, safe=True), waiting(1, 9))) == ""
+    assert hazard(seen(waiting(0, 9, safe=True), waiting(1, 10))) == MAY_LACK
+
+
+@pytest.mark.parametrize("unknown", [OperatorState(ZERO, 0), OperatorState("V", -1)])
+def test_a_placeholder_is_no_other_history(unknown: OperatorState) -> None:
+    assert hazard(recovering(*UNREAD, recovered=APART | {"db-1": unknown})) == ""

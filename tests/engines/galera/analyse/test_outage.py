@@ -6,14 +6,16 @@ from dataclasses import replace
 from typing import Any
 
 import pytest
-from galera_evidence import NOTHING, damaged, member, pod, recovering, seen, serving, stopped
+from galera_evidence import NOTHING, damaged, member, pod, recovering, seen, serving, stopped, waiting
 
 from hasteward import Known
+from hasteward_galera.analyse import analyse
 from hasteward_galera.analyse.bootstrap import Choice
-from hasteward_galera.analyse.outage import Course, Outage, Recovery, fails_in_jobs, outage_of, threat
+from hasteward_galera.analyse.outage import Course, Outage, Recovery, outage_of, threat
 from hasteward_galera.analyse.verdict import judge
 from hasteward_galera.evidence import (
     ClaimFacts,
+    Condition,
     Evidence,
     MemberEvidence,
     OperatorState,
@@ -130,10 +132,42 @@ def test_a_recovery_that_would_lose_data_is_not_waited_for(other: MemberEvidence
     assert recovery(recovering(DOWN, other, suspended=True)) == Recovery(Course.IDLE)
 
 
-def test_failed_jobs_come_back_until_the_operator_is_suspended() -> None:
-    assert fails_in_jobs(recovering(DOWN, message=JOB_FAILED).cluster)
-    assert not fails_in_jobs(recovering(DOWN, message=JOB_FAILED, suspended=True).cluster)
-    assert not fails_in_jobs(recovering(DOWN, message="error getting state").cluster)
+LEFT_IN_ORDER = (waiting(0, 10, safe=True), waiting(1, 9))
+
+
+def noticed(*members: MemberEvidence, status: str = "False", seconds: float = 60, **facts: Any) -> Evidence:
+    """The operator has set Ready to `status`, but has not begun a recovery."""
+    return seen(*members, conditions={"Ready": Condition(status, "", "", seconds)}, **facts)
+
+
+@pytest.mark.parametrize(
+    ("evidence", "course"),
+    [
+        (noticed(*LEFT_IN_ORDER), Course.UNDER_WAY),
+        (noticed(*LEFT_IN_ORDER, seconds=61), Course.IDLE),
+        (noticed(*LEFT_IN_ORDER, status="True"), Course.IDLE),
+        (noticed(*LEFT_IN_ORDER, recovery_enabled=False), Course.IDLE),
+        (noticed(LEFT_IN_ORDER[0], replace(stopped(1, 9), gated=True)), Course.IDLE),
+        (noticed(LEFT_IN_ORDER[0], waiting(1, 11)), Course.IDLE),
+        (noticed(waiting(0, 10), waiting(1, 9)), Course.IDLE),
+    ],
+)
+def test_a_recovery_is_awaited_only_if_the_operator_is_alive_and_will_be_right(
+    evidence: Evidence, course: Course
+) -> None:
+    assert recovery(evidence) == Recovery(course)
+
+
+def test_a_recovery_without_a_flag_is_left_alone_only_once_it_has_chosen() -> None:
+    killed = (waiting(0, -1), waiting(1, -1))
+
+    assert recovery(recovering(*LEFT_IN_ORDER)) == Recovery(Course.UNDER_WAY)
+    assert recovery(recovering(*killed)) == Recovery(
+        Course.UNPROVEN, "nothing shows yet that it will find the right member"
+    )
+    assert analyse(recovering(*killed, bootstrap_pod="db-1")).recovering == (
+        "mariadb-operator is starting the cluster from db-1, which is the most advanced"
+    )
 
 
 UP = serving(0, 10, "a")

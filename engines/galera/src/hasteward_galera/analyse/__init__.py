@@ -26,6 +26,7 @@ from hasteward_galera.analyse.components import (
 )
 from hasteward_galera.analyse.grace import Work, failed_recovery, work_of
 from hasteward_galera.analyse.hazard import can_halt, hazard_of, unread_flags
+from hasteward_galera.analyse.last_stop import flagged_member
 from hasteward_galera.analyse.members import LAG_SETS, assess, cause_of, find_conflict
 from hasteward_galera.analyse.outage import Course, Outage, Recovery, outage_of, threat
 from hasteward_galera.analyse.questions import OpenQuestion, Uncertainty
@@ -87,6 +88,8 @@ class Analysis:
     assessments: tuple[Assessment, ...]
     outage: Outage | None = None
     hazard: str = ""
+    #: what the operator does, if it recovers the cluster and needs no help
+    recovering: str = ""
 
     @property
     def authority(self) -> Authority:
@@ -109,7 +112,9 @@ def analyse(evidence: Evidence) -> Analysis:
     verdict = judge(evidence)
     conflict, outage = find_conflict(evidence, verdict), outage_of(evidence, verdict)
     assessments = tuple(assess(member, evidence, verdict, conflict, outage) for member in evidence.members)
-    found = Analysis(verdict, assessments, outage, hazard_of(evidence, verdict, down=outage is not None))
+    hazard = hazard_of(evidence, verdict, down=outage is not None)
+    recovering = "" if hazard else _recovering(evidence, outage)
+    found = Analysis(verdict, assessments, outage, hazard, recovering)
     why = threat(evidence) if found.well else ""
     if not why:
         return found
@@ -119,3 +124,16 @@ def analyse(evidence: Evidence) -> Analysis:
         for one in assessments
     )
     return Analysis(verdict, relieved, outage)
+
+
+def _recovering(evidence: Evidence, outage: Outage | None) -> str:
+    work = work_of(evidence)
+    if work is Work.RECOVERING:
+        return work.value
+    if work is Work.CREATING or outage is None or outage.recovery.course is not Course.UNDER_WAY:
+        return ""
+    if flagged := flagged_member(evidence):
+        return f"mariadb-operator is starting the cluster from {flagged.name}, which stopped last"
+    if chosen := evidence.cluster.chosen_pod:
+        return f"mariadb-operator is starting the cluster from {chosen}, which is the most advanced"
+    return "mariadb-operator is recovering the cluster"

@@ -13,7 +13,7 @@ from hasteward_galera.analyse.questions import Uncertainty
 from hasteward_galera.analyse.space import is_full
 from hasteward_galera.analyse.standing import Holding, Kind, Reference, Standing, compare_all
 from hasteward_galera.analyse.verdict import Verdict
-from hasteward_galera.evidence import Evidence, Position
+from hasteward_galera.evidence import ClusterFacts, Evidence, Position
 from hasteward_galera.facts.formatting import listed
 
 #: compared with this, data counts as contained only if a common process has carried it to the chosen member
@@ -102,8 +102,31 @@ def _has_data(held: Reading[Holding]) -> bool:
 def _first(evidence: Evidence, verdict: Verdict) -> str:
     """The most advanced member. Of those with the same data, one whose volume has space left."""
     leader = next(one for one, standing in verdict.standings.items() if standing is Standing.IN)
-    equals = [leader, *verdict.newest]
-    return next((one for one in equals if not is_full(evidence.member(one))), leader)
+    equals = [*_operator_favourites(evidence, verdict), leader, *verdict.newest]
+    return next((name for name in equals if not is_full(evidence.member(name))), leader)
+
+
+def _operator_favourites(evidence: Evidence, verdict: Verdict) -> list[str]:
+    """Return the newest members in the order in which a running recovery of the operator prefers them.
+
+    If we start the member that it has chosen, we need not wait until it gives up.
+    """
+    facts = evidence.cluster
+    if not facts.latched or not facts.state or facts.idle:
+        return []
+    highest_ordinal_first = [member.name for member in reversed(evidence.members)]
+    return [name for name in (facts.chosen_pod, *highest_ordinal_first) if name in verdict.newest]
+
+
+def operator_agrees(facts: ClusterFacts, member: str, position: Position | None) -> bool:
+    """Tell whether the operator's recovery has chosen this member, and will not start it at another position.
+
+    It writes the position that it has noted into ``grastate.dat``, even if the member has served since.
+    """
+    if facts.chosen_pod != member or facts.forced_pod:
+        return False
+    noted = [notes[member] for notes in (facts.state, facts.recovered) if member in notes]
+    return bool(noted) and all(row.seqno < 0 or Position(row.uuid, row.seqno) == position for row in noted)
 
 
 def confirm(evidence: Evidence, verdict: Verdict, target: Target) -> Choice | NoChoice:

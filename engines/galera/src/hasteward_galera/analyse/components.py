@@ -50,6 +50,20 @@ def cannot_accept_writes(member: MemberEvidence) -> bool:
     return has_no_socket(member) and isinstance(member.pod, Known) and not member.pod.value.ready
 
 
+def servers_keep_starting(evidence: Evidence) -> bool:
+    """Tell whether no server is Primary, and the kubelet starts or stops servers that wait for one."""
+    servers = map(server_of, evidence.members)
+    if any(server is not None and server.primary for server in servers):
+        return False
+    return any(cannot_accept_writes(member) or _is_replaced(member) for member in evidence.members)
+
+
+def _is_replaced(member: MemberEvidence) -> bool:
+    if not isinstance(member.pod, Known):
+        return False
+    return member.pod.value.terminating or member.pod.value.reason in {"ContainerCreating", "PodInitializing"}
+
+
 def serves_by_probe(member: MemberEvidence) -> bool:
     """Whether our role allows no query, and its pod is ready: the probe demands Primary and Synced."""
     pod = member.pod

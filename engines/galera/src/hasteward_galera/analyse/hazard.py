@@ -8,8 +8,9 @@ from __future__ import annotations
 
 from hasteward import Absent, Authority, Known, Unread
 from hasteward_galera.analyse.components import server_of, unasked
+from hasteward_galera.analyse.last_stop import Proof, flagged_member, stopped_last
 from hasteward_galera.analyse.verdict import Verdict
-from hasteward_galera.evidence import ClusterFacts, Evidence, OperatorState
+from hasteward_galera.evidence import ClusterFacts, Evidence, MemberEvidence, OperatorState
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.resources import ZERO
 
@@ -48,13 +49,21 @@ def wrong_start(evidence: Evidence, verdict: Verdict) -> str:
         return "" if facts.forced_pod in newest else unchecked
     if verdict.authority is Authority.DIVERGED:
         return _HISTORIES
-    noted, flagged = _noted(facts), _flagged(evidence)
-    if flagged and newest:
-        lacks = f"it would start from {flagged}, which has safe_to_bootstrap but lacks data"
-        return "" if flagged in newest else lacks
-    if flagged and not _leads(flagged, noted, facts.replicas):
-        return f"it would start from {flagged}, which has safe_to_bootstrap but may lack data"
-    return _HISTORIES if not newest and len({row.uuid for row in noted.values()}) > 1 else ""
+    flagged = flagged_member(evidence)
+    if flagged is not None:
+        return _wrong_flag(evidence, flagged, newest)
+    if not newest and len({row.uuid for row in _noted(facts).values()}) > 1:
+        return _HISTORIES
+    if _choice_is_behind(facts, newest):
+        return f"it would start from {facts.chosen_pod}, which lacks data"
+    return ""
+
+
+def _wrong_flag(evidence: Evidence, flagged: MemberEvidence, newest: tuple[str, ...]) -> str:
+    choice = f"it would start from {flagged.name}, which has safe_to_bootstrap"
+    if newest:
+        return "" if flagged.name in newest else f"{choice} but lacks data"
+    return "" if stopped_last(evidence, flagged) is Proof.PROVEN else f"{choice} but may lack data"
 
 
 def unread_flags(evidence: Evidence) -> list[str]:
@@ -63,10 +72,10 @@ def unread_flags(evidence: Evidence) -> list[str]:
     if facts.latched and not reads_states(evidence):
         return []
     return [
-        one.name
-        for one in evidence.members[: facts.replicas]
-        if isinstance(one.files, Unread) and server_of(one) is None
-        if not (facts.latched and one.name in facts.state)
+        member.name
+        for member in evidence.members[: facts.replicas]
+        if isinstance(member.files, Unread) and server_of(member) is None and not member.only_waits
+        if not (facts.latched and member.name in facts.state)
     ]
 
 
@@ -96,8 +105,7 @@ def _is_scaled_up(evidence: Evidence) -> bool:
 def _goes_on(evidence: Evidence) -> bool:
     """Whether a recovery that began before the suspension starts servers."""
     facts = evidence.cluster
-    idle = "Ready" in facts.conditions and facts.conditions["Ready"].reason == "Suspended"
-    return facts.latched and bool(facts.bootstrap_pod) and not idle and _is_scaled_up(evidence)
+    return bool(facts.chosen_pod) and not facts.idle and _is_scaled_up(evidence)
 
 
 def _noted(facts: ClusterFacts) -> dict[str, OperatorState]:
@@ -106,23 +114,10 @@ def _noted(facts: ClusterFacts) -> dict[str, OperatorState]:
     return {name: row for name, row in rows if row.uuid != ZERO and row.seqno >= 0}
 
 
-def _leads(name: str, noted: dict[str, OperatorState], replicas: int) -> bool:
-    """Whether all members were shut down cleanly, and this one last."""
-    first = noted.get(name)
-    if first is None or len(noted) < replicas:
-        return False
-    return all(row.uuid == first.uuid and row.seqno <= first.seqno for row in noted.values())
-
-
-def _flagged(evidence: Evidence) -> str:
-    """The member that the operator takes for its flag, in its file or in what it has noted; "" if none."""
-    facts = evidence.cluster
-    chosen = facts.bootstrap_pod if facts.latched else ""
-    for member in evidence.members:
-        saved = member.files.value.grastate if isinstance(member.files, Known) else None
-        noted = facts.state.get(member.name) if facts.latched else None
-        # the operator itself sets the flag in the file of the member that it has chosen
-        safe = noted.safe if chosen and noted else any(one and one.safe for one in (saved, noted))
-        if safe and chosen in {"", member.name}:
-            return member.name
-    return ""
+def _choice_is_behind(facts: ClusterFacts, newest: tuple[str, ...]) -> bool:
+    """26.10 passes over a member with a zero UUID in grastate.dat, even if its Job has found the most."""
+    if newest:
+        return facts.chosen_pod not in {"", *newest}
+    noted = _noted(facts)
+    chosen = noted.get(facts.chosen_pod)
+    return chosen is not None and any(row.seqno > chosen.seqno for row in noted.values())

@@ -15,6 +15,7 @@ from hasteward import (
     Unread,
 )
 from hasteward_galera.analyse.components import cannot_accept_writes, server_of, serves_by_probe, unasked
+from hasteward_galera.analyse.last_stop import former_history, member_ahead_of
 from hasteward_galera.analyse.outage import Outage
 from hasteward_galera.analyse.remedy import remedy_of
 from hasteward_galera.analyse.space import hangs
@@ -66,12 +67,13 @@ def assess(
     remedy = remedy_of(member, evidence, verdict, state.health, outage)
     cause = cause_of(member) if state.health is not Health.HEALTHY else ""
     condition = (*state.evidence, cause) if cause else state.evidence
-    position = _position_evidence(member, verdict)
+    former = former_history(evidence, member)
+    position = _position_evidence(member, verdict, former)
     # in an outage the position matters most, and the short report shows only the first facts
     facts = (*condition, *position) if outage is None else (*position, *condition)
     missing = state.missing
     if outage is not None and missing and _is_unread_for_outage(member):
-        missing = ("its position",)
+        missing = ("its files",) if position else ("its position",)
     return Assessment(
         member=member.name,
         role=_role(member, verdict),
@@ -82,7 +84,8 @@ def assess(
         ordinal=member.ordinal,
         remediation=remedy.remediation,
         reason=f"{remedy.reason}; {cause}" if remedy.reason and cause else remedy.reason,
-        branch=_branch(member, verdict, standing),
+        branch=_branch(member, verdict, standing, former),
+        behind=member_ahead_of(evidence, member),
         blank=standing is Standing.EMPTY
         and not isinstance(member.files, Known)
         and server_of(member) is None,
@@ -181,7 +184,7 @@ def _server_state(server: ServerFacts, standing: Standing, conflict: str) -> Sta
     return State(Health.HEALTHY, words)
 
 
-def _branch(member: MemberEvidence, verdict: Verdict, standing: Standing) -> Branch | None:
+def _branch(member: MemberEvidence, verdict: Verdict, standing: Standing, former: str) -> Branch | None:
     """What would be lost with its data. Galera has no commit count, so any such data counts.
 
     If the members have diverged, any side may be chosen, also instead of the reference.
@@ -197,6 +200,8 @@ def _branch(member: MemberEvidence, verdict: Verdict, standing: Standing) -> Bra
             return Branch("data without a history", None)
         case Known(found):
             at = str(found.position) if found.position is not None else f"{found.uuid[:8]}, position unknown"
+            if former:
+                return Branch(f"all its data of {former[:8]}, continued as {at}", None)
             last = ""
             if found.view is not None:
                 whom = (
@@ -234,12 +239,16 @@ def _pod_evidence(member: MemberEvidence) -> tuple[str, ...]:
             return ()
 
 
-def _position_evidence(member: MemberEvidence, verdict: Verdict) -> tuple[str, ...]:
+def _position_evidence(member: MemberEvidence, verdict: Verdict, former: str) -> tuple[str, ...]:
     held = verdict.holdings[member.name]
     words: tuple[str, ...] = ()
+    if member.last_stop is not None and member.only_waits and member.last_stop.position is not None:
+        words = (f"stopped at {member.last_stop.position} (from its log)",)
     if isinstance(held, Known):
         found = held.value
-        if found.position is not None:
+        if found.position is not None and former:
+            words = (f"has all its data of {former[:8]}, continued as {found.position}",)
+        elif found.position is not None:
             words = (f"at {found.position} ({found.provenance}, from {held.source})",)
         elif found.kind is not Kind.DATA:
             words = (f"its data: {found.kind} ({held.source})",)

@@ -15,8 +15,9 @@ from hasteward_galera.analyse.bootstrap import Choice, NoChoice, choose
 from hasteward_galera.analyse.components import server_of, serves_by_probe
 from hasteward_galera.analyse.grace import Work, failed_recovery, work_of
 from hasteward_galera.analyse.hazard import reads_states, wrong_start
+from hasteward_galera.analyse.last_stop import flagged_member
 from hasteward_galera.analyse.verdict import Verdict
-from hasteward_galera.evidence import ClusterFacts, Evidence, MemberEvidence
+from hasteward_galera.evidence import Evidence, MemberEvidence
 from hasteward_galera.facts.formatting import listed
 
 #: Twice the time of a normal recovery. To take over a slow one does no harm: a suspension waits for its end.
@@ -25,6 +26,8 @@ _PATIENCE_SECONDS = 6 * 60
 _START_SECONDS = 2 * 60
 #: its first step, reading grastate.dat through each agent, takes seconds
 _STATE_SECONDS = 2 * 60
+#: by default it begins within 40 seconds after the last pod was ready
+_LATCH_SECONDS = 60
 
 
 class Course(StrEnum):
@@ -32,7 +35,9 @@ class Course(StrEnum):
 
     #: nothing to recover, not noticed yet, or suspended
     IDLE = "idle"
+    #: it starts the cluster from the right member, or is about to
     UNDER_WAY = "under way"
+    UNPROVEN = "unproven"
     STUCK = "stuck"
     #: it would start the cluster from a member that lacks data
     UNSAFE = "unsafe"
@@ -71,13 +76,23 @@ def recovery_of(evidence: Evidence, verdict: Verdict) -> Recovery:
     facts = evidence.cluster
     if work_of(evidence) is Work.CREATING:
         return Recovery(Course.UNDER_WAY)
-    if not facts.latched or facts.suspended:
+    if facts.suspended:
         return Recovery(Course.IDLE)
+    if not facts.latched:
+        return Recovery(Course.UNDER_WAY if _begins_soon(evidence, verdict) else Course.IDLE)
+    return _course(evidence, verdict)
+
+
+def _course(evidence: Evidence, verdict: Verdict) -> Recovery:
+    """Judge a recovery that has begun."""
     if why := _stuck(evidence):
         return Recovery(Course.STUCK, why)
     if why := _unsafe(evidence, verdict):
         return Recovery(Course.UNSAFE, why)
-    return Recovery(Course.UNDER_WAY)
+    # Without a flag, the operator chooses only after it has recovered the position of every member.
+    if verdict.newest or evidence.cluster.chosen_pod or flagged_member(evidence) is not None:
+        return Recovery(Course.UNDER_WAY)
+    return Recovery(Course.UNPROVEN, "nothing shows yet that it will find the right member")
 
 
 def threat(evidence: Evidence) -> str:
@@ -93,9 +108,24 @@ def threat(evidence: Evidence) -> str:
     return f"1-bootstrap.cnf is still on {listed(stale)}" if stale else ""
 
 
-def fails_in_jobs(facts: ClusterFacts) -> bool:
-    """Whether the operator runs recovery Jobs again and again, because one of them has failed."""
-    return facts.latched and not facts.suspended and "error performing recovery" in failed_recovery(facts)
+def _begins_soon(evidence: Evidence, verdict: Verdict) -> bool:
+    """Tell whether the operator has noticed the outage, and will recover from the right member."""
+    facts = evidence.cluster
+    ready = facts.conditions.get("Ready")
+    if ready is None or ready.status != "False" or ready.seconds > _LATCH_SECONDS:
+        return False
+    if not facts.recovery_enabled or _pending(evidence):
+        return False
+    return flagged_member(evidence) is not None and not _unsafe(evidence, verdict)
+
+
+def _pending(evidence: Evidence) -> list[str]:
+    """Return the members whose pods get no node."""
+    return [
+        member.name
+        for member in evidence.members
+        if member.gated or (isinstance(member.pod, Known) and not member.pod.value.scheduled)
+    ]
 
 
 def _stuck(evidence: Evidence) -> str:
@@ -104,12 +134,7 @@ def _stuck(evidence: Evidence) -> str:
         return "its recovery is disabled (spec.galera.recovery)"
     if why := _failure(evidence):
         return why
-    pending = [
-        m.name
-        for m in evidence.members
-        if m.gated or (isinstance(m.pod, Known) and not m.pod.value.scheduled)
-    ]
-    if pending:
+    if pending := _pending(evidence):
         return f"it waits for {listed(pending)}, whose pod cannot be scheduled"
     seconds = facts.conditions["GaleraReady"].seconds
     if seconds > _STATE_SECONDS and reads_states(evidence):

@@ -15,6 +15,7 @@ from hasteward_galera.analyse.components import (
     server_of,
     serves_without_history,
 )
+from hasteward_galera.analyse.last_stop import Proof, former_history, outlived
 from hasteward_galera.analyse.questions import OpenQuestion, Uncertainty, ask, own, unread, without_position
 from hasteward_galera.analyse.standing import (
     Holding,
@@ -54,7 +55,7 @@ class Verdict:
 
 def judge(evidence: Evidence) -> Verdict:
     """Compare every member with the running component, or with the most advanced member."""
-    verdict = _compare(evidence)
+    verdict = _explain_new_history(evidence, _compare(evidence))
     if verdict.authority is Authority.PROVABLE:
         return verdict
     illegible = _illegible(evidence, verdict) if verdict.authority is Authority.UNDETERMINABLE else ()
@@ -70,6 +71,15 @@ def judge(evidence: Evidence) -> Verdict:
         first = next(member.name for member in evidence.members if member.name in verdict.newest)
         reason += f"; of the others, {first} is the most advanced, at {at}"
     return replace(verdict, illegible=illegible, reason=reason)
+
+
+def _explain_new_history(evidence: Evidence, verdict: Verdict) -> Verdict:
+    """Without this note, a member at seqno 1 would look nearly empty beside an older one at 57."""
+    first = evidence.member(evidence.cluster.chosen_pod)
+    if first is None or not (former := former_history(evidence, first)):
+        return verdict
+    note = f"{first.name} still has its data of {former[:8]}, but counts from 0 since its bootstrap"
+    return replace(verdict, reason=f"{verdict.reason}; {note}")
 
 
 def _illegible(evidence: Evidence, verdict: Verdict) -> tuple[str, ...]:
@@ -186,6 +196,7 @@ def _running(
     # members that did not answer us, but are in the component's view
     inside |= {m.name: Standing.CONTAINED for m in evidence.members if _counted_in(m, component)}
     inside |= empty
+    inside |= _left_in_former_history(evidence, holdings, component.members)
     standings = compare_all(holdings, reference, inside)
     for member in evidence.members:
         standing = standings[member.name]
@@ -203,6 +214,25 @@ def _running(
         newest=tuple(name for name in component.members if _complete(evidence.member(name), component)),
         words=words,
     )
+
+
+def _left_in_former_history(
+    evidence: Evidence, holdings: Mapping[str, Reading[Holding]], reference: tuple[str, ...]
+) -> dict[str, Standing]:
+    """Return the members that differ from the reference only because a bootstrap has changed its UUID.
+
+    That is no split brain. But the link rests on the operator's status, so they are captured all the same.
+    """
+    first = evidence.member(evidence.cluster.chosen_pod)
+    renumbered = [member.name for member in evidence.members if former_history(evidence, member)]
+    if first is None or reference[0] not in renumbered:
+        return {}
+    return {
+        member.name: Standing.PRESUMED
+        for member in evidence.members
+        if member.name not in renumbered and _at(holdings[member.name]) is not None
+        if outlived(evidence, first, member) is Proof.PROVEN
+    }
 
 
 def _compared(standings: Mapping[str, Standing]) -> str:
@@ -255,7 +285,8 @@ def _none_running(
         return _conclude(questions, standings, holdings, ())
     name, at, view = leader
     reference = Reference(at.uuid, at.seqno, view, running=False, replicas=evidence.cluster.replicas)
-    standings = compare_all(holdings, reference, {name: Standing.IN})
+    known = {name: Standing.IN} | _left_in_former_history(evidence, holdings, (name,))
+    standings = compare_all(holdings, reference, known)
     for member in evidence.members:
         if standings[member.name] is Standing.OWN:
             questions.append(own(member, holdings[member.name], name, at.uuid))
@@ -304,7 +335,7 @@ def _alone(held: Reading[Holding]) -> Standing:
 def _furthest(
     evidence: Evidence, holdings: Mapping[str, Reading[Holding]]
 ) -> tuple[str, Position, View | None] | None:
-    """The most advanced member on the history that most members share.
+    """The most advanced member on the history that the operator has just begun, or that most share.
 
     Seqnos of different histories are not compared. Among equals, the operator's primary wins. Files that no
     server could open come last, whatever ``grastate.dat`` says.
@@ -321,6 +352,7 @@ def _furthest(
         known,
         key=lambda one: (
             not one[0].damaged,
+            bool(former_history(evidence, one[0])),
             shared[one[1].uuid],
             one[1].seqno,
             one[0].name == evidence.cluster.primary,

@@ -42,11 +42,12 @@ from hasteward_galera.analyse.components import (
     server_of,
     unasked,
 )
+from hasteward_galera.analyse.grace import Work, work_of
 from hasteward_galera.analyse.hazard import is_shut
-from hasteward_galera.analyse.outage import fails_in_jobs
 from hasteward_galera.collect.causes import with_logs, with_space
 from hasteward_galera.collect.clusters import SINGLE_SERVER
 from hasteward_galera.collect.deep import deepen
+from hasteward_galera.collect.last_stop import with_last_stops, with_proven_last
 from hasteward_galera.collect.login import password
 from hasteward_galera.evidence import (
     BY_STOP,
@@ -121,7 +122,7 @@ def collect(
     watch: Callable[[], None] = lambda: None,
 ) -> Evidence:
     """Read the MariaDB, its StatefulSet, pods, claims and servers; with --deep also the files of stopped
-    members. `facts` is the MariaDB, if it was read just now. `watch` is called after each member's files.
+    members. `facts` is the MariaDB, if it was read just now. `watch` is called after the files are read.
 
     Raises InvalidInput if the cluster does not exist.
     """
@@ -131,8 +132,10 @@ def collect(
     deadline = context.clock.monotonic() + _RESTLESS_SECONDS
     for tries in itertools.count(1):
         names = [member.name for member in evidence.members if _was_restarting(member)]
-        # the back-off of a crash loop doubles, and between two recoveries the operator stops all members
-        passes = components(evidence) or fails_in_jobs(evidence.cluster) or is_shut(evidence)
+        # The back-off of a crash loop doubles, and behind our gate the operator's recovery Jobs end. While
+        # the operator starts the members of a recovered cluster, there is no time to wait for either.
+        serves = bool(components(evidence)) and work_of(evidence) is not Work.RECOVERING
+        passes = serves or is_shut(evidence)
         started = any(_needs_stop(member) for member in evidence.members)
         if (
             not names
@@ -186,7 +189,10 @@ def _collect(
     evidence = Evidence(facts, stateful_set, inventory.reading, members)
     evidence = _with_servers(context, cluster, evidence, secret)
     evidence = _with_stalls(context, cluster, evidence, secret)
-    return with_space(context, cluster, deepen(context, cluster, evidence, watch))
+    evidence = with_last_stops(context, cluster, evidence)
+    evidence = deepen(context, cluster, evidence, watch)
+    evidence = with_proven_last(context, cluster, evidence)
+    return with_space(context, cluster, evidence)
 
 
 def _may_not_exec(context: EngineContext, cluster: ClusterRef) -> bool:
@@ -254,6 +260,7 @@ def _member(
     pod = _pod(inventory, name)
     stopping = isinstance(pod, Known) and pod.value.running and pod.value.terminating
     unasked = Unread(f"{name}: its server {'is being stopped' if stopping else 'does not run'}")
+    gated_pod = _gated_pod(inventory, name)
     member = MemberEvidence(
         name=name,
         ordinal=int(name.rpartition("-")[2]),
@@ -264,7 +271,8 @@ def _member(
         recovered=Unread("the position in InnoDB was not recovered"),
         volume=Unread("df was not run"),
         hints=hints(facts, name),
-        gated=_waits_at_gate(inventory, name),
+        gated=bool(gated_pod),
+        gated_pod=gated_pod,
     )
     return with_logs(context, cluster, member)
 
@@ -277,9 +285,13 @@ def read_pods(
     return {name: _pod(_Inventory(pods, pods), name) for name in names}
 
 
-def _waits_at_gate(inventory: _Inventory, name: str) -> bool:
+def _gated_pod(inventory: _Inventory, name: str) -> str:
+    """Identify the member's pod if it waits at our scheduling gate; "" otherwise."""
     rows = inventory.pods.value if isinstance(inventory.pods, Known) else {}
-    return name in rows and is_gated(mapping(rows[name].get("spec")))
+    if name not in rows or not is_gated(mapping(rows[name].get("spec"))):
+        return ""
+    metadata = rows[name]["metadata"]
+    return f"{metadata.get('uid')}/{metadata.get('resourceVersion')}"
 
 
 def _pod(inventory: _Inventory, name: str) -> Reading[PodFacts]:
@@ -287,7 +299,7 @@ def _pod(inventory: _Inventory, name: str) -> Reading[PodFacts]:
         case Known(rows):
             if name not in rows:
                 return Absent(f"there is no pod {name}")
-            if _waits_at_gate(inventory, name):
+            if _gated_pod(inventory, name):
                 return Absent(f"a scheduling gate keeps pod {name} from starting")
             return attempt(f"pod {name}", lambda: parse_pod(rows[name]))
         case Absent(why) | Unread(why):

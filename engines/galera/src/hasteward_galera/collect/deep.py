@@ -15,21 +15,24 @@ from hasteward import (
     PODS,
     Absent,
     Answer,
+    Captured,
     ClusterRef,
     Depth,
     EngineContext,
     HastewardError,
     Known,
     PodRef,
+    Question,
     Reading,
     Unread,
     attempt,
-    capture,
-    helper_pod,
+    capture_each,
+    helper_pods,
     split_answers,
 )
-from hasteward_galera.analyse.components import cannot_accept_writes, server_of
+from hasteward_galera.analyse.components import server_of, servers_keep_starting
 from hasteward_galera.analyse.space import hangs
+from hasteward_galera.collect.fenced_readings import FencedReadings
 from hasteward_galera.evidence import (
     BY_HELPER,
     BY_STOP,
@@ -50,29 +53,33 @@ from hasteward_galera.resources import CONTAINER, MOUNT, SCRATCH, claim_of
 def deepen(
     context: EngineContext, cluster: ClusterRef, evidence: Evidence, watch: Callable[[], None]
 ) -> Evidence:
-    """Add the files of stopped members, as far as the depth allows, and call `watch` after each.
+    """Add the files of stopped members, as far as the depth allows, and call `watch` afterwards.
 
     Where servers wait for a Primary component, the kubelet starts them again and again. Then no files are
     read: that takes longer than a server stays down, and the waiting servers could not be read anyway.
     """
-    served = any(server.primary for one in evidence.members if (server := server_of(one)) is not None)
-    restless = not served and any(cannot_accept_writes(one) for one in evidence.members)
-    members: list[MemberEvidence] = []
+    readings = FencedReadings(context, cluster, evidence)
+    members: dict[str, MemberEvidence] = {}
+    wanted = []
     for member in evidence.members:
-        if restless and server_of(member) is None and not isinstance(member.pod, Unread):
-            members.append(_unreadable(member, BY_STOP))
-            continue
-        found = _with_files(context, cluster, evidence.cluster, member)
-        watch()
-        started = isinstance(found.files, Unread) and BY_STOP in found.files.reason
-        restless = restless or (started and not served)
-        members.append(found)
-    return replace(evidence, members=tuple(members))
+        settled = _without_reading(context, evidence, member) or readings.recall(member)
+        members[member.name] = settled or member
+        if settled is None:
+            wanted.append(member)
+    for member in _read_members(context, cluster, evidence.cluster, wanted):
+        readings.keep(member)
+        measured = members[member.name].volume
+        members[member.name] = replace(member, volume=measured) if isinstance(measured, Known) else member
+    watch()
+    return replace(evidence, members=tuple(members.values()))
 
 
-def _with_files(
-    context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, member: MemberEvidence
-) -> MemberEvidence:
+def _without_reading(
+    context: EngineContext, evidence: Evidence, member: MemberEvidence
+) -> MemberEvidence | None:
+    """Return the member's evidence if its files need not or cannot be read; None if they are to be read."""
+    if servers_keep_starting(evidence) and server_of(member) is None and not isinstance(member.pod, Unread):
+        return _unreadable(member, BY_STOP)
     match member.pod, member.claim:
         case Known(pod), _ if pod.alive and not hangs(member):
             return member
@@ -83,11 +90,8 @@ def _with_files(
         case _, Unread(why):
             return _unreadable(member, why)
         case pod, Known(claim):
-            obstacle = _obstacle(context, facts, pod, claim)
-    if obstacle:
-        return _unreadable(member, obstacle)
-    found = _read_files(context, cluster, facts, member)
-    return replace(found, volume=member.volume) if isinstance(member.volume, Known) else found
+            obstacle = _obstacle(context, evidence.cluster, pod, claim)
+    return _unreadable(member, obstacle) if obstacle else None
 
 
 def _unreadable(member: MemberEvidence, why: str) -> MemberEvidence:
@@ -114,20 +118,36 @@ def _obstacle(
     return "" if facts.image else "the MariaDB has no image for a helper pod"
 
 
-def _read_files(
-    context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, member: MemberEvidence
-) -> MemberEvidence:
-    before = _users(context, cluster, member)
-    try:
-        with helper_pod(context, cluster.namespace, reader(cluster, facts, member, context.run.id)) as pod:
-            found = _read(context, facts, member, pod)
-    except (HastewardError, ValueError) as error:
-        unread = Unread(f"the files of {member.name}: {error}")
-        return replace(member, files=unread, recovered=unread, volume=unread)
-    if _users(context, cluster, member) != before:
-        unread = Unread(f"a server of {member.name} was started while its files were read; {BY_STOP}")
-        return replace(member, files=unread, recovered=unread, volume=found.volume)
-    return found
+def _read_members(
+    context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, members: list[MemberEvidence]
+) -> list[MemberEvidence]:
+    """Read the files of these members side by side, or one after the other where there is no room."""
+    users = {member.name: _users(context, cluster, member) for member in members}
+    helpers = [reader(cluster, facts, member, context.run.id) for member in members]
+    results, mounted, postponed = [], [], []
+    with helper_pods(context, cluster.namespace, helpers) as pods:
+        for member, pod in zip(members, pods, strict=True):
+            if isinstance(pod, PodRef):
+                mounted.append((member, pod))
+            elif pod is None:
+                postponed.append(member)
+            else:
+                results.append(_failed(member, pod))
+        read = _read(context, facts, mounted)
+    for member in read:
+        if _users(context, cluster, member) == users[member.name]:
+            results.append(member)
+        else:
+            unread = Unread(f"a server of {member.name} was started while its files were read; {BY_STOP}")
+            results.append(replace(member, files=unread, recovered=unread))
+    if postponed:
+        results += _read_members(context, cluster, facts, postponed)
+    return results
+
+
+def _failed(member: MemberEvidence, error: Exception) -> MemberEvidence:
+    unread = Unread(f"the files of {member.name}: {error}")
+    return replace(member, files=unread, recovered=unread, volume=unread)
 
 
 def _users(context: EngineContext, cluster: ClusterRef, of: MemberEvidence) -> object:
@@ -156,36 +176,65 @@ def _users(context: EngineContext, cluster: ClusterRef, of: MemberEvidence) -> o
     return seen
 
 
-def _read(context: EngineContext, facts: ClusterFacts, member: MemberEvidence, pod: PodRef) -> MemberEvidence:
+def _read(
+    context: EngineContext, facts: ClusterFacts, mounted: list[tuple[MemberEvidence, PodRef]]
+) -> list[MemberEvidence]:
+    """Read the files, and then the positions, in the helper pods of these members."""
     data = data_folder(facts)
+    results, with_data = [], []
+    outputs = capture_each(context, [Question(pod, files_argv(MOUNT, data)) for _, pod in mounted])
+    for (member, pod), output in zip(mounted, outputs, strict=True):
+        try:
+            answers = _answers(pod, output)
+        except (HastewardError, ValueError) as error:
+            results.append(_failed(member, error))
+            continue
+        if answers["presence"].text.strip() == "there":
+            with_data.append((_with_files(member, answers), pod))
+        else:
+            results.append(_with_files(member, answers))
+    positions = _recover_each(context, {member.name: pod for member, pod in with_data}, data, facts.library)
+    return results + [replace(member, recovered=positions[member.name]) for member, _ in with_data]
+
+
+def _with_files(member: MemberEvidence, answers: Mapping[str, Answer]) -> MemberEvidence:
     source = f"the files of {member.name}"
-    answers = _run(context, pod, files_argv(MOUNT, data))
     volume = attempt(f"df of {member.name}", lambda: parse_volume(answers["disk"], answers.get("data")))
     match answers["presence"].text.strip():
         case "empty":
             empty = Absent(f"{source}: the volume is mounted and has no data")
             return replace(member, files=empty, recovered=empty, volume=volume)
         case "there":
-            files = attempt(source, lambda: parse_files(answers))
+            return replace(member, files=attempt(source, lambda: parse_files(answers)), volume=volume)
         case _:
             unread = Unread(f"{source}: it is unknown whether there is a data directory")
             return replace(member, files=unread, recovered=unread, volume=volume)
-    recovered = recover(context, pod, member.name, data, facts.library)
-    return replace(member, files=files, recovered=recovered, volume=volume)
 
 
 def recover(context: EngineContext, pod: PodRef, member: str, data: str, library: str) -> Reading[Recovered]:
     """The position of a stopped member, from a copy of its files in a helper pod."""
+    return _recover_each(context, {member: pod}, data, library)[member]
+
+
+def _recover_each(
+    context: EngineContext, pods: Mapping[str, PodRef], data: str, library: str
+) -> dict[str, Reading[Recovered]]:
     argv = recover_argv(data, SCRATCH, RECOVERY_KIB, library)
-    found = attempt(f"wsrep-recover of {member}", lambda: parse_recovered(_run(context, pod, argv)))
-    if not isinstance(found, Known):
-        return found
-    return found.value if isinstance(found.value, Absent) else Known(found.value, found.source)
+    outputs = capture_each(context, [Question(pod, argv) for pod in pods.values()])
+    return {name: _recovered(name, pods[name], output) for name, output in zip(pods, outputs, strict=True)}
 
 
-def _run(context: EngineContext, pod: PodRef, argv: list[str]) -> Mapping[str, Answer]:
-    answer = capture(context, pod, argv)
-    if answer.exit_status != 0:
-        message = " ".join(answer.stderr.split()) or "no message"
-        raise ValueError(f"reading the files in {pod} exited with {answer.exit_status}: {message}")
-    return split_answers(answer.stdout.decode("utf-8", "replace"))
+def _recovered(member: str, pod: PodRef, output: Captured | HastewardError) -> Reading[Recovered]:
+    parsed = attempt(f"wsrep-recover of {member}", lambda: parse_recovered(_answers(pod, output)))
+    if not isinstance(parsed, Known):
+        return parsed
+    return parsed.value if isinstance(parsed.value, Absent) else Known(parsed.value, parsed.source)
+
+
+def _answers(pod: PodRef, output: Captured | HastewardError) -> Mapping[str, Answer]:
+    if isinstance(output, HastewardError):
+        raise output
+    if output.exit_status != 0:
+        message = " ".join(output.stderr.split()) or "no message"
+        raise ValueError(f"reading the files in {pod} exited with {output.exit_status}: {message}")
+    return split_answers(output.stdout.decode("utf-8", "replace"))

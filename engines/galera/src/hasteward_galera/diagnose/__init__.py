@@ -51,6 +51,7 @@ def report(cluster: ClusterRef, evidence: Evidence) -> TriageReport:
         maintenance="the MariaDB is suspended (spec.suspend)" if evidence.cluster.suspended else "",
         failover_off=evidence.cluster.suspended and evidence.cluster.held,
         illegible=verdict.illegible,
+        recovering=analysis.recovering,
     )
 
 

@@ -9,6 +9,9 @@ from hasteward import Assessment, Authority, ClusterRef, Remediation
 from hasteward_galera.analyse import Analysis
 from hasteward_galera.resources import CONTAINER, GATE
 
+#: The operator's Deployment replaces the pod. The labels are those of its Helm chart.
+RESTART_OPERATOR = "kubectl delete pod -A -l app.kubernetes.io/name=mariadb-operator"
+
 
 def triage_of(cluster: ClusterRef) -> str:
     """The command for a deeper triage."""

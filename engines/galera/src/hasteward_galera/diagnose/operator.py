@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from hasteward import ClusterRef, Diagnosis, Severity
 from hasteward_galera.analyse import Analysis, Course, Work, can_halt, failed_recovery, server_of, work_of
+from hasteward_galera.analyse.components import components, servers_keep_starting
+from hasteward_galera.analyse.last_stop import Proof, flagged_member, members_at_stake, stopped_last
 from hasteward_galera.diagnose.commands import gate_of, patch_of, repair_of, watch
 from hasteward_galera.diagnose.outage import await_recovery, next_command
 from hasteward_galera.evidence import ClusterFacts, Evidence, MemberEvidence
@@ -19,26 +21,46 @@ _WORKS = {
 
 
 def about_hazard(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
-    """A recovery that may lose data. It comes first, because a repair takes longer than the operator."""
+    """A recovery that may lose data. It comes first, because the operator acts within seconds."""
     if not analysis.hazard:
         return []
     facts = evidence.cluster
-    commands = [] if facts.suspended else [patch_of(cluster, '{"spec":{"suspend":true}}')]
-    words = ("it begins half a minute after the last pod was ready, or once the operator runs again",)
+    when = "it begins half a minute after the last pod was ready, or once the operator runs again"
     if facts.latched:
-        words = ("it has begun, and goes on when suspended: only a member that is stopped keeps its data",)
-        if can_halt(evidence):
-            commands.append(f"kubectl scale statefulset {cluster.name} -n {cluster.namespace} --replicas=0")
-            if not facts.bootstrap_pod:  # after its Jobs it scales up again
-                commands.append(gate_of(cluster, wanted=True))
+        when = "it has begun, and goes on when suspended: only a member that is stopped keeps its data"
     summary = f"stop the operator's recovery before anything else, or data may be lost: {analysis.hazard}"
-    return [Diagnosis("galera-operator-unsafe", Severity.CRITICAL, summary, words, "\n".join(commands))]
+    remedy = "\n".join(_fence_commands(cluster, evidence))
+    return [Diagnosis("galera-operator-unsafe", Severity.CRITICAL, summary, (when,), remedy)]
+
+
+def _fence_commands(cluster: ClusterRef, evidence: Evidence) -> list[str]:
+    """Return the commands that keep the operator's recovery from overwriting a member."""
+    facts = evidence.cluster
+    commands = [] if facts.suspended else [patch_of(cluster, '{"spec":{"suspend":true}}')]
+    if not facts.latched:
+        # Beside servers that keep starting, the suspension is the first thing that a repair does.
+        return [repair_of(cluster)] if servers_keep_starting(evidence) and can_halt(evidence) else commands
+    first = flagged_member(evidence)
+    if first is not None and components(evidence) and stopped_last(evidence, first) is Proof.MISSING:
+        # Nothing speaks against the member that serves, so it goes on serving.
+        pods = " ".join(member.name for member in members_at_stake(evidence, first))
+        delete = f"kubectl delete pod {pods} -n {cluster.namespace} --grace-period=1 --ignore-not-found"
+        return [*commands, gate_of(cluster, wanted=True), delete]
+    if can_halt(evidence):
+        commands.append(f"kubectl scale statefulset {cluster.name} -n {cluster.namespace} --replicas=0")
+        if not facts.bootstrap_pod:  # after its Jobs it scales up again
+            commands.append(gate_of(cluster, wanted=True))
+    return commands
 
 
 def about_operator(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
     """A recovery that is pending or stuck, suspension, and settings that were left on."""
     work, found = work_of(evidence), []
-    if not analysis.hazard:
+    if analysis.recovering and analysis.outage is not None:
+        summary = "the operator needs no help; repair watches, and takes over if it gets stuck"
+        words = (analysis.recovering,)
+        found = [Diagnosis("galera-operator-recovery", Severity.WARNING, summary, words, repair_of(cluster))]
+    elif not analysis.hazard:
         found = [_at_work(cluster, evidence, work)] if work else _recovery(cluster, evidence, analysis)
     return [*found, *_settings(cluster, evidence, analysis)]
 
@@ -47,7 +69,8 @@ def _at_work(cluster: ClusterRef, evidence: Evidence, work: Work) -> Diagnosis:
     finding, condition = _WORKS[work]
     row = evidence.cluster.conditions.get(condition)
     words = f"condition {condition} is {'missing' if row is None else f'{row.status} ({row.message})'}"
-    return Diagnosis(finding, Severity.INFO, work.value, (words,), watch(cluster))
+    remedy = await_recovery(cluster, evidence) if work is Work.RECOVERING else watch(cluster)
+    return Diagnosis(finding, Severity.INFO, work.value, (words,), remedy)
 
 
 def _recovery(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
@@ -80,6 +103,9 @@ def _recovery(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> li
     if facts.suspended:
         # It may bootstrap from an outdated member, so the latest data must be identified first.
         summary = "once resumed, the operator recovers the cluster and stops all members for it"
+        remedy = next_command(cluster, evidence, analysis)
+    elif course is not None and course.course is Course.UNPROVEN:
+        summary = f"the operator has begun a recovery, but {course.reason}"
         remedy = next_command(cluster, evidence, analysis)
     else:
         # Suspending it now would not end the recovery, only postpone it.

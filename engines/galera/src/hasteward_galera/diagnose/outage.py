@@ -19,10 +19,9 @@ from hasteward_galera.analyse import (
     Work,
     cannot_accept_writes,
     server_of,
-    unread_flags,
     work_of,
 )
-from hasteward_galera.diagnose.commands import logs_of, patch_of, repair_of, sql_on, triage_of, watch
+from hasteward_galera.diagnose.commands import logs_of, patch_of, repair_of, sql_on, watch
 from hasteward_galera.diagnose.login import refuses_login
 from hasteward_galera.evidence import BY_HELPER, BY_STOP, Evidence, MemberEvidence
 from hasteward_galera.resources import claim_of
@@ -78,9 +77,8 @@ def next_command(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) ->
 
 
 def await_recovery(cluster: ClusterRef, evidence: Evidence) -> str:
-    """Nobody is told to wait for a recovery before it is known which member that would choose."""
-    unknown = unread_flags(evidence) and not evidence.cluster.creating
-    return triage_of(cluster) if unknown else watch(cluster)
+    """Return the command that waits for the operator. A repair also notices if its recovery gets stuck."""
+    return watch(cluster) if evidence.cluster.creating else repair_of(cluster)
 
 
 def _repair(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, start: Choice | NoChoice) -> str:

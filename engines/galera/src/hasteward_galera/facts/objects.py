@@ -158,6 +158,7 @@ def hints(cluster: ClusterFacts, member: str) -> tuple[Hint, ...]:
 def parse_set(body: Mapping[str, Any]) -> SetFacts:
     """The facts of the StatefulSet."""
     spec, status = mapping(body["spec"]), mapping(body.get("status"))
+    metadata = mapping(body.get("metadata"))
     policy = mapping(spec.get("persistentVolumeClaimRetentionPolicy"))
     claims = {name_of(row): row for row in spec.get("volumeClaimTemplates") or ()}
     return SetFacts(
@@ -167,6 +168,7 @@ def parse_set(body: Mapping[str, Any]) -> SetFacts:
         template=parse_pod({"metadata": {}, "spec": pod_spec_of(body)}),
         storage=_requested(claims.get("storage", {})),
         gated=is_gated(pod_spec_of(body)),
+        generation=f"{metadata.get('uid')}/{metadata.get('generation')}",
     )
 
 

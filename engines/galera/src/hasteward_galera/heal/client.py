@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import contextlib
 import json
+import math
 from collections.abc import Callable, Collection
 from dataclasses import dataclass
 
@@ -25,7 +26,8 @@ from hasteward import (
     end_helper,
     is_helper,
 )
-from hasteward_galera.facts.objects import is_gated, mapping, mounts, name_of
+from hasteward_galera.diagnose.commands import RESTART_OPERATOR
+from hasteward_galera.facts.objects import is_gated, mapping, mounts, name_of, recovers
 from hasteward_galera.heal.waiting import POLL_SECONDS, wait_until_nothing
 from hasteward_galera.resources import MARIADBS, STATEFUL_SETS, SUSPENDED_BY
 
@@ -37,6 +39,8 @@ _TRIES = 20
 _KEPT = ("name", "namespace", "labels", "annotations", "ownerReferences")
 #: a switchover takes the operator about a second
 _SWITCH_SECONDS = 60.0
+#: an idle operator confirms a suspension within ten seconds
+_ADVICE_SECONDS = 15.0
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,8 +111,14 @@ class ClusterClient:
             context.reporter.emit(Warned("heal.fence_broken", text))
             self.await_idle(context, lambda: None)
 
-    def await_idle(self, context: EngineContext, meanwhile: Callable[[], None]) -> None:
+    def await_idle(
+        self,
+        context: EngineContext,
+        meanwhile: Callable[[], None],
+        enough: Callable[[], bool] = lambda: False,
+    ) -> None:
         """Wait until the operator confirms the suspension anew, and call `meanwhile` as long as it has not.
+        The wait also ends once `enough` returns True.
 
         Whoever else has suspended the MariaDB may have stopped the operator too. Then only a recovery is
         waited for, and the timeout is no error.
@@ -117,10 +127,19 @@ class ClusterClient:
         if not ours and not self.is_latched(context):
             return
         self._change(context, _forget_suspension, _STATUS)
+        advise_at = context.clock.monotonic() + _ADVICE_SECONDS
 
         def busy() -> str:
-            if why := _busy(self.mariadb(context)):
-                meanwhile()
+            nonlocal advise_at
+            why = _busy(self.mariadb(context))
+            if not why:
+                return ""
+            meanwhile()
+            if enough():
+                return ""
+            if context.clock.monotonic() > advise_at and self.is_latched(context):
+                self._advise_restart(context)
+                advise_at = math.inf
             return why
 
         why = wait_until_nothing(
@@ -132,6 +151,16 @@ class ClusterClient:
                 hint="kubectl get pods -A -l app.kubernetes.io/name=mariadb-operator",
                 code="heal.not_suspended",
             )
+
+    def _advise_restart(self, context: EngineContext) -> None:
+        """Print the command that ends the operator's pass. A restarted operator forgets its recovery Jobs."""
+        namespace, command = self.cluster.namespace, RESTART_OPERATOR
+        members = {recovers(pod) for pod in context.kubernetes.list(PODS, namespace)}
+        jobs = sorted(f"{name}-recovery" for name in members if name.rpartition("-")[0] == self.cluster.name)
+        if jobs:
+            command += f" && kubectl delete job {' '.join(jobs)} -n {namespace} --ignore-not-found"
+        text = f"the operator's recovery may take five minutes to give up; to end this wait, run: {command}"
+        context.reporter.emit(Warned("heal.operator_busy", text))
 
     def resume(self, context: EngineContext, was: object = None) -> None:
         """Resume the MariaDB if we have suspended it. `was` is the former value of `spec.suspend`."""

@@ -11,6 +11,7 @@ from hasteward_galera.facts.objects import mapping, name_of, parse_set
 from hasteward_galera.heal.client import ClusterClient
 from hasteward_galera.heal.gate import Gate
 from hasteward_galera.heal.members import read_now
+from hasteward_galera.heal.operator_pass import PASS, disarm, has_chosen_anew
 from hasteward_galera.heal.switches import Step, Suspend
 from hasteward_galera.heal.waiting import wait_until_nothing
 from hasteward_galera.plan.kinds import Kind
@@ -59,9 +60,8 @@ class Fence:
     def secure(self, context: EngineContext, record: Record) -> None:
         """`check`, and wait for the operator again if the MariaDB was changed since it was idle."""
         self.check(context, record)
-        if self.client.generation(context) not in {
-            one.memo["generation"] for one in begun(record, Kind.IDLE)
-        }:
+        idle_at = {entry.memo["generation"] for entry in begun(record, Kind.IDLE)}
+        if self.client.generation(context) not in idle_at or has_chosen_anew(context, self.client, record):
             self.client.await_idle(context, lambda: self.check(context, record))
         Gate(self.client).await_jobs(context)
 
@@ -146,11 +146,12 @@ class StopAll(Step):
 
 
 class Idle(Step):
-    """Waits until the operator has ended its pass. The memo has the generation for which that is proven."""
+    """Waits until the operator has ended its pass, or the pass is harmless. The memo has the generation of
+    the MariaDB for which that is proven.
+    """
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """The fence is watched meanwhile."""
-        del act
+        """The fence is watched meanwhile. A deleted Job needs no undo: the next pass creates it again."""
 
         def watch() -> None:
             if begun(record, Kind.STOP_ALL):
@@ -158,10 +159,15 @@ class Idle(Step):
             else:
                 self.client.suspend_again(context, record.run)
 
+        def is_harmless() -> bool:
+            if harmless := disarm(context, self.client, act, record):
+                memo[PASS] = harmless.value
+            return harmless is not None
+
         watch()
-        generation = self.client.generation(context)
-        self.client.await_idle(context, watch)
-        return {"generation": generation}
+        memo = {"generation": self.client.generation(context)}
+        self.client.await_idle(context, watch, is_harmless)
+        return memo
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """Nothing is changed."""

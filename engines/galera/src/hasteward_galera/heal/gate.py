@@ -12,7 +12,8 @@ import json
 from collections.abc import Callable
 from dataclasses import dataclass
 
-from hasteward import PODS, ApiNotFound, EngineContext, Json, Refused, RunFailed
+from hasteward import PODS, ApiNotFound, EngineContext, Json, Known, Refused, RunFailed
+from hasteward_galera.analyse import server_of
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.objects import (
     claims_of,
@@ -24,11 +25,14 @@ from hasteward_galera.facts.objects import (
     recovers,
 )
 from hasteward_galera.heal.client import ClusterClient
+from hasteward_galera.heal.members import read_now
 from hasteward_galera.heal.waiting import wait_until_nothing
 from hasteward_galera.resources import FORMER_STRATEGY, GATE, claim_of
 
 #: twice the grace period of a pod that is deleted
 _JOB_SECONDS = 60.0
+#: With 0, the pod would disappear before its server has ended.
+_SHORT_GRACE_SECONDS = 1
 
 
 @dataclass(frozen=True, slots=True)
@@ -54,7 +58,22 @@ class Gate:
     def stop_servers(self, context: EngineContext) -> None:
         """Delete the pods that can run a server, all at once, and wait until they are gone."""
         self.set(context)
-        self._delete(context, self.passed, "not all servers are stopped")
+        self._delete(context, self.passed, "not all servers are stopped", self._waiting_servers(context))
+
+    def _waiting_servers(self, context: EngineContext) -> frozenset[str]:
+        """Return the pods, by UID, whose servers only wait for a Primary component or have not started.
+
+        Such a server ignores SIGTERM for the whole grace period. It has not opened InnoDB, so it loses
+        nothing if it is killed.
+        """
+        if not self.passed(context):
+            return frozenset()
+        return frozenset(
+            member.pod.value.uid
+            for member in read_now(context, self.client.cluster).members
+            if isinstance(member.pod, Known) and server_of(member) is None
+            if member.only_waits or not member.pod.value.running
+        )
 
     def await_jobs(self, context: EngineContext) -> None:
         """The pod of a recovery Job outlives the recovery for a moment. A restarted operator forgets it."""
@@ -92,8 +111,14 @@ class Gate:
         return stem == self.client.cluster.name and ordinal.isdigit()
 
     def _delete(
-        self, context: EngineContext, which: Callable[[EngineContext], list[Json]], what: str
+        self,
+        context: EngineContext,
+        which: Callable[[EngineContext], list[Json]],
+        what: str,
+        hurried: frozenset[str] = frozenset(),
     ) -> None:
+        """Delete pods until `which` lists none. Pods with a UID in `hurried` get no time to shut down."""
+
         def left() -> str:
             found = self.client.stateful_set(context) or {"metadata": {}}
             observed = mapping(found.get("status")).get("observedGeneration", 0)
@@ -101,10 +126,7 @@ class Gate:
                 return "the controller has not seen the new template of the StatefulSet"
             pods = which(context)
             for pod in pods:
-                if "deletionTimestamp" not in pod["metadata"]:
-                    context.check_lease()
-                    with contextlib.suppress(ApiNotFound):
-                        context.kubernetes.delete(PODS, self.client.cluster.namespace, name_of(pod))
+                self._delete_pod(context, pod, hurried=pod["metadata"].get("uid") in hurried)
             return _exist(pods)
 
         seconds = context.tuning.delete_seconds
@@ -114,6 +136,16 @@ class Gate:
                 hint=f"kubectl get pods -n {self.client.cluster.namespace} -o wide",
                 code="heal.not_stopped",
             )
+
+    def _delete_pod(self, context: EngineContext, pod: Json, *, hurried: bool) -> None:
+        metadata = pod["metadata"]
+        shortens = hurried and metadata.get("deletionGracePeriodSeconds", 0) > _SHORT_GRACE_SECONDS
+        if "deletionTimestamp" in metadata and not shortens:
+            return
+        context.check_lease()
+        with contextlib.suppress(ApiNotFound):
+            grace = _SHORT_GRACE_SECONDS if hurried else None
+            context.kubernetes.delete(PODS, self.client.cluster.namespace, name_of(pod), grace=grace)
 
 
 def _exist(pods: list[Json]) -> str:

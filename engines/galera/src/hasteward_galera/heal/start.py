@@ -29,6 +29,7 @@ from hasteward import (
 from hasteward_galera.analyse import Choice, analyse, confirm, confirm_chosen, positions, server_of
 from hasteward_galera.capture import Stopped, save_datadir
 from hasteward_galera.collect import collect
+from hasteward_galera.collect.fenced_readings import forget_readings
 from hasteward_galera.evidence import Evidence, Position
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.helpers import config_folder, data_folder, helper_on, volumes
@@ -42,6 +43,7 @@ from hasteward_galera.heal.gate import Gate
 from hasteward_galera.heal.joining import Rejoin
 from hasteward_galera.heal.latch import KeepDonors
 from hasteward_galera.heal.members import not_joined, read_now
+from hasteward_galera.heal.operator_pass import let_pass_end
 from hasteward_galera.heal.reject import Reject
 from hasteward_galera.heal.switches import Step
 from hasteward_galera.heal.waiting import POLL_SECONDS, wait_until_nothing
@@ -115,6 +117,8 @@ class OfflineStep(Step):
         Refused if another pod than `beside` has the volumes.
         """
         cluster = self.client.cluster
+        if write:
+            forget_readings(context, cluster)
         evidence = read_now(context, cluster)
         found, facts = evidence.member(member), evidence.cluster
         claims = context.kubernetes.list(PERSISTENT_VOLUME_CLAIMS, cluster.namespace)
@@ -140,7 +144,7 @@ class OfflineStep(Step):
 
 
 class Positions(Step):
-    """Reads every position again. The memo has those of the members that can join with their own data.
+    """Checks the final positions. The memo has those of the members that can join with their own data.
 
     Those of the captured members are only for their manifests, under other keys.
     """
@@ -354,6 +358,7 @@ class TidyAll(OfflineStep):
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
         """No server reads the old files, so they can be removed even if the pod starts meanwhile."""
+        let_pass_end(context, self.client, record)
         Settle(self.client).do(context, act, record, memo)
         for member in read_now(context, self.client.cluster).members:
             if not isinstance(member.pod, Known) or member.pod.value.scheduled:

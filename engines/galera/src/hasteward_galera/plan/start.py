@@ -132,11 +132,14 @@ def stop_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, run
     """Stop servers that wait for a Primary component, or are started again and again: until then, their files
     cannot be read.
 
-    Refused while the operator recovers the cluster. Nobody is stopped who might serve.
+    Refused while the operator recovers the cluster correctly. Nobody is stopped who might serve.
     """
     outage = analysis.outage
     unread = [m for m in evidence.members if isinstance(m.files, Unread) and BY_STOP in m.files.reason]
-    if outage is None or not unread or analysis.authority is not Authority.UNDETERMINABLE:
+    must_read = bool(unread) and analysis.authority is Authority.UNDETERMINABLE
+    # A person has to choose between diverged members, and the operator would not wait for that.
+    must_hold = bool(analysis.hazard) and analysis.authority is Authority.DIVERGED
+    if outage is None or not (must_read or must_hold):
         return RepairPlan(())
     if outage.recovery.course is Course.UNDER_WAY:
         raise Refused(
@@ -145,13 +148,10 @@ def stop_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, run
             code="plan.recovering",
         )
     _check_answers(cluster, evidence)
-    first = unread[0]
-    target = Target(
-        first.name,
-        first.ordinal,
-        Remediation.NONE,
-        f"no server is Primary, and {listed([one.name for one in unread])} can be read only while stopped",
-    )
+    first, why = evidence.members[0], "the operator's recovery would overwrite diverged members"
+    if must_read:
+        first, why = unread[0], f"{listed([member.name for member in unread])} can be read only while stopped"
+    target = Target(first.name, first.ordinal, Remediation.NONE, f"no server is Primary, and {why}")
     _check_set(cluster, evidence, target)
     hold = replace(suspend(first.name), id="hold-suspend", args={"release": "resume the MariaDB"})
     args = {"release": "leave all members running"}
@@ -242,8 +242,8 @@ class _StartPlan:
         """Galera chooses the donors. One that is not ready would be a second outage for its clients."""
         name = self.target.member
         waits = [_rejoin(other.name, name) for other in self._others]
-        whole = self._captured or Standing.EMPTY in self.analysis.verdict.standings.values()
-        if not whole or self.evidence.cluster.sst != "mariabackup":  # with rsync, a donor is blocked anyway
+        # Any transfer can turn out to be a full one, if the donor's cache lacks a write-set.
+        if self.evidence.cluster.sst != "mariabackup":  # with rsync, a donor is blocked anyway
             return waits
         text = "keep members in service while they send their data (availableWhenDonor)"
         return [
@@ -257,12 +257,16 @@ class _StartPlan:
         other. So their stop cannot be undone.
         """
         name, tried = self.target.member, _helpers(self.cluster, self.evidence, self.run)
-        text = "read the position of every member again, now that they are stopped"
+        text = "read the position of every member, unless it was read since they are stopped"
         positions = Act("positions", Kind.POSITIONS, name, text, _READ, tried)
         gate = _gate(self.evidence, name)
         idle = Act("idle", Kind.IDLE, name, "wait until the operator is idle", _READ)
         if not self.serving:
-            return [*gate, stop_all(name), idle, positions]
+            held = self.analysis.verdict.holdings[name]
+            start = held.value.position if isinstance(held, Known) else None
+            text = "wait until the operator is idle, or cannot start another member"
+            args = {"position": f"{start.uuid}:{start.seqno}" if start is not None else ""}
+            return [*gate, stop_all(name), replace(idle, text=text, args=args), positions]
         reject = f"let {listed(self.serving)} refuse all statements, and apply what they have received"
         hold = "delete all pods: an outage until the files are captured and the cluster is started"
         server = server_of(self.evidence.member(name))

@@ -1,0 +1,196 @@
+"""Tells whether the member with `safe_to_bootstrap` really stopped last, without stopping a server. Pure.
+
+The flag alone proves nothing: an empty volume has it, and so has a member that ran alone in a split. There
+are two other signs. Its position is the highest; and it was still in the component when each of the others
+left. One sign is needed for every other member, and no sign may speak against it.
+
+This only decides whether mariadb-operator is left alone. A repair that starts the cluster reads all volumes.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from enum import StrEnum
+
+from hasteward import Known
+from hasteward_galera.analyse.components import components, server_of, unasked
+from hasteward_galera.analyse.standing import holding
+from hasteward_galera.evidence import ClusterFacts, Evidence, LastStop, MemberEvidence, Position
+from hasteward_galera.resources import ZERO
+
+
+class Proof(StrEnum):
+    """What the evidence says of the claim that a member stopped last."""
+
+    PROVEN = "proven"
+    MISSING = "missing"
+    REFUTED = "refuted"
+
+
+def flagged_member(evidence: Evidence) -> MemberEvidence | None:
+    """Return the member that the operator has taken, or will take, for its `safe_to_bootstrap`."""
+    facts = evidence.cluster
+    for member in evidence.members:
+        if facts.chosen_pod not in {"", member.name}:
+            continue
+        if _has_flag(member, facts) or member.name == evidence.proven_last:
+            return member
+    return None
+
+
+def stopped_last(evidence: Evidence, candidate: MemberEvidence) -> Proof:
+    """Compare the candidate with every member that would lose its data by joining it."""
+    proofs = {outlived(evidence, candidate, member) for member in members_at_stake(evidence, candidate)}
+    if Proof.REFUTED in proofs:
+        return Proof.REFUTED
+    # The operator replaces pods during its recovery, and their logs go with them.
+    if Proof.MISSING in proofs and candidate.name != evidence.proven_last:
+        return Proof.MISSING
+    return Proof.PROVEN
+
+
+def members_at_stake(evidence: Evidence, first: MemberEvidence) -> list[MemberEvidence]:
+    """Return the members that still have their own data, which they lose when they join `first`."""
+    others = [member for member in evidence.members[: evidence.cluster.replicas] if member is not first]
+    if first.name != evidence.cluster.chosen_pod:
+        return others
+    if not _is_in_component(evidence, first):
+        return others
+    return [member for member in others if not _has_followed(evidence, member)]
+
+
+def outlived(evidence: Evidence, candidate: MemberEvidence, other: MemberEvidence) -> Proof:
+    """Tell whether the candidate has all that the other member had when that stopped."""
+    candidate_stop, other_stop = stop_of(evidence, candidate), stop_of(evidence, other)
+    if candidate_stop is None or other_stop is None:
+        return Proof.MISSING
+    if candidate_stop.uuid != other_stop.uuid or _has_flag(other, evidence.cluster):
+        return Proof.REFUTED
+    if other_stop.position is None:
+        return Proof.MISSING
+    if other_stop.view is not None and not _were_together(candidate.name, candidate_stop, other_stop):
+        return Proof.REFUTED
+    if candidate_stop.position is not None:
+        return Proof.PROVEN if other_stop.position <= candidate_stop.position else Proof.REFUTED
+    # Members that were killed together also name each other, whichever had more data.
+    left_before = other_stop.view is not None and _was_shut_down(other)
+    return Proof.PROVEN if left_before else Proof.MISSING
+
+
+def member_ahead_of(evidence: Evidence, member: MemberEvidence) -> str:
+    """Return a member that is known to have all data of this member and more; "" if none is known."""
+    stop = stop_of(evidence, member)
+    if stop is None or stop.position is None:
+        return ""
+    for other in evidence.members:
+        other_stop = stop_of(evidence, other)
+        if other.damaged or other_stop is None or other_stop.position is None:
+            continue
+        is_further = other_stop.uuid == stop.uuid and other_stop.position > stop.position
+        if is_further and _were_together(other.name, other_stop, stop):
+            return other.name
+    return ""
+
+
+def former_history(evidence: Evidence, member: MemberEvidence) -> str:
+    """Return the UUID that the member had before the operator's current recovery gave it a new one, or "".
+
+    A member that is bootstrapped with seqno -1 keeps its data, but counts from 0 under a new UUID.
+    """
+    facts = evidence.cluster
+    first, noted = evidence.member(facts.chosen_pod), facts.state.get(facts.chosen_pod)
+    if first is None or noted is None or noted.uuid == ZERO or _is_empty(first):
+        return ""
+    new_history = _history(first)
+    if new_history in {"", noted.uuid} or _history(member) != new_history:
+        return ""
+    return noted.uuid
+
+
+def stop_of(evidence: Evidence, member: MemberEvidence) -> LastStop | None:
+    """Return where the member stopped before this recovery, by the best source that knows its position."""
+    facts = evidence.cluster
+    is_chosen = member.name == facts.chosen_pod
+    has_gone_on = is_chosen and (_is_in_component(evidence, member) or former_history(evidence, member))
+    stops = []
+    held = holding(member)
+    if isinstance(held, Known) and not has_gone_on:
+        stops.append(LastStop(held.value.uuid or ZERO, held.value.position, view=held.value.view))
+    # A member that has joined since has more data than its log says. That is no harm in the chosen member.
+    if member.last_stop is not None and (is_chosen or not member.last_stop.joined):
+        stops.append(member.last_stop)
+    stops += _noted_stops(facts, member.name)
+    if has_gone_on and member.name in facts.state:
+        stops = [stop for stop in stops if stop.uuid == facts.state[member.name].uuid]
+    if not stops:
+        return None
+    best = stops[0]
+    positions = [stop.position for stop in stops if stop.position is not None and stop.uuid == best.uuid]
+    return replace(best, position=positions[0]) if positions else best
+
+
+def _noted_stops(facts: ClusterFacts, name: str) -> list[LastStop]:
+    """Return what the current recovery has found. The notes of the last recovery stay until the next."""
+    stops = []
+    for notes in (facts.recovered, facts.state):
+        if facts.latched and name in notes:
+            noted = notes[name]
+            has_position = noted.uuid != ZERO and noted.seqno >= 0
+            stops.append(LastStop(noted.uuid, Position(noted.uuid, noted.seqno) if has_position else None))
+    return stops
+
+
+def _has_flag(member: MemberEvidence, facts: ClusterFacts) -> bool:
+    noted = facts.state.get(member.name) if facts.latched else None
+    # The operator itself sets the flag in the file of the member that it has chosen.
+    if noted is not None and (noted.safe or facts.chosen_pod):
+        return noted.safe
+    if isinstance(member.files, Known):
+        return member.files.value.grastate is not None and member.files.value.grastate.safe
+    return member.last_stop is not None and member.only_waits and member.last_stop.safe
+
+
+def _were_together(name: str, stop: LastStop, other_stop: LastStop) -> bool:
+    """Tell whether member `name`, which stopped at `stop`, was in the last component of another member."""
+    if other_stop.view is None:
+        return False
+    if stop.view is not None:
+        return stop.view.meets(other_stop.view)
+    return name in other_stop.view.names
+
+
+def _was_shut_down(member: MemberEvidence) -> bool:
+    if isinstance(member.files, Known):
+        return member.files.value.view is None  # a clean shutdown removes gvwstate.dat
+    return server_of(member) is None  # then the view is from `last_stop`, which has none after a crash
+
+
+def _is_in_component(evidence: Evidence, member: MemberEvidence) -> bool:
+    """Tell whether the member's server is in a Primary component. It joins before it opens its socket."""
+    server = server_of(member)
+    if server is not None:
+        return server.primary
+    runs = isinstance(member.pod, Known) and member.pod.value.running and member.name not in unasked(evidence)
+    has_joined = member.last_stop is not None and member.last_stop.joined
+    is_listed = any(member.name in component.names for component in components(evidence))
+    return runs and (has_joined or is_listed)
+
+
+def _has_followed(evidence: Evidence, member: MemberEvidence) -> bool:
+    """Tell whether a transfer from the bootstrapped member has begun. It first erases the member's UUID."""
+    if _is_in_component(evidence, member) or member.transfer_failed:
+        return True
+    stop, noted = stop_of(evidence, member), evidence.cluster.state.get(member.name)
+    return stop is not None and noted is not None and noted.uuid not in {ZERO, stop.uuid}
+
+
+def _history(member: MemberEvidence) -> str:
+    held = holding(member)
+    return held.value.uuid if isinstance(held, Known) else ""
+
+
+def _is_empty(member: MemberEvidence) -> bool:
+    if isinstance(member.files, Known):
+        return not member.files.value.schemas
+    server = server_of(member)
+    return server is not None and server.empty

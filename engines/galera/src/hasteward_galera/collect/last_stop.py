@@ -1,0 +1,88 @@
+"""Reads where the members stopped, while their restarted servers wait for a Primary component."""
+
+from __future__ import annotations
+
+import contextlib
+from dataclasses import replace
+
+from hasteward import (
+    Captured,
+    ClusterRef,
+    EngineContext,
+    HastewardError,
+    Known,
+    Question,
+    capture_each,
+    short,
+    split_answers,
+)
+from hasteward_galera.analyse.components import components, server_of
+from hasteward_galera.analyse.last_stop import Proof, flagged_member, stopped_last
+from hasteward_galera.evidence import Evidence, LastStop, MemberEvidence
+from hasteward_galera.facts.last_stop import WAITING_FILES, parse_last_stop, with_waiting_files
+from hasteward_galera.facts.volumes import script
+from hasteward_galera.resources import DATA, pod_of
+
+#: A server that waits logs a few lines each second at most.
+_LOG_LINES = 2000
+
+
+def with_last_stops(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> Evidence:
+    """Add `last_stop` to the members of a cluster that is down, or that the operator is recovering."""
+    facts = evidence.cluster
+    if components(evidence) and not facts.chosen_pod:
+        return evidence
+    members = []
+    for member in evidence.members:
+        is_wanted = server_of(member) is None or member.name == facts.chosen_pod
+        members.append(replace(member, last_stop=_read_logs(context, cluster, member) if is_wanted else None))
+    stops = _read_waiting_files(context, cluster, members)
+    members = [replace(member, last_stop=stops.get(member.name, member.last_stop)) for member in members]
+    return replace(evidence, members=tuple(members))
+
+
+def with_proven_last(context: EngineContext, cluster: ClusterRef, evidence: Evidence) -> Evidence:
+    """Add the member that this run has proven to have stopped last. The proof ends with the outage."""
+    key = (cluster, "proven last")
+    proven_last = str(context.memo.pop(key, ""))
+    if components(evidence) and not evidence.cluster.latched:
+        return evidence
+    evidence = replace(evidence, proven_last=proven_last)
+    flagged = flagged_member(evidence)
+    if flagged is not None and stopped_last(evidence, flagged) is Proof.PROVEN:
+        context.memo[key] = flagged.name
+    return evidence
+
+
+def _read_logs(context: EngineContext, cluster: ClusterRef, member: MemberEvidence) -> LastStop | None:
+    if not isinstance(member.pod, Known):
+        return None
+    pod = pod_of(cluster, member.name)
+    try:
+        log = context.kubernetes.log(pod, lines=_LOG_LINES)
+    except HastewardError:
+        return None
+    # If the beginning of this log is cut off, it is unknown what happened after the previous log.
+    if member.pod.value.restarts and parse_last_stop(log) is not None:
+        with contextlib.suppress(HastewardError):
+            log = context.kubernetes.log(pod, previous=True, lines=_LOG_LINES) + "\n" + log
+    return parse_last_stop(log)
+
+
+def _read_waiting_files(
+    context: EngineContext, cluster: ClusterRef, members: list[MemberEvidence]
+) -> dict[str, LastStop]:
+    """Complete the stops of the members whose containers run, and return them by name."""
+    stops = {}
+    for member in members:
+        runs = isinstance(member.pod, Known) and member.pod.value.running
+        if member.last_stop is not None and member.only_waits and runs and not member.view_only:
+            stops[member.name] = member.last_stop
+    questions = [Question(pod_of(cluster, name), script(WAITING_FILES, DATA)) for name in stops]
+    for name, answer in zip(stops, capture_each(short(context), questions), strict=True):
+        # The container may have ended meanwhile. Then its log is all the evidence that there is.
+        if isinstance(answer, Captured):
+            with contextlib.suppress(ValueError, KeyError):
+                answers = split_answers(answer.stdout.decode("utf-8", "replace"))
+                stops[name] = with_waiting_files(stops[name], answers)
+    return stops

@@ -1,0 +1,106 @@
+"""Reads where a member stopped, from what its restarted server shows while it waits for a Primary component.
+
+A starting server resets the seqno in ``grastate.dat`` to -1, but logs the old content first::
+
+    WSREP: Found saved state: 4a5aafaf-04ea-11f2-ac27-720e34af6e7c:353, safe_to_bootstrap: 1
+
+It does not open InnoDB until it has joined, so the table with its last component is still as it left it.
+"""
+
+from __future__ import annotations
+
+import base64
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from typing import Final
+
+from hasteward import Answer
+from hasteward_galera.evidence import LastStop, View
+from hasteward_galera.facts.galera import parse_grastate, position
+
+#: $1 data directory. The few rows of the table are all on the root page of its index, the fourth page.
+WAITING_FILES: Final = r"""
+echo "@@ grastate 0"; cat "$1/grastate.dat" 2>/dev/null; echo
+echo "@@ members 0"
+dd if="$1/mysql/wsrep_cluster_members.ibd" bs=16384 skip=3 count=1 2>/dev/null | base64
+exit 0
+"""
+
+_UUID = r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"
+_SAVED_STATE = re.compile(rf"WSREP: Found saved state: ({_UUID}):(-1|\d{{1,12}}), safe_to_bootstrap: ([01])")
+#: logged by a server that bootstraps without a seqno, and so begins a new history
+_NEW_HISTORY = re.compile(rf"WSREP: GCache history reset: ({_UUID}):([1-9]\d{{0,11}}) -> {_UUID}:0\b")
+_JOINED = "WSREP: New COMPONENT: primary = yes"
+
+# The records of an InnoDB page are a linked list from "infimum" to "supremum". Each has a header of five
+# bytes, which begins with flags and ends with the distance to the next record.
+_INFIMUM, _SUPREMUM, _HEADER_BYTES, _DELETED = 99, 112, 5, 0x20
+#: node_uuid, InnoDB's transaction id and roll pointer, cluster_uuid, node_name
+_ROW = re.compile(rf"({_UUID}).{{13}}({_UUID})([ -~]{{32}})".encode(), re.DOTALL)
+
+
+def parse_last_stop(log: str) -> LastStop | None:
+    """Parse the logs of one or more consecutive starts of a server. None if they contain no start."""
+    stop = None
+    for line in log.splitlines():
+        if saved := _SAVED_STATE.search(line):
+            uuid = saved[1]
+            stopped_at = position(uuid, int(saved[2]))
+            if stopped_at is None and stop is not None and stop.uuid == uuid and not stop.joined:
+                # The server before has only waited, so the data is still where that server found it.
+                stopped_at = stop.position
+            stop = LastStop(uuid, stopped_at, safe=saved[3] == "1")
+        elif stop is None:
+            continue
+        elif _JOINED in line:
+            stop = replace(stop, joined=True)
+        elif (reset := _NEW_HISTORY.search(line)) and reset[1] == stop.uuid and stop.position is None:
+            stop = replace(stop, position=position(stop.uuid, int(reset[2])))
+    return stop
+
+
+def with_waiting_files(stop: LastStop, answers: Mapping[str, Answer]) -> LastStop:
+    """Add the output of `WAITING_FILES`. Raises ValueError if ``grastate.dat`` could not be read."""
+    # The operator reads the file, in which a person may have set the flag since the server started.
+    grastate = parse_grastate(answers["grastate"].text)
+    view = parse_members_page(base64.b64decode(answers["members"].text))
+    # Only a clean shutdown is sure to have written the page.
+    if stop.position is None or view is None or view.uuid != stop.uuid:
+        return replace(stop, safe=grastate.safe)
+    return replace(stop, safe=grastate.safe, view=view)
+
+
+def parse_members_page(page: bytes) -> View | None:
+    """Return the view in ``mysql.wsrep_cluster_members``; None if the page has another format, as it does
+    with encryption or another page size.
+    """
+    try:
+        rows = list(_rows(page))
+    except ValueError:
+        return None
+    histories = {history for _, history, _ in rows}
+    if len(histories) != 1:
+        return None
+    nodes = frozenset(node for node, _, _ in rows)
+    names = frozenset(name for _, _, name in rows)
+    return View(histories.pop(), nodes, names)
+
+
+def _rows(page: bytes) -> Iterator[tuple[str, str, str]]:
+    if not page.startswith(b"infimum", _INFIMUM):
+        raise ValueError("not the page of an index")
+    visited = set[int]()
+    offset = _next_record(page, _INFIMUM)
+    while offset != _SUPREMUM:
+        row = _ROW.match(page, offset)
+        if row is None or offset in visited:
+            raise ValueError("not a list of members")
+        visited.add(offset)
+        if not page[offset - _HEADER_BYTES] & _DELETED:
+            yield row[1].decode(), row[2].decode(), row[3].decode().rstrip()
+        offset = _next_record(page, offset)
+
+
+def _next_record(page: bytes, offset: int) -> int:
+    return offset + int.from_bytes(page[offset - 2 : offset], signed=True)

@@ -1,0 +1,57 @@
+"""Where a member stopped is read from the log of its next server, and from one page of its files."""
+
+from __future__ import annotations
+
+import base64
+
+import pytest
+from galera_kit import OTHER, ZERO, U, grastate, members_page, node, start_log
+
+from hasteward import split_answers
+from hasteward_galera.evidence import LastStop, Position, View
+from hasteward_galera.facts.last_stop import parse_last_stop, parse_members_page, with_waiting_files
+
+JOINED = "[Note] WSREP: New COMPONENT: primary = yes, bootstrap = no, my_idx = 0, memb_num = 1\n"
+WAITS = JOINED.replace("primary = yes", "primary = no")
+NEW_HISTORY = f"[Note] WSREP: GCache history reset: {U}:353 -> {OTHER}:0\n"
+AT_353 = Position(U, 353)
+PAGE = members_page(U, [node(0), node(1), node(2)], ["db-0", "db-1", "db-2"], deleted="db-1")
+VIEW = View(U, frozenset({node(0), node(2)}), frozenset({"db-0", "db-2"}))
+
+
+@pytest.mark.parametrize(
+    ("log", "stop"),
+    [
+        (JOINED, None),
+        (start_log(353, safe=1) + WAITS, LastStop(U, AT_353, safe=True)),
+        (start_log(353) + start_log(-1), LastStop(U, AT_353)),
+        (start_log(353) + JOINED, LastStop(U, AT_353, joined=True)),
+        (start_log(353) + JOINED + start_log(-1), LastStop(U, None)),
+        (start_log(353) + start_log(-1, uuid=ZERO), LastStop(ZERO, None)),
+        (start_log(-1, safe=1) + JOINED + NEW_HISTORY, LastStop(U, AT_353, safe=True, joined=True)),
+        (start_log(-1, uuid=ZERO) + JOINED + NEW_HISTORY, LastStop(ZERO, None, joined=True)),
+    ],
+)
+def test_a_position_outlasts_only_the_servers_that_have_not_joined(log: str, stop: LastStop | None) -> None:
+    assert parse_last_stop(log) == stop
+
+
+def test_a_deleted_row_is_no_member_of_the_view() -> None:
+    assert parse_members_page(PAGE) == VIEW
+
+
+@pytest.mark.parametrize(
+    "page",
+    [b"", bytes(16384), PAGE[:200], PAGE[:123] + bytes(2) + PAGE[125:], members_page(U, [], [])],
+    ids=["missing", "zeros", "cut off", "endless", "no rows"],
+)
+def test_a_page_of_another_format_gives_no_view(page: bytes) -> None:
+    assert parse_members_page(page) is None
+
+
+def test_the_page_counts_only_after_a_clean_shutdown_in_the_same_history() -> None:
+    answers = split_answers(f"@@ grastate 0\n{grastate()}\n@@ members 0\n{base64.encodebytes(PAGE).decode()}")
+
+    assert with_waiting_files(LastStop(U, AT_353), answers).view == VIEW
+    assert with_waiting_files(LastStop(U, None), answers).view is None
+    assert with_waiting_files(LastStop(OTHER, Position(OTHER, 1)), answers).view is None
