@@ -20,6 +20,7 @@ BESIDE_CAPABILITIES = {
     "store_protection",
     "configured_retention",
     "cluster_retention",
+    "cluster_repositories",
     "worker",
     "send",
     "probe",

@@ -54,7 +54,7 @@ ADDED = {
     "Policy.after_loss": "only with --keep-after-loss",
     "PruneRequest.by_hand": "with_one_policy replaces it",
     "PruneRequest.rebuild_index": "only with --rebuild-index",
-    "PruneRequest.is_assumed": "only with RESTIC_REPOSITORY, which no release has read",
+    "PruneRequest.is_assumed": "only without --backups-path, which that release required",
     "RepositoryRequest.expected_ids": "only if the operator, whose image the Job has, has recorded an id",
     "RepositoryRequest.needed": "only with --manifest",
     "SnapshotFilter.required": "set in the Job",

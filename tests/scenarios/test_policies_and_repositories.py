@@ -66,11 +66,14 @@ def declared(lab: Lab, hasteward: Any) -> Iterator[Any]:
 
 
 def test_objects_in_the_cluster_decide_where_backups_go_and_how_many_stay(declared: Any) -> None:
-    _, missing = declared.told("backup", *ON_PG, *MAIN, status=10)
+    _, missing = declared.told("backup", *ON_PG, status=10)
     assert "next: hasteward init --backups-path kubernetes:main\n" in missing
     declared.told("init", *MAIN)
     for _ in range(2):
-        declared.told("backup", *ON_PG, *MAIN)
+        declared.told("backup", "-c", "pg")
+    counts = (f"--keep-{period}=0" for period in ("daily", "weekly", "monthly"))
+    _, unconfirmed = declared.told("prune", "-c", "pg", "--keep-last=1", *counts, status=21)
+    assert "a repository that only the cluster's policy names" in unconfirmed
 
     policies, _ = declared.told("get", "policies")
     status, _ = declared.told("get", "status", "-A", status=20)

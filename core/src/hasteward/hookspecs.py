@@ -191,6 +191,15 @@ class PluginSpec:
         raise NotImplementedError
 
     @hookspec
+    def cluster_repositories(self, run: Execution, access: Access, cluster: FoundCluster) -> Sequence[str]:
+        """Return the repositories of a cluster's policy, as values of ``--backups-path``. Called when a
+        command needs a repository for a cluster in Kubernetes and none is set; it then uses the first.
+
+        MUST NOT open a repository. Raise a HastewardError if the policy cannot be read.
+        """
+        raise NotImplementedError
+
+    @hookspec
     def repository_missing(self, request: RepositoryRequest) -> str | None:
         """Called when no repository, or another one, is at a location. Return a hint on how to get the old
         one back, if there is a way. ``init`` then refuses to create a new one in its place.

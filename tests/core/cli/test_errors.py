@@ -217,7 +217,7 @@ def test_a_missing_setting_is_named_with_every_way_to_set_it(
     assert done.code == ExitCode.INVALID
     assert flag in done.err
     assert variable in done.err
-    assert cli.connected == 0
+    assert (cli.asked, cli.kubernetes.writes) == ([], [])
 
 
 def test_a_missing_password_is_named(

@@ -238,7 +238,7 @@ def test_the_hooks_of_the_built_ins_are_still_there_when_all_their_modules_were_
     hooks = {one.name.rpartition(".")[2]: one.hooks for one in load(entries).loaded}
 
     assert (hooks["policies"], hooks["notices"]) == (
-        ("commands", "repository"),
+        ("cluster_repositories", "commands", "repository"),
         ("commands", "observers", "options", "remind"),
     )
     assert all(hooks.values())

@@ -185,6 +185,8 @@ with `-e` if it renames the cluster, or if the flags fit another table just as w
 | `-c` | [`--snapshot ID`](../how-to/restore.md#restore-by-an-id-alone), else the only `[clusters.NAME]` |
 | `--backups-path` | the repository that has `--snapshot ID`, else the only `[repositories.NAME]` |
 | any repository | `RESTIC_REPOSITORY` or `RESTIC_REPOSITORY_FILE`. `prune` needs `--yes`; jobs ignore both |
+| these too | [the cluster's policy](../how-to/run-the-operator.md#name-only-the-cluster) |
+| `-n` | the kubeconfig's context; if that has none, the only namespace with a cluster of that name |
 
 In Kubernetes, `restore`, `repair`, `undo` and `discard` never take a cluster just because it has the only
 table.

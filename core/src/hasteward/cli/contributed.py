@@ -13,6 +13,7 @@ if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
     from hasteward.cli.paint import Paint
     from hasteward.hookspecs import CommandSpec
+    from hasteward.ports.request import RepositoryRequest
 
 
 def with_context(spec: CommandSpec, function: Callable[[], Any]) -> Command:
@@ -20,11 +21,14 @@ def with_context(spec: CommandSpec, function: Callable[[], Any]) -> Command:
 
     def work(inputs: Inputs) -> Work:
         from hasteward.app.contributed import ContributedRequest
+        from hasteward.cli.policy_repository import find_policy
+
+        def repository() -> RepositoryRequest:
+            policy = find_policy(inputs)
+            return policy.repository(inputs) if policy else inputs.repository()
 
         output = inputs.settings.text("output")
-        return Work(
-            ContributedRequest(spec.name, function(), inputs.cluster(), inputs.repository, output), _text
-        )
+        return Work(ContributedRequest(spec.name, function(), inputs.cluster(), repository, output), _text)
 
     settings = (YES, *CLUSTER, *REPOSITORY)
     return Command(work, spec.details, settings, WORK_CODES, needs_repository=False)

@@ -17,10 +17,14 @@ from hasteward.app.report import envelope, known
 from hasteward.app.results import Envelope
 from hasteward.app.world import World
 from hasteward.cli.catalog import Catalog
+from hasteward.cli.clusters import with_cluster, with_only_cluster
 from hasteward.cli.command import Answer, Command, Work, imported
+from hasteward.cli.discovered import has_table, with_declared_options, with_namespace, with_policy_repository
 from hasteward.cli.missing import require_all
+from hasteward.cli.policy_repository import may_be_in_kubernetes
 from hasteward.cli.render.console import Console, Log, OutputMode
 from hasteward.cli.render.envelope import print_envelope
+from hasteward.cli.repositories import RESTIC_VARIABLES, with_default_repository, with_repository
 from hasteward.cli.session import Session, hide_environment
 from hasteward.cli.suggested import completed, repeated
 from hasteward.cli.summary import summarized
@@ -91,23 +95,27 @@ def _complete_settings(command: TypedCommand) -> None:
     """Add what a snapshot's id and the names of the cluster and the repository stand for."""
     session, console = command.session, command.session.console
     console.complete = partial(completed, session.settings, confirm=not console.interactive)
+    without_table = may_be_in_kubernetes(session) and not has_table(session)
+    if without_table:
+        with_namespace(command)
+        with_policy_repository(command)  # first, because a snapshot's id is looked up there
     if command.ids or (command.asked.verb.backups_only and not command.needs_cluster):
         from hasteward.cli.snapshots import with_snapshot
 
         with_snapshot(command)
     if command.needs_cluster or ("cluster" in session.settings and session.settings.text("cluster")):
-        from hasteward.cli.clusters import with_cluster, with_only_cluster
-
         if command.omits("cluster"):
             with_only_cluster(command)
         # a cluster that only its snapshot describes has no table, even if one has its name
         if session.settings.text("cluster") and not all(map(command.assumed.get, ("engine", "cluster"))):
             with_cluster(command.in_full, session, command.environ)
+    if without_table and may_be_in_kubernetes(session):
+        with_declared_options(command)
+    elif may_be_in_kubernetes(session):
+        with_policy_repository(command)  # only now has the table said where the cluster is
     # suggested commands repeat the repository's name, not the values of its table
     console.complete = partial(completed, session.settings, confirm=not console.interactive)
     if "backups_path" in session.settings:
-        from hasteward.cli.repositories import RESTIC_VARIABLES, with_default_repository, with_repository
-
         session.use(with_repository(with_default_repository(command)))
         if (location := session.settings.resolved("backups_path")).place in RESTIC_VARIABLES:
             session.journal.emit(StepDone("repository", f"{location.shown}, from {location.place}"))

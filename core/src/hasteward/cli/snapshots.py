@@ -106,7 +106,9 @@ def _assume_only_declared(typed: TypedCommand) -> None:
 
 
 def _repositories(typed: TypedCommand) -> list[Flags]:
-    """Where to look: where the command would anyway, then in the other repositories of the file."""
+    """Where to look: where the command would anyway, then in the other repositories of the policy or file."""
+    if typed.policy_repositories:
+        return [{"backups_path": location} for location in typed.policy_repositories]
     settings = typed.session.settings
     names = list(tables(settings.file, "repositories"))
     if not names or settings.resolved("backups_path").origin.is_particular:

@@ -13,6 +13,7 @@ from hasteward.config.resolve import Origin, Settings, resolve_job
 if TYPE_CHECKING:
     from hasteward.cli.parser import Invocation
     from hasteward.cli.session import Session
+    from hasteward.domain.errors import InvalidInput
 
 #: by setting, the value of its flag; None takes the flag away
 Flags = dict[str, Any]
@@ -26,6 +27,10 @@ class TypedCommand:
     session: Session
     environ: Mapping[str, str]
     assumed: Flags = field(default_factory=dict)
+    #: all repositories of the cluster's policy, if the first of them was assumed
+    policy_repositories: tuple[str, ...] = ()
+    #: why the cluster's policy has given no repository, for the error of a command that finds none
+    policy_error: InvalidInput | None = None
 
     @property
     def changes_data(self) -> bool:

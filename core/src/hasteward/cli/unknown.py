@@ -6,8 +6,11 @@ import difflib
 import shlex
 
 from hasteward.cli.clusters import cluster_tables
+from hasteward.cli.discovered import namespaces_of
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.nearby import nearby
+from hasteward.cli.policy_repository import may_be_in_kubernetes
+from hasteward.cli.repositories import declared_repositories
 from hasteward.cli.suggested import completed
 from hasteward.cli.typed import TypedCommand
 from hasteward.config.tables import tables
@@ -42,6 +45,31 @@ def explain(typed: TypedCommand, error: InvalidInput) -> None:
             error.hint = typed.suggest(
                 {"backups_path": names[0]} | ({"dry_run": True} if typed.changes_data else {})
             )
+        elif error.code == "setting.missing" and may_be_in_kubernetes(session):
+            _explain_in_kubernetes(typed, error)
+
+
+def _explain_in_kubernetes(typed: TypedCommand, error: InvalidInput) -> None:
+    """Name the namespaces that have the cluster, or say why its policy has given no repository."""
+    session, name = typed.session, typed.session.settings.text("cluster")
+    safely = {"dry_run": True} if typed.changes_data else {}
+    if error.message.startswith(("--engine", "--namespace")):
+        namespaces = namespaces_of(session) if typed.omits("namespace") else []
+        if namespaces and session.namespace not in namespaces:
+            error.message = f"--namespace is required: there is a cluster {name} in {some_of(namespaces)}"
+            commands = [typed.suggest({"namespace": namespace, **safely}) for namespace in namespaces[:3]]
+            error.hint = "\n".join(commands)
+    elif error.message.startswith("--backups-path") and typed.omits("backups_path"):
+        locations = declared_repositories(session)
+        if typed.policy_error is not None:
+            error.message = typed.policy_error.message
+        elif locations and "because" not in error.message:
+            error.message = f"--backups-path is required, because no policy names a repository for {name}"
+        else:
+            return
+        if locations:
+            command = typed.suggest({"backups_path": locations[0], **safely})
+            error.hint = f"give --backups-path, out of {some_of(locations)}\n{command}"
 
 
 def no_cluster(inputs: Inputs, name: str = "") -> tuple[str, str]:

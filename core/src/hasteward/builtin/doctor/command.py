@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
 from hasteward.cli.command import Command, Work
@@ -12,6 +13,9 @@ if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
     from hasteward.domain.option import Value
     from hasteward.ports.request import RepositoryRequest
+
+#: how long to wait for the repository of a policy, which may be reachable only from inside Kubernetes
+_POLICY_STALL_SECONDS = 10.0
 
 
 def _repository(inputs: Inputs, cluster: str = "") -> RepositoryRequest | HastewardError | None:
@@ -30,6 +34,16 @@ def _repository(inputs: Inputs, cluster: str = "") -> RepositoryRequest | Hastew
             return inputs.repository()
         names = tables(settings.file, "repositories")
         return next((named_repository(inputs, name) for name in names), None)
+    except HastewardError as error:
+        return error
+
+
+def _policy_repository(inputs: Inputs) -> RepositoryRequest | HastewardError | None:
+    from hasteward.cli.policy_repository import find_policy
+
+    try:
+        policy = find_policy(inputs)
+        return replace(policy.repository(inputs), stall_seconds=_POLICY_STALL_SECONDS) if policy else None
     except HastewardError as error:
         return error
 
@@ -78,7 +92,7 @@ def _work(inputs: Inputs) -> Work:
         return Work(DoctorRequest(repository=repository, unreachable=unknown, kubernetes=False), doctor)
     request = DoctorRequest(
         inputs.access,
-        repository,
+        repository or _policy_repository(inputs),
         "" if inputs.without_kubernetes else inputs.namespace,
         _options(inputs),
         clusters=tuple(on_hosts.values()),
@@ -88,6 +102,7 @@ def _work(inputs: Inputs) -> Work:
         uncovered=uncovered,
         notify=notify,
         repositories={found.cluster: _repository(inputs, table) for table, found in on_hosts.items()},
+        repository_is_assumed=repository is None,
     )
     return Work(request, doctor)
 

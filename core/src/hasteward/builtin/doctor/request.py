@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.clusters import Search, each
@@ -88,11 +88,21 @@ class DoctorRequest:
     repositories: Mapping[ClusterRef, RepositoryRequest | HastewardError | None] = field(default_factory=dict)
     #: a warning for each server of `notify` that does not answer
     notify: tuple[CheckData, ...] = ()
+    #: only the cluster's policy names the `repository`, so this machine need not be able to use it
+    repository_is_assumed: bool = False
 
     def perform(self, run: Execution) -> DoctorData:
         """Run all checks. They change nothing."""
         looks = (_machine(), self._restic(run), self._cluster(run), self._hosts(run), _engines(run))
-        return DoctorData((*(check for look in looks for check in look), *self.notify, *self.uncovered))
+        checks = [self._graded(check) for look in looks for check in look]
+        return DoctorData((*checks, *self.notify, *self.uncovered))
+
+    def _graded(self, check: CheckData) -> CheckData:
+        """A problem with a repository that the user has not named is only a warning."""
+        of_repository = not check.cluster and check.name in {"repository", "password", "space", "protection"}
+        if self.repository_is_assumed and of_repository and check.state == "problem":
+            return replace(check, state="warning")
+        return check
 
     def _restic(self, run: Execution) -> Iterator[CheckData]:
         from hasteward.adapters.restic.program import find_program

@@ -127,6 +127,7 @@ def _work(inputs: Inputs) -> Work:
     from hasteward.adapters.restic.location import command_for
     from hasteward.builtin.prune.request import PruneRequest
     from hasteward.builtin.prune.text import prune
+    from hasteward.cli.policy_repository import FROM_POLICY
     from hasteward.cli.repositories import RESTIC_VARIABLES
 
     chosen, kind = inputs.settings, inputs.settings.text("type")
@@ -142,7 +143,7 @@ def _work(inputs: Inputs) -> Work:
         by_policy=by_policy,
         by_hand=None if by_policy or inputs.job else _by_hand(inputs),
         rebuild_index=chosen.flag("rebuild_index"),
-        is_assumed=chosen.resolved("backups_path").place in RESTIC_VARIABLES,
+        is_assumed=chosen.resolved("backups_path").place in {*RESTIC_VARIABLES, FROM_POLICY},
     )
     if inputs.job:
         return Work(request, prune)
@@ -184,7 +185,7 @@ COMMAND = Command(
         **SELECTING,
         "dry_run": "List the snapshots that would be removed and kept, with the reasons. Change nothing.",
         "confirm": "Prune only if that removes the same snapshots as the dry run that printed this token.",
-        "yes": "Confirm that several clusters are pruned, or RESTIC_REPOSITORY.",
+        "yes": "Confirm that several clusters are pruned, or RESTIC_REPOSITORY, or the policy's repository.",
     },
     data="hasteward.builtin.prune.request:PruneData",
     examples=(

@@ -142,7 +142,7 @@ class PruneRequest:
     by_policy: Search | None = None
     by_hand: ByHand | None = None
     rebuild_index: bool = False
-    #: only restic's variable names the repository, and restic's own ``prune`` removes no backups
+    #: only a policy or restic's variable names the repository, so the user may have meant another one
     is_assumed: bool = False
 
     @property
@@ -310,8 +310,9 @@ class PruneRequest:
                 code="gate.yes",
             )
         if self.is_assumed and not (run.dry_run or confirmed):
+            source = "the cluster's policy" if self.repository.name else "restic's variable"
             raise Refused(
-                "this would remove old backups from a repository that only restic's variable names",
+                f"this would remove old backups from a repository that only {source} names",
                 hint="see which with --dry-run, or add --yes",
                 code="gate.yes",
             )

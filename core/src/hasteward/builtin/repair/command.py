@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from functools import cache, partial
 from typing import TYPE_CHECKING
 
 from hasteward.builtin.triage.command import DEEP, depth_of
@@ -32,13 +33,22 @@ PROMOTE = per_run(
 
 
 def _work(inputs: Inputs) -> Work:
+    from hasteward.builtin.repair.on_demand import RepairWithRepositoryOnDemand
     from hasteward.builtin.repair.request import RepairRequest
     from hasteward.builtin.repair.text import repair
+    from hasteward.cli.policy_repository import find_policy
 
     settings, cluster = inputs.settings, inputs.cluster()
-    repository, unset = None, None
+    repository, unset, find_later = None, None, None
     try:
-        repository = None if settings.flag("no_escrow") else inputs.repository()
+        if not settings.flag("no_escrow"):
+            policy = find_policy(inputs)
+            if policy is None:
+                repository = inputs.repository()
+            elif settings.flag("force"):
+                repository = policy.repository(inputs)
+            else:
+                find_later = cache(partial(policy.repository, inputs))
     except InvalidInput as error:
         # a restart, or the end of an interrupted repair, needs none; a forced repair nearly always does
         if error.code not in {"setting.missing", "repository.no_password"} or settings.flag("force"):
@@ -54,6 +64,8 @@ def _work(inputs: Inputs) -> Work:
         promote=settings.integer("promote"),
         unset=unset,
     )
+    if find_later is not None:
+        return Work(RepairWithRepositoryOnDemand(request, find_later), repair)
     return Work(request, repair)
 
 
@@ -82,7 +94,7 @@ COMMAND = Command(
     confirm_forced=True,
     data="hasteward.builtin.repair.request:RepairData",
     examples=(
-        "hasteward repair -c shop -n db --backups-path /backups --dry-run",
+        "hasteward repair -c shop -n db --dry-run",
         "hasteward repair -c shop -n db --backups-path /backups -i 2",
     ),
     essential=("dry_run", "instance", "force", "yes"),

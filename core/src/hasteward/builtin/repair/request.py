@@ -19,6 +19,7 @@ from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
+    from hasteward.ports.repository import Repository
 
 
 @dataclass(frozen=True, slots=True)
@@ -96,8 +97,11 @@ class RepairRequest:
     promote: int | None = None
     unset: InvalidInput | None = None
 
-    def perform(self, run: Execution) -> RepairData:
-        """Repair them one after the other, the least destructive way that works."""
+    def perform(self, run: Execution, *, on_demand: Repository | None = None) -> RepairData:
+        """Repair them one after the other, the least destructive way that works.
+
+        `on_demand` stands in for a missing `repository`, and is opened only if something has to be saved.
+        """
         if self.instance is not None and self.promote is not None:
             raise InvalidInput(
                 f"-i {self.instance} names a member to overwrite, --promote {self.promote} one whose data"
@@ -106,9 +110,9 @@ class RepairRequest:
             )
         # for a dry run, the engine only has to support planning
         engine = run.engine(self.cluster, Capability.PLAN if run.dry_run else Capability.HEAL)
-        repository = run.repository(self.repository) if self.repository else None
+        repository = run.repository(self.repository) if self.repository else on_demand
         needed = [Capability.TRIAGE, Capability.PLAN, Capability.HEAL]
-        needed += [Capability.DUMP] if repository else []
+        needed += [Capability.DUMP] if self.repository else []
         # the repository is not asked yet: one that is away must not keep an interrupted repair from ending
         rights.require(run, self.cluster, engine, *needed)
         request = asked.RepairRequest(
@@ -120,7 +124,14 @@ class RepairRequest:
         )
         context = run.context(self.cluster, self.depth)
         try:
-            result = repair(engine, context, self.cluster.cluster, repository, request)
+            result = repair(
+                engine,
+                context,
+                self.cluster.cluster,
+                repository,
+                request,
+                open_on_demand=on_demand is not None,
+            )
         except Refused as error:
             if self.unset is None or error.code != "escrow.no_repository":
                 raise

@@ -101,8 +101,11 @@ def repair(
     cluster: ClusterRef,
     repository: Repository | None,
     request: RepairRequest,
+    *,
+    open_on_demand: bool = False,
 ) -> RepairResult:
-    """Repair `cluster`. Without a `repository`, a repair that has to save something is refused.
+    """Repair `cluster`. Without a `repository`, a repair that has to save something is refused. With
+    `open_on_demand`, the repository is not touched until a plan has something to save.
 
     If an engine supports `plan` but not `heal`, its plan is shown, and the run fails once the plan is
     approved.
@@ -113,7 +116,8 @@ def repair(
     run = RepairRun(engine, context, cluster, repository, request)
     left = unfinished(context, cluster)
     if left is None:
-        if repository is not None:  # its errors come before a long triage, but never hold up a resumption
+        # The repository's errors come before a long triage, but never hold up a resumption.
+        if repository is not None and not open_on_demand:
             run.escrow.require()
         return _triage_and_repair(run)
     # One Lease for both parts: without it, our operator would take the journal for that of a dead run.

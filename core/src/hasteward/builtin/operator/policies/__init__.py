@@ -11,7 +11,9 @@ from typing import TYPE_CHECKING
 from hasteward.hookspecs import CommandSpec, hookimpl
 
 if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
     from hasteward.plugins import Lookup
+    from hasteward.ports.discovery import FoundCluster
     from hasteward.ports.kubernetes import Kubernetes
     from hasteward.ports.request import Access, RepositoryRequest
 
@@ -45,3 +47,17 @@ def declared_repository(location: str) -> Lookup | None:
         return repository_request(kubernetes, name, access)
 
     return lookup
+
+
+@hookimpl
+def cluster_repositories(run: Execution, access: Access, cluster: FoundCluster) -> tuple[str, ...]:
+    """The repositories of the cluster's BackupPolicy, then those with its copies."""
+    if not cluster.annotation("policy"):
+        return ()
+    from hasteward.builtin.operator.policies.kinds import location_of
+    from hasteward.builtin.operator.policies.reading import read_policies
+
+    policy = read_policies(run.kubernetes(access)).of(cluster)
+    if policy is None or not policy.repositories:
+        return ()
+    return tuple(location_of(name) for name in (*policy.repositories, *policy.copy_to))

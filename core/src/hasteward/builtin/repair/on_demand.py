@@ -1,0 +1,49 @@
+"""A repair that looks for its repository only when it has something to save."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING, ClassVar, cast
+
+from hasteward.app import rights
+from hasteward.app.world import Lazy, require_in_reach
+from hasteward.domain.capability import Capability
+from hasteward.domain.errors import InvalidInput
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+    from hasteward.builtin.repair.request import RepairData, RepairRequest
+    from hasteward.ports.repository import Repository
+    from hasteward.ports.request import ClusterRequest, RepositoryRequest
+
+
+@dataclass(frozen=True, slots=True)
+class RepairWithRepositoryOnDemand:
+    """A restart or a bootstrap saves nothing, so it must not wait for a bucket, a Secret or a Job."""
+
+    command: ClassVar[str] = "repair"
+    repair: RepairRequest
+    find_repository: Callable[[], RepositoryRequest]
+
+    @property
+    def cluster(self) -> ClusterRequest:
+        """The cluster, for observers."""
+        return self.repair.cluster
+
+    def perform(self, run: Execution) -> RepairData:
+        """Repair from this machine; if data has to be saved on a claim, in the Job that mounts the claim."""
+        repository = cast("Repository", Lazy(lambda: self._repository(run)))
+        try:
+            return self.repair.perform(run, on_demand=repository)
+        except InvalidInput as error:
+            if error.code != "repository.in_cluster":
+                raise
+        # The error came from planning, so nothing is overwritten yet. The Job reads the members again.
+        return cast("RepairData", run.perform(replace(self.repair, repository=self.find_repository())))
+
+    def _repository(self, run: Execution) -> Repository:
+        request = self.find_repository()
+        require_in_reach(request)
+        rights.require(run, self.cluster, run.engine(self.cluster), Capability.DUMP)
+        return run.repository(request)

@@ -1,0 +1,135 @@
+"""Find a cluster in Kubernetes by its name, and the repositories of its policy."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from typing import TYPE_CHECKING
+
+from hasteward.app.clusters import Search, discovering
+from hasteward.cli.inputs import Inputs
+from hasteward.config.resolve import Origin, Settings
+from hasteward.config.tables import tables
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import HastewardError, InvalidInput
+from hasteward.domain.events import StepDone
+from hasteward.domain.reading import Unread
+
+if TYPE_CHECKING:
+    from hasteward.ports.discovery import FoundCluster
+    from hasteward.ports.request import RepositoryRequest
+
+#: the `place` of a repository that no setting names
+FROM_POLICY = "the cluster's policy"
+
+
+@dataclass(frozen=True, slots=True)
+class PolicyRepositories:
+    """The repositories of a cluster's policy, as values of ``--backups-path``. The first is used."""
+
+    cluster: ClusterRef
+    locations: tuple[str, ...]
+
+    def announce(self, inputs: Inputs) -> None:
+        """Say in one line which repository is used."""
+        first, *others = self.locations
+        text = f"{first}, from the policy of {self.cluster.namespace}/{self.cluster.name}"
+        if others:
+            text += f" (it also has {', '.join(others)})"
+        inputs.execution.recorder.emit(StepDone("repository", text))
+
+    def repository(self, inputs: Inputs) -> RepositoryRequest:
+        """Announce the first repository, and look it up. Raises InvalidInput and the Api* errors."""
+        self.announce(inputs)
+        settings = with_assumed_flags(inputs.settings, {"backups_path": self.locations[0]})
+        return Inputs(settings, inputs.execution).repository()
+
+
+def may_be_in_kubernetes(inputs: Inputs) -> bool:
+    """Whether the settings name a cluster, and do not say that it runs on a host."""
+    settings = inputs.settings
+    if not all(name in settings for name in ("engine", "namespace", "cluster", "kubeconfig")):
+        return False
+    return bool(settings.text("cluster")) and inputs.via is None and not inputs.without_kubernetes
+
+
+def clusters_named(inputs: Inputs, name: str, *, namespace: str, engine: str) -> list[FoundCluster] | Unread:
+    """List the clusters of this name; "" stands for any namespace or engine.
+
+    The answer is Unread if any listing fails, because that listing may hide a namesake.
+    """
+    run = inputs.execution
+    engines = [candidate for candidate in discovering(run) if engine.lower() in {"", candidate.info.name}]
+    listed, unread = Search(inputs.access, namespace, inputs.engine_options()).all(run, engines)
+    if unread:
+        return unread[0][1]
+    return [candidate for _, candidate in listed if candidate.cluster.name == name]
+
+
+def find_policy(inputs: Inputs) -> PolicyRepositories | None:
+    """Return the repositories of the cluster's policy; None if there is no policy, or a repository is set.
+
+    No Secret and no repository is read. Raises InvalidInput if the policy cannot be read.
+    """
+    if _lacks_repository(inputs.settings) and may_be_in_kubernetes(inputs):
+        return _policy_of_source(inputs) or _policy_of_cluster(inputs)
+    return None
+
+
+def _lacks_repository(settings: Settings) -> bool:
+    is_unset = settings.resolved("backups_path").origin is Origin.DEFAULT
+    return is_unset and not tables(settings.file, "repositories")
+
+
+def with_assumed_flags(settings: Settings, flags: dict[str, str]) -> Settings:
+    """Add flags that were not typed. `of_repository` goes: the repository is in the cluster's Kubernetes."""
+    assumed = [
+        replace(settings.resolved(name), value=value, origin=Origin.FLAG, place=FROM_POLICY)
+        for name, value in flags.items()
+    ]
+    return Settings((*settings.all(), *assumed), settings.file)
+
+
+def _policy_of_cluster(inputs: Inputs) -> PolicyRepositories | None:
+    settings = inputs.settings
+    everywhere = "all_namespaces" in settings and settings.flag("all_namespaces")
+    namespace = "" if everywhere else inputs.namespace
+    return _policy_of(inputs, settings.text("cluster"), namespace=namespace, engine=settings.text("engine"))
+
+
+def _policy_of_source(inputs: Inputs) -> PolicyRepositories | None:
+    """The backup for ``--from-cluster [ENGINE/]NAMESPACE/NAME`` is where the source's policy has put it."""
+    source = inputs.settings.text("from_cluster") if "from_cluster" in inputs.settings else ""
+    place, _, name = source.rpartition("/")
+    engine, _, namespace = place.rpartition("/")
+    if not namespace:
+        return None
+    return _policy_of(inputs, name, namespace=namespace, engine=engine or inputs.settings.text("engine"))
+
+
+def _policy_of(inputs: Inputs, name: str, *, namespace: str, engine: str) -> PolicyRepositories | None:
+    """Return None if no policy is known. Raises InvalidInput if the cluster's policy cannot be used."""
+    run = inputs.execution
+    clusters = clusters_named(inputs, name, namespace=namespace, engine=engine)
+    if isinstance(clusters, Unread):
+        raise _unusable(name, clusters.reason)
+    if not clusters:
+        return None
+    if len(clusters) > 1:
+        namesakes = " and ".join(str(candidate.cluster) for candidate in clusters)
+        raise _unusable(name, f"{namesakes} have this name; choose with --namespace or --engine")
+    try:
+        answers = run.plugins.collect(
+            "cluster_repositories", run=run, access=inputs.access, cluster=clusters[0]
+        )
+    except HastewardError as error:
+        raise _unusable(name, error.message) from error
+    locations = tuple(location for answer in answers for location in answer)
+    return PolicyRepositories(clusters[0].cluster, locations) if locations else None
+
+
+def _unusable(name: str, reason: str) -> InvalidInput:
+    return InvalidInput(
+        f"--backups-path is required, because the policy of {name} is not known: {reason}",
+        hint="give --backups-path or HASTEWARD_BACKUPS_PATH",
+        code="setting.missing",
+    )
