@@ -24,6 +24,7 @@ from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward.testing.reporter import Approval, RecordingReporter
 from hasteward.testing.repository import FakeRepository
 from hasteward_galera.facts import shell
+from hasteward_galera.facts.events import EVENTS_QUERY
 from hasteward_galera.facts.last_stop import WAITING_FILES
 from hasteward_galera.plugin import plugin
 from hasteward_galera.resources import MARIADBS, STATEFUL_SETS, STORAGE_CLASSES, ZERO
@@ -127,6 +128,10 @@ class Server:
     faults: str = ""
     #: exit status of a recovery that fails
     recover_status: int = 1
+    #: the status of each scheduled event of the schema shop; None if the query fails
+    events: dict[str, str] | None = field(default_factory=dict)
+    scheduler: str = "ON"
+    replica_threads: int = 0
 
     @property
     def name(self) -> str:
@@ -201,6 +206,8 @@ class World:
             server = self.servers[pod.name]
             page = base64.encodebytes(members_page(server.uuid, server.view, server.view_names)).decode()
             return Result(f"@@ grastate 0\n{server.grastate}\n@@ members 0\n{page}".encode())
+        if EVENTS_QUERY in words:
+            return Result(self._events(self.servers[pod.name]).encode())
         if text == shell.STATUS:
             server = self.servers[pod.name]
             if self.on_ask is not None:
@@ -238,6 +245,17 @@ class World:
         lines += self._view(server)
         text = "\n".join(lines)
         return f"@@ status 0\n{text}\n{self._disk(server)}@@ bootstrap 0\n{there}"
+
+    @staticmethod
+    def _events(server: Server) -> str:
+        lines = [
+            f"@@ status {int(server.events is None)}",
+            f"server\t{server.scheduler}\t{server.replica_threads}",
+        ]
+        for name, status in (server.events or {}).items():
+            texts = ("shop", name, "clerk@%", "utf8mb4", "utf8mb4_bin")
+            lines.append("\t".join(["event", *(text.encode().hex() for text in texts), status]))
+        return "\n".join(lines)
 
     def _view(self, server: Server) -> list[str]:
         if not server.view:

@@ -3,11 +3,13 @@
 
 from __future__ import annotations
 
+import subprocess
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
 
+from hasteward.cli.render.hints import hint_lines
 from hasteward_lab import conformance
 from hasteward_lab.conformance import Hasteward
 from hasteward_lab.conformance.commandline import cheap_repository
@@ -184,3 +186,13 @@ def old_password(lab: Lab) -> None:
 def await_applied(lab: Lab) -> None:
     """Wait until no member has write-sets left to apply."""
     lab.wait(lambda: all(hand.wsrep(lab, pod)["local_recv_queue"] == "0" for pod in MEMBERS), 400)
+
+
+def run_remedy(lab: Lab, remedy: str) -> None:
+    """Run the `kubectl exec` commands of a remedy, with the arguments that a shell makes of them."""
+    commands = [text for label, text in hint_lines(remedy) if label == "next"]
+    assert commands, remedy
+    for command in commands:
+        words = subprocess.check_output(["sh", "-c", f"printf '%s\\0' {command}"], text=True).split("\0")[:-1]
+        done = lab.exec(words[2], words[words.index("--") + 1 :])
+        assert done.returncode == 0, done.stderr

@@ -11,6 +11,7 @@ from typing import Any
 
 import pytest
 from galera_kit import CLUSTER, Stage, World
+from galera_site import run_remedy
 from running_console import published_page
 
 from hasteward import Known, Refused
@@ -89,9 +90,10 @@ def says(lab: Lab, member: str, sql: str, wanted: str) -> None:
     lab.wait(answers, 300)
 
 
-def name_primary(lab: Lab, member: str) -> None:
+def name_primary(lab: Lab, member: str, *conditions: str) -> None:
     body = lab.client.call("GET", f"{MARIADBS}/db")
-    status = {"currentPrimary": member, "conditions": [{"type": "ReplicationConfigured", "status": "True"}]}
+    rows = [{"type": name, "status": "True"} for name in ("ReplicationConfigured", *conditions)]
+    status = {"currentPrimary": member, "conditions": rows}
     lab.client.call("PUT", f"{MARIADBS}/db", body | {"status": status})
 
 
@@ -176,7 +178,7 @@ def findings(hasteward: Hasteward) -> dict[str, str]:
     return {
         one["id"]: one["summary"]
         for one in rows
-        if one["id"] not in {"replication-gtid-limits", "replication-disk"}
+        if one["severity"] != "info" and one["id"] != "replication-disk"
     }
 
 
@@ -245,3 +247,52 @@ def test_the_operator_and_the_console_show_a_write_on_the_replica(pair: Lab, tmp
 
     assert "hasteward backup -e galera -c db -n db -i 0" in page
     assert "hasteward repair" not in page
+
+
+def switch_primary(lab: Lab, old: str, new: str, *, unreplicated: str = "") -> None:
+    """Change the primary as mariadb-operator 26.10 does, which keeps all binary logs. The old primary commits
+    `unreplicated` after the new one has stopped following it, as in a failover.
+    """
+    says(lab, new, "SELECT @@gtid_slave_pos", lab.mariadb(old, "SELECT @@gtid_binlog_pos"))
+    lab.mariadb(new, "STOP SLAVE; RESET SLAVE ALL")
+    with suppress(LabError):  # error 1948 on a server that was the primary before
+        lab.mariadb(new, "SET GLOBAL gtid_slave_pos = ''")
+    lab.mariadb(new, "SET GLOBAL read_only = 0; ALTER USER repl IDENTIFIED BY 'r'")
+    position = lab.mariadb(new, "GRANT REPLICATION SLAVE ON *.* TO repl; SELECT @@gtid_binlog_pos")
+    lab.mariadb(old, unreplicated or f"SET GLOBAL gtid_slave_pos = '{position}'")
+    source = f"MASTER_HOST='{lab.pod(new)['status']['podIP']}', MASTER_USER='repl', MASTER_PASSWORD='r'"
+    demote = f"CHANGE MASTER TO {source}, MASTER_USE_GTID=slave_pos, MASTER_DEMOTE_TO_SLAVE=1"
+    lab.mariadb(old, f"SET GLOBAL read_only = 1; {demote}; START SLAVE")
+    name_primary(lab, new, "PrimarySwitched")
+
+
+@pytest.mark.servers
+@pytest.mark.long
+@pytest.mark.timeout(900)
+def test_a_switchover_leaves_idle_events_and_no_errant_transaction(pair: Lab, tmp_path: Path) -> None:
+    hasteward = Hasteward.on(pair, tmp_path)
+    pair.mariadb("db-0", "FLUSH LOCAL BINARY LOGS")
+    switch_primary(pair, "db-1", "db-0")
+
+    assert findings(hasteward) == {
+        "replication-events-idle": "the primary does not run 1 scheduled event: shop.e"
+    }
+    run_remedy(pair, hasteward.json("triage", "-c", "db", "-n", "db")["diagnoses"][-1]["remedy"])
+    assert findings(hasteward) == {}
+
+    pair.mariadb("db-0", "DROP EVENT shop.e")
+    switch_primary(pair, "db-0", "db-1")
+    assert findings(hasteward) == {}
+
+    pair.mariadb("db-0", "INSERT INTO shop.t VALUES (7)")
+    pair.mariadb("db-1", "INSERT INTO shop.t VALUES (8); INSERT INTO shop.t VALUES (9)")
+    assert list(findings(hasteward)) == ["replication-errant"]
+
+
+@pytest.mark.servers
+@pytest.mark.long
+@pytest.mark.timeout(900)
+def test_a_commit_that_a_failover_left_on_the_old_primary_is_errant(pair: Lab, tmp_path: Path) -> None:
+    switch_primary(pair, "db-1", "db-0", unreplicated="INSERT INTO shop.t VALUES (3)")
+
+    assert "replication-errant" in findings(Hasteward.on(pair, tmp_path))

@@ -128,14 +128,19 @@ class GaleraEngine(EngineSpec):
     def triage(self, context: EngineContext, cluster: ClusterRef) -> TriageReport:
         """Read every member and assess the cluster. Changes nothing."""
         from hasteward_galera.collect import collect, read_cluster
+        from hasteward_galera.collect.events import collect_events
         from hasteward_galera.diagnose import report
+        from hasteward_galera.diagnose.events import with_event_findings
 
         if (facts := read_cluster(context, cluster)).replication:
             from hasteward_galera.collect.replication import collect_replication
             from hasteward_galera.diagnose.replication import replication_report
 
-            return replication_report(cluster, collect_replication(context, cluster, facts))
-        return report(cluster, collect(context, cluster, facts))
+            result = replication_report(cluster, collect_replication(context, cluster, facts))
+        else:
+            result = report(cluster, collect(context, cluster, facts))
+        events = collect_events(context, facts, result)
+        return result if events is None else with_event_findings(result, events, galera=facts.galera)
 
     @hookimpl
     def plan(

@@ -62,4 +62,6 @@ def repair_for(cluster: ClusterRef, analysis: Analysis, member: str) -> str:
 def sql_on(cluster: ClusterRef, member: str, statement: str) -> str:
     """The command that runs a statement on a member's server, whose container has root's password."""
     client = shlex.quote('MYSQL_PWD=$MARIADB_ROOT_PASSWORD exec mariadb -u root -e "$0"')
-    return f'kubectl exec {member} -n {cluster.namespace} -c {CONTAINER} -- sh -c {client} "{statement}"'
+    # double quotes read better around SQL strings, but a shell expands some characters in them
+    argument = shlex.quote(statement) if set(statement) & set('`$"\\!') else f'"{statement}"'
+    return f"kubectl exec {member} -n {cluster.namespace} -c {CONTAINER} -- sh -c {client} {argument}"

@@ -1,0 +1,88 @@
+"""Findings about scheduled events that do not run. Pure.
+
+None is critical: the data is safe, and a repair that has copied a member has still succeeded.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping, Sequence
+from dataclasses import replace
+
+from hasteward import ClusterRef, Diagnosis, Severity, TriageReport
+from hasteward_galera.analyse.events import EventFault, find_idle_events
+from hasteward_galera.diagnose.commands import sql_on
+from hasteward_galera.facts.events import ScheduledEvent, ServerEvents
+from hasteward_galera.facts.formatting import counted
+from hasteward_sql.mysql.quoting import account, batches, identifier, qualified
+
+_EXPLANATIONS = {
+    EventFault.NO_HOLDER: (
+        "SLAVESIDE_DISABLED on all members, as after a full copy to the member that ran the event",
+        "such a copy also erases DISABLED: for an event that is to stay off, replace ENABLE with DISABLE",
+    ),
+    EventFault.HELD_BY_REPLICA: (
+        "ENABLED only on a replica, as after a failover; writes there fail, or never reach the primary",
+    ),
+    EventFault.HOLDER_NOT_SCHEDULING: ("ENABLED only where event_scheduler is off",),
+    EventFault.NO_SCHEDULER: ("event_scheduler is off on all members",),
+}
+_NAMES_SHOWN = 5
+#: names that any terminal, shell and character set passes unchanged
+_PLAIN = re.compile(r"[\w.@%-]+", re.ASCII)
+
+
+def with_event_findings(
+    report: TriageReport, servers: Mapping[str, ServerEvents], *, galera: bool
+) -> TriageReport:
+    """Add a finding for each reason why events do not run."""
+    idle = find_idle_events(servers, report.primaries[0], galera=galera)
+    finding_id = "galera-events-idle" if galera else "replication-events-idle"
+    findings = []
+    for fault, events in idle.by_fault.items():
+        severity = Severity.INFO if fault is EventFault.NO_SCHEDULER else Severity.WARNING
+        remedy = _remedy(report.cluster, idle.member, servers[idle.member], events)
+        findings.append(
+            Diagnosis(finding_id, severity, _summary(fault, events), _EXPLANATIONS[fault], remedy)
+        )
+    return replace(report, diagnoses=(*report.diagnoses, *findings))
+
+
+def _summary(fault: EventFault, events: Sequence[ScheduledEvent]) -> str:
+    names = ", ".join(_display_name(event) for event in events[:_NAMES_SHOWN])
+    if len(events) > _NAMES_SHOWN:
+        names += f" and {len(events) - _NAMES_SHOWN} more"
+    subject = "the primary does not run" if fault is EventFault.HELD_BY_REPLICA else "no member runs"
+    return f"{subject} {counted(len(events), 'scheduled event')}: {names}"
+
+
+def _display_name(event: ScheduledEvent) -> str:
+    name = f"{event.schema}.{event.name}"
+    return name if name.isprintable() else repr(name)
+
+
+def _remedy(cluster: ClusterRef, member: str, server: ServerEvents, events: Sequence[ScheduledEvent]) -> str:
+    statements = [_enable(event) for event in events if event.status != "ENABLED"]
+    lines = []
+    if server.scheduler != "ON":
+        statements.append("SET GLOBAL event_scheduler=ON")
+        lines.append("to outlast a restart, event_scheduler=ON also belongs in spec.myCnf of the MariaDB")
+    commands = [sql_on(cluster, member, "; ".join(batch)) for batch in batches(statements)]
+    return "\n".join([*lines, *commands])
+
+
+def _enable(event: ScheduledEvent) -> str:
+    """Return the SQL that enables an event and changes nothing else.
+
+    ALTER EVENT takes the definer, the character set and the collation from the session. Left to that, the
+    event would run as root, and the strings in its body could change their meaning.
+    """
+    user, _, host = event.definer.rpartition("@")
+    session = (
+        f"SET character_set_client={identifier(event.charset)},"
+        f"collation_connection={identifier(event.collation)}"
+    )
+    alter = f"ALTER DEFINER={account(user, host or None)} EVENT {qualified(event.schema, event.name)}"
+    if _PLAIN.fullmatch(event.definer + event.schema + event.name):
+        return f"{session}; {alter} ENABLE"
+    return f"{session}; EXECUTE IMMEDIATE CONCAT(_utf8mb4 0x{alter.encode().hex()},' ENABLE')"
