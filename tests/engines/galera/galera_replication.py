@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Any
 
 from galera_kit import Server, Stage, World
 
-from hasteward import Json
+from hasteward import Json, PodRef
+from hasteward.testing.kubernetes import Result
+from hasteward_galera.facts.shell import BINLOG_START
 
 PRIMARY = {"read_only": 0, "logged": "0-10-9", "applied": "", "Master_Host": ""}
 REPLICA = {"read_only": 1, "position": "0-10-9", "logged": "", "applied": "0-10-9"}
@@ -20,6 +23,7 @@ CHANNEL = {
     "Last_SQL_Errno": 0,
     "Seconds_Behind_Master": 0,
     "SQL_Delay": 0,
+    "Using_Gtid": "Current_Pos",
 }
 DETACHED = {"Master_Host": ""}
 PURGED = {"Slave_IO_Running": "No", "Last_IO_Errno": 1236, "Seconds_Behind_Master": "NULL"}
@@ -32,6 +36,17 @@ class Replicated(World):
     columns: dict[str, dict[str, Any]] = field(default_factory=dict)
     replica: Json = field(default_factory=dict)
     seen: Json = field(default_factory=dict)
+    #: the first event with a GTID in the primary's binary logs; None if they cannot be read
+    binlog_start: str | None = ""
+    strict: int = 1
+    agent: str = ""
+
+    def __call__(self, pod: PodRef, argv: Sequence[str], stdin: bytes) -> Result:
+        if BINLOG_START not in argv:
+            return super().__call__(pod, argv, stdin)
+        if self.binlog_start is None:
+            return Result(exit_status=1)
+        return Result(f"@@ strict 0\n{self.strict}\n@@ gtids 0\n{self.binlog_start}\n".encode())
 
     def _status(self, server: Server) -> str:
         if not server.answers:
@@ -46,6 +61,7 @@ class Replicated(World):
         self.conditions.setdefault("ReplicationConfigured", ("True", ""))
         body = super()._mariadb()
         body["spec"] |= {"galera": {}, "replication": {"enabled": True, "replica": self.replica}}
+        body["spec"]["replication"]["agent"] = {"image": f"mariadb-operator:{self.agent}"}
         body["status"]["replication"] = {"replicas": self.seen}
         return body
 

@@ -59,5 +59,7 @@ def test_a_repair_names_the_events_that_its_transfer_has_stopped(site: Site) -> 
     assert finding["summary"].startswith("no member runs 3 scheduled events")
     run_remedy(site.lab, finding["remedy"])
     assert [site.sql(member, DEFINITIONS) for member in MEMBERS] == [before] * 3
+    enabled = "SELECT COUNT(*) FROM mysql.event WHERE status = 'ENABLED'"
+    assert sorted(int(site.sql(member, enabled)) for member in MEMBERS) == [0, 0, 3]
     assert "galera-events-idle" not in str(site.hasteward("triage"))
     site.sql("db-0", "DROP DATABASE jobs; DROP ROLE janitor; SET GLOBAL event_scheduler = OFF")

@@ -122,6 +122,9 @@ def test_the_primary_is_read_last() -> None:
 
 SWITCHED = {"conditions": {"PrimarySwitched": ("True", "")}}
 ARCHIVED = SWITCHED | {"spec": {"pointInTimeRecoveryRef": {"name": "p"}}}
+DEMOTED = {"logged": "0-12-5", "Using_Gtid": "Slave_Pos"}
+START_PURGED = SWITCHED | {"binlog_start": "Gtid_list\t[0-10-8]"}
+ALL_SLAVE_POS = START_PURGED | {"replica": {"gtid": "SlavePos"}}
 
 
 @pytest.mark.parametrize(
@@ -145,6 +148,15 @@ ARCHIVED = SWITCHED | {"spec": {"pointInTimeRecoveryRef": {"name": "p"}}}
         ({"logged": "0-12-5"}, {}, ARCHIVED, "provable", 1),
         ({"logged": "1-12-5"}, {}, ARCHIVED, "provable", 1),
         ({"logged": "0-12-9"}, {}, ARCHIVED, "diverged", 0),
+        # mariadb-operator 26.10 keeps it always: a switchover, and a failover that lost a commit
+        (DEMOTED, {}, SWITCHED | {"binlog_start": "Gtid\tGTID 0-10-6"}, "provable", 1),
+        (DEMOTED, {}, SWITCHED | {"binlog_start": "Gtid\tGTID 0-10-5\nGtid\tGTID 0-10-6"}, "diverged", 0),
+        (DEMOTED, {}, SWITCHED | {"binlog_start": "Gtid\tGTID 0-10-1", "strict": 0}, "provable", 1),
+        (DEMOTED, {}, SWITCHED | {"binlog_start": None}, "undeterminable", 1),
+        (DEMOTED, {}, START_PURGED | {"agent": "26.6.0"}, "provable", 1),
+        (DEMOTED, {}, ALL_SLAVE_POS | {"agent": "26.10.0"}, "provable", 1),
+        (DEMOTED, {}, ALL_SLAVE_POS | {"agent": "26.6.0"}, "diverged", 0),
+        ({"logged": "0-12-5"}, {}, START_PURGED, "diverged", 0),
         # it has missed the failover
         (DETACHED | {"logged": "0-12-5"}, {}, SWITCHED, "undeterminable", 1),
         ({"Master_Server_Id": 11, "applied": "0-11-5"}, {}, SWITCHED, "undeterminable", 1),

@@ -120,6 +120,7 @@ class Channel:
     """``SHOW SLAVE STATUS``. `io` and `sql` say whether its threads run, in the server's words.
 
     `behind` is the lag in seconds, None if the server does not know it; it includes the configured `delay`.
+    `uses_slave_pos` is set by MASTER_USE_GTID=slave_pos, and by MASTER_DEMOTE_TO_SLAVE.
     """
 
     host: str
@@ -129,6 +130,15 @@ class Channel:
     errors: tuple[int, ...]
     behind: int | None
     delay: int
+    uses_slave_pos: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class BinlogStart:
+    """The first GTID in a server's binary logs; if older logs were `purged`, the last GTIDs of those."""
+
+    gtids: tuple[Gtid, ...] = ()
+    purged: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -151,6 +161,7 @@ class ReplicaSettings:
 
     With `recovery`, the operator rebuilds them by the PhysicalBackup `template`. `errors` are the last that
     it has seen on each. `keeps_binlogs` is set if a change of the primary leaves their binary logs alone.
+    `slave_pos_means_demoted` is not set if an operator before 26.10 gives all replicas slave_pos.
     """
 
     recovery: bool = False
@@ -158,6 +169,7 @@ class ReplicaSettings:
     max_lag: int = 0
     keeps_binlogs: bool = False
     errors: Mapping[str, tuple[int, ...]] = field(default_factory=dict)
+    slave_pos_means_demoted: bool = True
 
 
 @dataclass(frozen=True, slots=True)
@@ -499,6 +511,8 @@ class ReplicationEvidence:
 
     cluster: ClusterFacts
     members: tuple[ReplicationMember, ...]
+    #: of the primary; None if the comparison of GTIDs does not depend on it
+    binlog_start: Reading[BinlogStart] | None = None
 
     @property
     def primary(self) -> ReplicationFacts | None:

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from hasteward_galera.analyse.gtids import Comparison, compare, has_more
-from hasteward_galera.evidence import Gtid, ReplicationFacts
+from hasteward_galera.evidence import BinlogStart, Gtid, ReplicationFacts
 
 MINE = (Gtid(0, 2, 5),)
 SHARED, ERRANT, UNKNOWN = Comparison(), Comparison(errant=MINE), Comparison(unknown=MINE)
@@ -47,3 +47,21 @@ def test_what_a_replica_has_received_does_not_hide_what_was_written_on_it() -> N
 )
 def test_the_same_number_from_another_server_is_another_transaction(position: str, more: bool) -> None:
     assert has_more(server(position), server("0-1-5")) is more
+
+
+@pytest.mark.parametrize(
+    ("start", "wanted"),
+    [
+        (BinlogStart((Gtid(0, 1, 5),)), [ERRANT, ERRANT]),
+        (BinlogStart((Gtid(0, 1, 6),)), [UNKNOWN, UNKNOWN]),
+        (BinlogStart((Gtid(0, 3, 2), Gtid(0, 1, 4)), purged=True), [ERRANT, ERRANT]),
+        (BinlogStart((Gtid(0, 1, 6),), purged=True), [ERRANT, UNKNOWN]),
+        (BinlogStart((Gtid(1, 1, 5), Gtid(0, 3, 5))), [ERRANT, UNKNOWN]),
+    ],
+)
+def test_the_primarys_first_number_tells_what_was_written_before_its_promotion(
+    start: BinlogStart, wanted: list[Comparison]
+) -> None:
+    assert [
+        compare(server("0-2-5"), server("0-1-9"), older=older, start=start) for older in (False, True)
+    ] == wanted

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from enum import Enum, auto
 
-from hasteward import Absent, Authority, Health, Known, why_not
+from hasteward import Absent, Authority, Health, Known, Unread, why_not
 from hasteward_galera.analyse.gtids import Comparison, compare
 from hasteward_galera.analyse.replication import primary_doubt
 from hasteward_galera.evidence import Channel, ClusterFacts, ReplicationEvidence, ReplicationMember
@@ -105,13 +105,34 @@ def _because(errors: tuple[int, ...]) -> str:
 
 def compared(evidence: ReplicationEvidence, member: ReplicationMember) -> Comparison | None:
     """Its GTIDs beside the primary's; None if there is nothing to compare."""
-    facts, primary = evidence.cluster, evidence.primary
+    primary = evidence.primary
     if primary is None or not isinstance(member.server, Known) or primary_doubt(evidence):
         return None
-    # the operator resets the GTIDs of a replica when it points it to a new primary
-    repointed = state_of(evidence, member).fault not in {Fault.DETACHED, Fault.OTHER_SOURCE}
-    older = "PrimarySwitched" in facts.conditions and (facts.replica.keeps_binlogs or not repointed)
-    return compare(member.server.value, primary, older=older)
+    start = evidence.binlog_start.value if isinstance(evidence.binlog_start, Known) else None
+    return compare(member.server.value, primary, older=_may_have_older_gtids(evidence, member), start=start)
+
+
+def _may_have_older_gtids(evidence: ReplicationEvidence, member: ReplicationMember) -> bool:
+    """Whether the member may have kept GTIDs from before the last change of the primary.
+
+    When the operator points a server with a binary log to a new primary, it erases that log (before 26.10),
+    or keeps it and switches the server to slave_pos. So a replica with current_pos began with an empty log.
+    """
+    settings = evidence.cluster.replica
+    if "PrimarySwitched" not in evidence.cluster.conditions:
+        return False
+    if member.channel is None or state_of(evidence, member).fault is Fault.OTHER_SOURCE:
+        return True
+    return settings.keeps_binlogs or (member.channel.uses_slave_pos and settings.slave_pos_means_demoted)
+
+
+def needs_binlog_start(evidence: ReplicationEvidence) -> bool:
+    """Whether a member has GTIDs that the primary may have forgotten at its promotion."""
+    primary = evidence.primary
+    if primary is None or primary.applied or "PrimarySwitched" not in evidence.cluster.conditions:
+        return False
+    comparisons = [compared(evidence, member) for member in evidence.members]
+    return any(gtids.errant or gtids.unknown for gtids in comparisons if gtids is not None)
 
 
 def errant(evidence: ReplicationEvidence) -> dict[str, str]:
@@ -127,6 +148,9 @@ def judge(evidence: ReplicationEvidence) -> tuple[Authority, str]:
         return Authority.UNDETERMINABLE, doubt
     if names := errant(evidence):
         return Authority.DIVERGED, f"the primary {primary} lacks transactions of {listed(names)}"
+    if isinstance(evidence.binlog_start, Unread):
+        reason = evidence.binlog_start.reason
+        return Authority.UNDETERMINABLE, f"it is unknown at which GTID {primary} was promoted: {reason}"
     for member in evidence.members:
         gtids = compared(evidence, member)
         if gtids is None:

@@ -17,15 +17,21 @@ from hasteward import (
     attempt,
     noted,
 )
-from hasteward_galera.analyse.replicas import Fault, notes, state_of
+from hasteward_galera.analyse.replicas import Fault, needs_binlog_start, notes, state_of
 from hasteward_galera.analyse.replication import confirm_primary, named_primary, no_primary
 from hasteward_galera.collect import ask, read_cluster, read_pods
 from hasteward_galera.collect.login import password, require_password
 from hasteward_galera.diagnose.login import require_login
-from hasteward_galera.evidence import ClusterFacts, PodFacts, ReplicationEvidence, ReplicationMember
+from hasteward_galera.evidence import (
+    BinlogStart,
+    ClusterFacts,
+    PodFacts,
+    ReplicationEvidence,
+    ReplicationMember,
+)
 from hasteward_galera.facts.galera import parse_volume
-from hasteward_galera.facts.replication import QUERY, parse_replication
-from hasteward_galera.facts.shell import query_argv
+from hasteward_galera.facts.replication import QUERY, parse_binlog_start, parse_replication
+from hasteward_galera.facts.shell import binlog_start_argv, query_argv
 from hasteward_galera.resources import CONFIG, DATA, pod_of
 from hasteward_sql import mysql
 
@@ -60,7 +66,19 @@ def _read(
     answers |= ask(context, cluster, [name for name in alive if name == facts.primary], secret, argv)
     stopped = Unread("its server does not run")
     members = (_member(name, pod, answers.get(name, stopped)) for name, pod in pods.items())
-    return ReplicationEvidence(facts, tuple(members))
+    evidence = ReplicationEvidence(facts, tuple(members))
+    if not needs_binlog_start(evidence):
+        return evidence
+    return replace(evidence, binlog_start=_read_binlog_start(context, cluster, facts.primary, secret))
+
+
+def _read_binlog_start(
+    context: EngineContext, cluster: ClusterRef, member: str, secret: Reading[str]
+) -> Reading[BinlogStart]:
+    answers = ask(context, cluster, [member], secret, binlog_start_argv())[member]
+    if not isinstance(answers, Known):
+        return answers
+    return attempt(f"the binary logs of {member}", lambda: parse_binlog_start(answers.value))
 
 
 def _may_run(pod: Reading[PodFacts]) -> bool:

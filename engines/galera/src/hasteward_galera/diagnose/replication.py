@@ -33,7 +33,7 @@ _LIMITS = Diagnosis(
     Severity.INFO,
     "GTIDs were compared, rows were not",
     (
-        "a change of the primary erases GTIDs: rows that only a replica or the old primary had do not show",
+        "a change of the primary can erase the trace of rows that only a replica or the old primary had",
         "neither do writes with sql_log_bin=0, nor transactions that were skipped or filtered",
     ),
     "",
@@ -155,7 +155,7 @@ def _about_gtids(
         f"{name} has transactions that the primary {evidence.cluster.primary} lacks",
         (
             f"the last is {last}",
-            "when the operator points it to a primary, the rows stay and this trace goes",
+            "when the operator points it to a primary, the rows stay and this trace may go",
         ),
         remedy,
         name,
@@ -208,7 +208,7 @@ def _inspect(cluster: ClusterRef, member: ReplicationMember) -> str:
 def _about_read_only(
     cluster: ClusterRef, evidence: ReplicationEvidence, member: ReplicationMember
 ) -> Iterator[Diagnosis]:
-    """A server starts writable, and the operator corrects read_only only while the MariaDB is Ready."""
+    """A server starts writable, and before 26.10 the operator corrects that only while all are Ready."""
     name, facts = member.name, evidence.cluster
     if not isinstance(member.server, Known) or primary_doubt(evidence):
         return

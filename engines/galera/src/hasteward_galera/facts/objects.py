@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import math
+import re
 from collections.abc import Iterable, Mapping
 from datetime import datetime
 from typing import Any
@@ -25,6 +26,8 @@ from hasteward_galera.resources import CONTAINER, GATE, SUSPENDED_BY, USER
 #: the last pod of a rolling update is ready within this time, although the operator calls it done before
 _LAST_POD_SECONDS = 120.0
 _ROLLING = ("ReplicasFirstPrimaryLast", "RollingUpdate")
+#: from this release on, mariadb-operator keeps the binary logs of a former primary
+_KEEPS_BINLOGS_SINCE = (26, 10)
 _RESIZING = ("Resizing", "FileSystemResizePending")
 
 
@@ -106,7 +109,15 @@ def _replica(spec: Mapping[str, Any], status: Mapping[str, Any]) -> ReplicaSetti
             name: tuple(int(row[key]) for key in ("lastIOErrno", "lastSQLErrno") if row.get(key))
             for name, row in mapping(mapping(status.get("replication")).get("replicas")).items()
         },
+        slave_pos_means_demoted=replica.get("gtid") != "SlavePos" or not _has_old_agent(spec),
     )
+
+
+def _has_old_agent(spec: Mapping[str, Any]) -> bool:
+    """Whether the agent's image predates 26.10. That is only a hint: the operator can be updated alone."""
+    agent = mapping(mapping(spec.get("replication")).get("agent"))
+    tag = re.search(r":v?(\d+)\.(\d+)\.", str(agent.get("image", "")))
+    return tag is not None and (int(tag[1]), int(tag[2])) < _KEEPS_BINLOGS_SINCE
 
 
 def _is_updating(spec: Mapping[str, Any], conditions: Mapping[str, Condition]) -> bool:

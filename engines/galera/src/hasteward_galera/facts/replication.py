@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from hasteward import Answer, RunFailed
-from hasteward_galera.evidence import Channel, Gtid, ReplicationFacts
+from hasteward_galera.evidence import BinlogStart, Channel, Gtid, ReplicationFacts
 
 #: the second statement has a row if the server replicates from a primary of the same MariaDB
 QUERY = (
@@ -72,6 +72,16 @@ def parse_replication(answer: Answer) -> ReplicationFacts:
     )
 
 
+def parse_binlog_start(answers: Mapping[str, Answer]) -> BinlogStart:
+    """Parse lines such as ``Gtid  BEGIN GTID 0-11-7`` and ``Gtid_list  [0-11-950]``."""
+    if answers["strict"].text in {"0", "OFF"}:
+        # only gtid_strict_mode keeps the gtid_slave_pos by which a second term as the primary shows
+        return BinlogStart()
+    first_event = answers["gtids"].text.partition("\n")[0]
+    gtids = re.findall(r"\d+-\d+-\d+", first_event)
+    return BinlogStart(_gtids(",".join(gtids)), purged=first_event.startswith("Gtid_list"))
+
+
 def _gtids(text: str) -> tuple[Gtid, ...]:
     return tuple(Gtid(*map(int, one.split("-"))) for one in text.split(",") if one)
 
@@ -86,4 +96,5 @@ def _channel(status: dict[str, str]) -> Channel:
         errors=tuple(filter(None, (int(status["Last_IO_Errno"]), int(status["Last_SQL_Errno"])))),
         behind=None if behind == "NULL" else int(behind),
         delay=int(status["SQL_Delay"]),
+        uses_slave_pos=status.get("Using_Gtid") == "Slave_Pos",
     )

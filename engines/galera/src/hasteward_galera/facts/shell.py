@@ -55,6 +55,27 @@ EXECUTE: Final = (
     + '"$c" --defaults-extra-file=/dev/stdin --user=root --protocol=socket --connect-timeout=5 -e "$1"'
 )
 
+#: Prints the first events with a GTID in the binary logs; stdin: an option file, or nothing.
+#: The other events hold statements and rows, so they never leave the container.
+BINLOG_START: Final = (
+    _CLIENT
+    + r"""
+login=$(cat)
+query() {
+  printf '%s\n' "$login" | "$c" --defaults-extra-file=/dev/stdin --user=root --protocol=socket \
+    --connect-timeout=5 --batch --skip-column-names -e "$1"
+}
+echo "@@ strict 0"; query 'SELECT @@gtid_strict_mode' || exit 1
+logs=$(query 'SHOW BINARY LOGS') || exit 1
+echo "@@ gtids 0"
+for log in $(printf '%s\n' "$logs" | cut -f 1); do
+  events=$(query "SHOW BINLOG EVENTS IN '$log' LIMIT 10") || exit 1
+  printf '%s\n' "$events" | cut -f 3,6 | grep '^Gtid.*[0-9]-[0-9]' && break
+done
+exit 0
+"""
+)
+
 _FILE: Final = """show() {
   if [ -f "$2" ]; then o=$(cat "$2" 2>&1); r=$?; else o=; r=3; fi
   echo "@@ $1 $r"; printf '%s\\n' "$o"
@@ -137,6 +158,11 @@ def status_argv(data: str, config: str, *, measure: bool = False) -> list[str]:
 def query_argv(data: str, config: str, query: str) -> list[str]:
     """Like `status_argv`, for another query, whose answer has the names of its columns."""
     return script(STATUS, data, config, query, "", "--column-names")
+
+
+def binlog_start_argv() -> list[str]:
+    """Read where a server's binary logs begin; the password comes through standard input."""
+    return script(BINLOG_START)
 
 
 def sql_argv(statements: str) -> list[str]:
