@@ -243,6 +243,7 @@ class World:
         lines += [f"{name.upper() if server.upper else name}\t{value}" for name, value in rows.items()]
         lines += ["hasteward_end\tok", f"hasteward_schemas\t{len(server.schemas)}"]
         lines += self._view(server)
+        lines += [f"hasteward_events\t{len(server.events or ())}"]
         text = "\n".join(lines)
         return f"@@ status 0\n{text}\n{self._disk(server)}@@ bootstrap 0\n{there}"
 

@@ -341,6 +341,7 @@ class ServerFacts:
     empty: bool = False
     throttling: bool = False
     stalled: bool = False
+    has_events: bool = False
 
     @property
     def synced(self) -> bool:

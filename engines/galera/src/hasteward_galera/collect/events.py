@@ -6,9 +6,10 @@ from collections.abc import Mapping
 from functools import partial
 
 from hasteward import Answer, Authority, EngineContext, Health, Known, TriageReport, attempt
+from hasteward_galera.analyse import server_of
 from hasteward_galera.collect import ask
 from hasteward_galera.collect.login import password
-from hasteward_galera.evidence import ClusterFacts
+from hasteward_galera.evidence import ClusterFacts, Evidence
 from hasteward_galera.facts.events import EVENTS_QUERY, ServerEvents, parse_events
 from hasteward_galera.facts.shell import query_argv
 from hasteward_galera.resources import CONFIG, DATA
@@ -19,15 +20,15 @@ def collect_events(
 ) -> dict[str, ServerEvents] | None:
     """Return the events by member, or None if any member was not read: an event may run there.
 
-    Nothing is asked of a cluster with graver faults, so that its triage takes no longer.
+    Nothing is asked of a cluster with graver faults or without events, so that its triage takes no longer.
     """
     members = report.assessments[: facts.replicas]
     all_serve = all(member.health in {Health.HEALTHY, Health.LAGGING} for member in members)
     names = [member.member for member in members]
     has_primary = any(primary in names for primary in report.primaries)
-    # with replication, an event that still runs on a former primary is a cause of divergence
-    is_split = facts.galera and report.authority is Authority.DIVERGED
-    if not all_serve or not has_primary or is_split:
+    if not all_serve or not has_primary:
+        return None
+    if facts.galera and (report.authority is Authority.DIVERGED or not _has_events(report)):
         return None
     secret = password(context, report.cluster, facts)
     answers = ask(context, report.cluster, names, secret, query_argv(DATA, CONFIG, EVENTS_QUERY))
@@ -40,6 +41,11 @@ def collect_events(
             return None
         servers[name] = events.value
     return servers
+
+
+def _has_events(report: TriageReport) -> bool:
+    servers = [server_of(member) for member in report.evidence_as(Evidence).members]
+    return any(server.has_events for server in servers if server is not None)
 
 
 def _parse(parts: Mapping[str, Answer]) -> ServerEvents:

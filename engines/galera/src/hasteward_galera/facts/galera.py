@@ -156,6 +156,7 @@ def parse_server(answer: Answer) -> ServerFacts:
         paused=float(status.get("wsrep_flow_control_paused", "0")),
         empty=status.get("hasteward_schemas") == "0",
         throttling=status.get("wsrep_flow_control_requested", "").lower() == "true",
+        has_events=status.get("hasteward_events", "0") != "0",
     )
 
 

@@ -22,6 +22,7 @@ SELECT 'hasteward_schemas', COUNT(*) FROM information_schema.SCHEMATA
  WHERE SCHEMA_NAME NOT IN ('mysql', 'information_schema', 'performance_schema', 'sys');
 SELECT 'view', cluster_uuid FROM mysql.wsrep_cluster;
 SELECT 'member', node_uuid, node_name FROM mysql.wsrep_cluster_members;
+SET STATEMENT lock_wait_timeout = 1 FOR SELECT 'hasteward_events', COUNT(*) FROM mysql.event;
 """
 
 #: MariaDB has renamed its client programs, so both names are tried
