@@ -11,6 +11,7 @@ REPAIR = "hasteward repair -e galera -c db -n db"
 NO_PRIMARY = "[ERROR] WSREP: failed to open gcomm backend connection: 110: failed to reach primary view"
 CORRUPT = "[ERROR] InnoDB: Plugin initialization aborted with error Data structure corruption"
 NO_ACCOUNTS = "[ERROR] Fatal error: Can't open and lock privilege tables: Table 'mysql.db' doesn't exist"
+GARBAGE = "[ERROR] InnoDB: MySQL-8.0 tablespace in ./ibdata1"
 SAME_UUID = "[ERROR] WSREP: A node with the same UUID already exists in the cluster"
 
 
@@ -48,13 +49,20 @@ def test_in_an_outage_a_member_with_a_fault_of_its_own_is_named_without_a_comman
 
 
 @pytest.mark.parametrize("deep", [False, True])
-@pytest.mark.parametrize("log", [CORRUPT, NO_ACCOUNTS])
+@pytest.mark.parametrize("log", [CORRUPT, GARBAGE, NO_ACCOUNTS])
 def test_a_ruined_member_is_repaired_after_its_first_restart(stage: Stage, log: str, deep: bool) -> None:
     stage.world.stop("db-2", log=log, restarts=1, recovered=(U, 90))
     stage.world.among("db-0", "db-1")
 
     assert found(stage.triage(deep=deep), "galera-member-down").remedy == REPAIR
     assert stage.triage(deep=True).assessments[2].remediation is Remediation.RESEED
+
+
+def test_any_other_error_leads_to_a_repair_after_three_restarts(stage: Stage) -> None:
+    stage.world.stop("db-2", log=SAME_UUID, restarts=3)
+    stage.world.among("db-0", "db-1")
+
+    assert found(stage.triage(), "galera-member-down").remedy == REPAIR
 
 
 def test_files_that_no_server_can_open_need_no_log(stage: Stage) -> None:

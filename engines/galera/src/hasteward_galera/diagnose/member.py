@@ -30,7 +30,7 @@ from hasteward_galera.analyse.remedy import is_ruined
 from hasteward_galera.diagnose.availability import DESYNCED, is_slow
 from hasteward_galera.diagnose.commands import logs_of, overwrite, repair_for, repair_of, sql_on, triage_of
 from hasteward_galera.diagnose.login import refuses_login
-from hasteward_galera.evidence import Evidence, MemberEvidence, ServerFacts
+from hasteward_galera.evidence import CRASHES, Evidence, MemberEvidence, ServerFacts
 from hasteward_galera.facts.formatting import counted
 
 Finding = tuple[str, Severity, str, str]
@@ -73,10 +73,17 @@ def _remedy(cluster: ClusterRef, member: MemberEvidence, assessment: Assessment,
         return command
     if awaits_deep_read(member):
         # a repair reads the files itself
-        return repair_of(cluster) if is_ruined(member) else triage_of(cluster)
+        return repair_of(cluster) if is_ruined(member) or _keeps_failing(member) else triage_of(cluster)
     if standing in {Standing.PRESUMED, Standing.UNJOINED, Standing.UNFINISHED} and not is_full(member):
         return overwrite(cluster, assessment)
     return _describe(cluster, member)
+
+
+def _keeps_failing(member: MemberEvidence) -> bool:
+    """Whether the member's server has used up its restarts, with an error that a new copy may end."""
+    if not isinstance(member.pod, Known) or is_full(member) or member.found_nobody:
+        return False
+    return bool(member.cause) and member.pod.value.restarts >= CRASHES
 
 
 def _describe(cluster: ClusterRef, member: MemberEvidence) -> str:

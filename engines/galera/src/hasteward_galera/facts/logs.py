@@ -15,6 +15,8 @@ _TRANSFER = re.compile(
 )
 _DAMAGE = re.compile(
     r"InnoDB: .*(?:corrupt|checksum mismatch|consists of zero bytes|bad Space ID|Missing FILE_CHECKPOINT)"
+    # garbage in the first page can look like the flags of another product
+    r"|InnoDB: (?:MySQL-8.0 tablespace|.*invalid flags|.*flags are invalid|Unsupported redo log format)"
     r"|InnoDB: File .*ib_logfile0 was not found|Can't open and lock privilege tables",
     re.IGNORECASE,
 )
