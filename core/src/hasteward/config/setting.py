@@ -128,4 +128,6 @@ def setting_of(spec: OptionSpec, *, engine: str = "", plugin: str = "") -> Setti
         verbs=spec.verbs,
         has_flag=spec.has_flag,
         plugin=plugin,
+        # a run can switch off what a cluster's table has switched on
+        negated=bool(engine) and spec.kind is Kind.BOOLEAN and spec.in_file,
     )
