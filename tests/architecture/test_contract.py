@@ -32,6 +32,7 @@ BESIDE_CAPABILITIES = {
     "put_back",
     "kept",
     "kept_in_use",
+    "skip_reason",
     "discard",
     "export",
     "contents",

@@ -384,6 +384,17 @@ class EngineSpec(PluginSpec):
         raise NotImplementedError
 
     @hookspec
+    def skip_reason(self, context: EngineContext, cluster: ClusterRef) -> str | None:
+        """Return why this machine leaves the cluster's jobs to another one, or None to run them.
+
+        Core asks before each job of the configuration file. An example is ``shop is a standby of db2:5432``.
+        A skipped job is neither a success nor a failure: ``get status`` goes by the repository. MUST NOT
+        change anything, and MUST return None unless the user has asked for skipping. If the hook raises, the
+        job runs. Optional.
+        """
+        raise NotImplementedError
+
+    @hookspec
     def checks(self, context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
         """Check that everything needed to back up, restore and repair the cluster is in place.
 

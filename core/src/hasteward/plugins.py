@@ -56,6 +56,7 @@ OptionalHook = (
         "in_container",
         "kept",
         "kept_in_use",
+        "skip_reason",
         "discard",
         "recovery_window",
         "changes",

@@ -98,6 +98,9 @@ class LocalCluster:
 
     `socket` is the path at which a server listens. `is_reached` tells whether a cluster of this machine with
     these options and this prefix is that server; by default it is if it has all of `options`.
+
+    `namespace` is for a cluster with members on several machines, and MUST be the same on all of them. By
+    default the namespace is the name of this machine.
     """
 
     name: str
@@ -106,6 +109,7 @@ class LocalCluster:
     prefix: tuple[str, ...] = ()
     socket: str = ""
     is_reached: Callable[[Mapping[str, Value], tuple[str, ...]], bool] | None = None
+    namespace: str = ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -138,6 +138,7 @@ class FirstConfigRequest:
         hosts = hosts_in(repository.snapshots(), [name for name, engine in engines if not engine.info.via])
         if recovers:
             return self._recover(run, repository, named_host(hosts, self.from_host))
+        hosts = self._without_peers(run, hosts)
         if hosts and self.console:
             self.console.note(["The repository has backups of", *(f"  {host.data}" for host in hosts)])
             if name := self.console.ask("Which of them is to come back here? Its name, or Enter for none: "):
@@ -145,6 +146,16 @@ class FirstConfigRequest:
             # the backups of this machine would continue those of a namesake
             hosts = [host for host in hosts if host_name((), host.name) == host_name((), platform.node())]
         return self._first(run, [host.data for host in hosts], missing=False)
+
+    def _without_peers(self, run: Execution, hosts: Sequence[BackedUpHost]) -> list[BackedUpHost]:
+        """Leave out the hosts that have only backed up clusters of which this machine is a member too."""
+        shared = {local.namespace for _, local in survey(run.plugins) if local.namespace}
+        others = []
+        for host in hosts:
+            namespaces = {backups[0].snapshot.tags.namespace for backups in host.clusters}
+            if namespaces - shared:
+                others.append(host)
+        return others
 
     def _with_password(self, run: Execution) -> FirstConfigRequest:
         """The repository exists, so it has a password already."""
@@ -255,7 +266,7 @@ class FirstConfigRequest:
         found: dict[str, tuple[ClusterRequest, str]] = {}
         for engine, local in survey(run.plugins, self.directories):
             name = table_name(local.name, found)
-            cluster = ClusterRef(engine, namespace, name)
+            cluster = ClusterRef(engine, local.namespace or namespace, name)
             found[name] = (
                 ClusterRequest(cluster, via=HostRef(local.prefix), options=local.options),
                 local.about,

@@ -106,8 +106,14 @@ def _servers(inputs: Inputs, clusters: Sequence[_Configured]) -> Iterator[Uncove
 def _server(engine: str, server: LocalCluster, name: str) -> Uncovered:
     """The text has its table, and the command tries the login."""
     table = {"engine": engine, "via": shlex.join(server.prefix), **server.options}
+    if server.namespace:
+        table["namespace"] = server.namespace
     text = f"no backup covers {server.about}; add [clusters.{name}] with {', '.join(assignments(table))}"
-    flags = (word for key, value in table.items() for word in (f"--{key.replace('_', '-')}", str(value)))
+    flags = []
+    for key, value in table.items():
+        flags.append(f"--{key.replace('_', '-')}")
+        if value is not True:
+            flags.append(str(value))
     return Uncovered(server.name, text, shlex.join(("hasteward", "doctor", "-c", name, *flags)))
 
 

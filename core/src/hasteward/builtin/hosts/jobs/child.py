@@ -42,7 +42,7 @@ _LOOK_SECONDS = 0.2
 
 def packed(job: Job, outer: Execution, *, verbose: bool) -> bytes | None:
     """The order for a child; None for the request of a plugin that cannot leave this process."""
-    bare, world = replace(job, hooks=None, explain=None), outer.world
+    bare, world = replace(job, hooks=None, explain=None, reason_to_skip=None), outer.world
     try:
         return pickle.dumps((bare, set(world.reserved), world.settings, outer.asked_by, verbose))
     except (pickle.PicklingError, AttributeError, TypeError):

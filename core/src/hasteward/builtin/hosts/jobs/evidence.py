@@ -25,6 +25,11 @@ from hasteward.ports.request import RepositoryRequest
 from hasteward.scheduling.evidence import Evidence, Fact, FailedRun, Obstacle, Scheduled
 from hasteward.scheduling.promise import PATIENCE
 
+#: the repository shows whether any machine has done these jobs, so a skip does not count as done
+_SHOWN_BY_REPOSITORY = frozenset({"backup", "verify", "check"})
+#: how long another machine may take for a job that this one has skipped; only a backup records its duration
+_PATIENCE_WITH_PEER = timedelta(hours=12)
+
 
 @dataclass(frozen=True, slots=True)
 class JobRecord:
@@ -41,6 +46,8 @@ class JobRecord:
         last = self.last
         if last is None or last.begun > self.now + PATIENCE:
             return None
+        if last.skipped and self.planned.job.promise in _SHOWN_BY_REPOSITORY:
+            return last.succeeded
         return last.succeeded if last.failures and last.error not in SAVED_WITH_GAP else last.begun
 
     def failure(self) -> Iterator[FailedRun]:
@@ -62,14 +69,20 @@ class JobRecord:
         done = max((time for time in times if time and time <= self.now + PATIENCE), default=None)
         if last and last.succeeded:
             took = max(took, last.succeeded - last.begun)  # with the jobs before it
+        patience = PATIENCE + took * rules.SLOWER
+        hint = "to see whether jobs start by themselves: hasteward timer status"
+        if last and last.skipped:
+            hint = f"this machine has skipped it, because {last.skipped}; run it on the primary's machine"
+            if job.promise != "backup":
+                patience = _PATIENCE_WITH_PEER
         yield Scheduled(
             job.promise,
             self.repository,
             done,
             done and job.schedule.next(done),
             shlex.join(["hasteward", "run", job.name]),
-            PATIENCE + took * rules.SLOWER,
-            hint="to see whether jobs start by themselves: hasteward timer status",
+            patience,
+            hint=hint,
         )
 
 
@@ -137,7 +150,7 @@ class _Survey:
         subject = scope.clusters[0] if planned.job.verb.about_cluster else name
         facts: list[Fact] = [*job.failure()]
         if contents is None or contents.unread:
-            may_have_run = contents is not None and job.last is None
+            may_have_run = contents is not None and (job.last is None or bool(job.last.skipped))
             facts += (
                 replace(fact, due=self._now) if may_have_run else fact for fact in job.scheduled(job.done)
             )

@@ -35,7 +35,7 @@ _TEMPORARY = frozenset({"hook.refused", KILLED, "lock.held", "lease.held"})
 class JobAttempt:
     """The last one that came to an end. `begun` is the start of its run, so that jobs which ran together are
     due together. It is the last of `failures` in a row, the first of which was at `failing_since`.
-    `message` and `hint` are those of its error.
+    `message` and `hint` are those of its error. `skipped` is why it was left to another machine.
     """
 
     begun: datetime
@@ -47,6 +47,7 @@ class JobAttempt:
     succeeded: datetime | None = None
     message: str = ""
     hint: str = ""
+    skipped: str = ""
 
 
 def job_key(file: str, job: str, cluster: str, repository: str, *, variant: str = "") -> str:
@@ -101,8 +102,14 @@ class JobHistory:
         ended: datetime,
         message: str = "",
         hint: str = "",
+        skipped: str = "",
     ) -> None:
         """Record an attempt. A failed one is retried by the operator's rule. Raises DependencyError."""
+        if skipped:
+            last = self._recorded()
+            succeeded = last.succeeded if last else None
+            self.file.write(JobAttempt(begun, status, succeeded=succeeded, skipped=skipped))
+            return
         if status is ExitCode.OK:
             self.file.write(JobAttempt(begun, status, succeeded=ended))
             return
@@ -157,6 +164,7 @@ class JobHistory:
                 succeeded,
                 str(found.get("message", "")),
                 str(found.get("hint", "")),
+                str(found.get("skipped", "")),
             )
         except (KeyError, TypeError, ValueError):
             return None

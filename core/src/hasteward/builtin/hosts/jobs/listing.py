@@ -25,6 +25,7 @@ class ScheduledJob(Result):
     `last` is when it last ran on this machine, and `exitCode` how that ended. `next` is when it is due, which
     may be in the past; null if it only runs by hand. `zone` is that of the schedule. `clusters` are those
     that it is limited to, as ENGINE/NAMESPACE/NAME. `keeps` is the retention of a prune, in words.
+    `skipped` is why this machine left the job to another one the last time.
     """
 
     name: str
@@ -38,6 +39,7 @@ class ScheduledJob(Result):
     zone: str = ""
     clusters: tuple[str, ...] = ()
     keeps: str = ""
+    skipped: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -70,7 +72,8 @@ def scheduled_jobs(inputs: Inputs) -> tuple[ScheduledJob, ...]:
         text, zone = (schedule.text, schedule.zone) if schedule else (NEVER, "")
         due, clusters = next_time(schedule, last, now), tuple(file.full_names(one))
         keeps = kept_backups(one.settings) if one.job.command == "prune" else ""
-        found.append(ScheduledJob(*names, text, begun, status, due, zone, clusters, keeps))
+        skipped = last.skipped if last else ""
+        found.append(ScheduledJob(*names, text, begun, status, due, zone, clusters, keeps, skipped))
     return tuple(found)
 
 
@@ -79,6 +82,8 @@ def _text(data: ScheduledJobs, paint: Paint) -> Iterable[str]:
 
     def row(one: ScheduledJob) -> tuple[str, ...]:
         ending = paint.bad(f"failed ({one.exit_code})") if one.exit_code else paint.good("done")
+        if one.skipped:
+            ending = paint.dim("skipped")
         last = (moment(one.last), ending) if one.last else ("never", "")
         upcoming = "" if one.next is None else moment(one.next) if one.next > data.at else paint.warn("due")
         return one.name, one.cluster, one.repository, one.schedule, *last, upcoming

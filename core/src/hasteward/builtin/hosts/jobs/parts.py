@@ -29,7 +29,7 @@ def job_parts(
     ended = [
         parts_of(_assignment(planned, view, inputs), done.answer)
         for (planned, view), done in zip(jobs, data.jobs, strict=True)
-        if done.answer and done.answer.exit_code != ExitCode.INTERRUPTED
+        if done.answer and done.answer.exit_code != ExitCode.INTERRUPTED and not done.skipped
     ]
     parts = [own for own, *_ in ended] + [part for _, *found in ended for part in found]
     is_whole = not data.dry_run and data.status is not ExitCode.INTERRUPTED

@@ -15,7 +15,15 @@ from hasteward.app.results import Envelope
 from hasteward.builtin.backup.closing import close_leftovers
 from hasteward.builtin.hosts.jobs.history import KILLED, JobHistory
 from hasteward.builtin.hosts.jobs.locks import JobLocks
-from hasteward.builtin.hosts.jobs.results import Job, JobData, JobsData, code_of, errors_of
+from hasteward.builtin.hosts.jobs.results import (
+    Job,
+    JobData,
+    JobsData,
+    SkippedJob,
+    code_of,
+    errors_of,
+    why_skipped,
+)
 from hasteward.domain.errors import DependencyError, ExitCode, HastewardError, Refused, RunFailed
 from hasteward.domain.events import Event, PhaseStarted, Progress, StepDone, Warned
 from hasteward.domain.run import RunInfo, RunOutcome
@@ -121,6 +129,9 @@ class _Progress:
 
     def do(self, places: Sequence[int]) -> None:
         """Run one job for all its clusters, between its hooks."""
+        places = self._skip_where_asked(places)
+        if not places:
+            return
         job, outer = self._jobs[places[0]], self._run
         info = RunInfo(outer.run.id, job.command, outer.clock.now(), dry_run=outer.dry_run)
         try:
@@ -132,6 +143,33 @@ class _Progress:
             self._clusters(places)
         finally:
             self._after(job, info, self.data(places))
+
+    def _skip_where_asked(self, places: Sequence[int]) -> list[int]:
+        """End the jobs that are left to another machine, and return the rest. A skipped job gets no run of
+        its own, because its hooks and observers would take that for a success.
+        """
+        outer, remaining = self._run, []
+        for place in places:
+            job = self._jobs[place]
+            # a mistake in the job must show before this machine has to take over
+            is_valid = not isinstance(job.request, HastewardError)
+            reason = job.reason_to_skip() if job.reason_to_skip and is_valid else None
+            if not reason:
+                remaining.append(place)
+                continue
+            outer.recorder.emit(StepDone("job", f"{job.name} is skipped: {reason}"))
+            answer = envelope(
+                command=job.command,
+                run=outer.run.id,
+                exit_code=ExitCode.OK,
+                begun=outer.clock.now(),
+                duration_ms=0,
+                warnings=(),
+                error=None,
+                data=SkippedJob(reason),
+            )
+            self._end(place, answer)
+        return remaining
 
     def _after(self, job: Job, info: RunInfo, data: JobsData) -> None:
         if job.hooks is None:
@@ -259,6 +297,7 @@ class _Progress:
                     ended=outer.clock.now(),
                     message=outer.recorder.clean(cause.message) if cause else "",
                     hint=outer.recorder.clean(cause.hint) if cause else "",
+                    skipped=why_skipped(answer),
                 )
             except DependencyError as error:
                 if outer.asked_by:  # a run by hand needs no memory

@@ -37,7 +37,8 @@ class Job:
 
     `request` is an error if it could not be created; the job then fails with it. A dry run only starts jobs
     whose command has a plan (`plans`). With a `key`, this machine remembers how it has ended. `explain` puts
-    a failure into words. `about` names engine, namespace and cluster for observers.
+    a failure into words. `about` names engine, namespace and cluster for observers. `reason_to_skip` asks
+    whether another machine does the job.
     """
 
     name: str
@@ -52,6 +53,7 @@ class Job:
     explain: Callable[[Envelope], Iterable[str]] | None = None
     about: tuple[str, str, str] = ("", "", "")
     verifies_natively: bool = False
+    reason_to_skip: Callable[[], str | None] | None = None
 
     def __str__(self) -> str:
         return _title(self.name, self.command, self.cluster_name, self.repository_name)
@@ -78,14 +80,27 @@ class Job:
         """Its result; `answer` is None if it was not started."""
         told = self.explain(answer) if self.explain and answer and not answer.success else ()
         names = self.name, self.command, self.cluster_name, self.repository_name
-        return JobData(*names, answer, self.key, tuple(told))
+        return JobData(*names, answer, self.key, tuple(told), skipped=why_skipped(answer))
+
+
+@dataclass(frozen=True, slots=True)
+class SkippedJob(Result):
+    """The data in the answer of a job that this machine has left to another one."""
+
+    skipped: str
+
+
+def why_skipped(answer: Envelope | None) -> str:
+    """Return the reason if the job was skipped, otherwise ""."""
+    return answer.data.skipped if answer and isinstance(answer.data, SkippedJob) else ""
 
 
 @dataclass(frozen=True, slots=True)
 class JobData(Result):
     """A job for one cluster and one repository. `answer` is the answer of its command, as with ``--output
     json``; null if it was not started. `key` is the same in every run. If it failed, `explanation` has the
-    cause and the next command, as lines for people.
+    cause and the next command, as lines for people. If this machine has left the job to another one,
+    `skipped` is the reason, and the answer has no data of the command.
     """
 
     name: str
@@ -95,6 +110,7 @@ class JobData(Result):
     answer: Envelope | None
     key: str = ""
     explanation: tuple[str, ...] = ()
+    skipped: str = ""
 
     def __str__(self) -> str:
         return _title(self.name, self.command, self.cluster, self.repository)
@@ -131,7 +147,7 @@ class JobsData(Result):
         return tuple(
             RunPart(one.key or str(one), str(one), code_of(one.answer), (str(one), *one.explanation))
             for one in self.jobs
-            if one.answer and one.answer.exit_code != ExitCode.INTERRUPTED
+            if one.answer and one.answer.exit_code != ExitCode.INTERRUPTED and not one.skipped
         )
 
 

@@ -21,6 +21,7 @@ from hasteward.builtin.hosts.jobs.history import job_key
 from hasteward.builtin.hosts.jobs.results import Job, Limits
 from hasteward.builtin.hosts.jobs.scope import FormerClusters
 from hasteward.builtin.hosts.jobs.settings import OWN, TIMING
+from hasteward.builtin.hosts.jobs.skipping import reason_to_skip
 from hasteward.builtin.hosts.jobs.text import JobView, explanation
 from hasteward.builtin.hosts.jobs.timing import schedule_of
 from hasteward.cli.catalog import Catalog
@@ -233,6 +234,9 @@ class Jobs:
         named = job.named("clusters", self._clusters)
         if named is not None:
             return named
+        return self._all_clusters()
+
+    def _all_clusters(self) -> Sequence[Table]:
         at_top = not self._clusters or NAME.name in self._file.values
         return [*([Table(self._file, "clusters")] if at_top else []), *self._clusters.values()]
 
@@ -322,6 +326,7 @@ class Jobs:
             explain=partial(explanation, text, complete, keys, again),
             about=(found[0].engine, found[0].namespace, found[0].name) if len(found) == 1 else ("", "", ""),
             verifies_natively=job.verifies_natively,
+            reason_to_skip=partial(reason_to_skip, planned, self._all_clusters(), run),
         )
         return JobView(made, text, complete, keys)
 

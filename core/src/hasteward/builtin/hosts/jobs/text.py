@@ -41,7 +41,7 @@ def jobs(entries: Sequence[JobView], *, quiet: bool = False) -> Callable[[JobsDa
 
     def text(data: JobsData, paint: Paint) -> Iterable[str]:
         for entry, done in zip(entries, data.jobs, strict=True):
-            if done.answer and (data.dry_run or not _is_well(done.answer)):
+            if done.answer and not done.skipped and (data.dry_run or not _is_well(done.answer)):
                 yield paint.bold(str(entry.job))
                 yield from _told(entry.text, entry.complete, entry.keys, done.answer, paint)
         rows = [
@@ -96,8 +96,9 @@ def _errors(answer: Envelope, paint: Paint) -> Iterator[str]:
 
 
 def _ending(done: JobData, paint: Paint, *, dry_run: bool) -> tuple[str, str]:
-    if done.answer is None:
-        return paint.dim("would run" if dry_run else "not started"), ""
+    if done.answer is None or done.skipped:
+        not_started = "would run" if dry_run else "not started"
+        return paint.dim("skipped" if done.skipped else not_started), ""
     took = seconds(done.answer.duration_ms / 1000)
     match done.answer.exit_code:
         case ExitCode.OK if not _is_well(done.answer):
@@ -125,7 +126,7 @@ def metrics(data: JobsData) -> Iterator[str]:
             one.answer,
         )
         for one in data.jobs
-        if one.answer and not data.dry_run
+        if one.answer and not (data.dry_run or one.skipped)
     ]
     yield from gauge(
         "job_exit_code", "Exit code of the job; 0: done.", [(labels, one.exit_code) for labels, one in named]

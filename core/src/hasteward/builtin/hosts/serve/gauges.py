@@ -12,6 +12,7 @@ from typing import TYPE_CHECKING
 from hasteward.builtin.fleet.contents import Listings
 from hasteward.builtin.hosts.jobs.evidence import job_evidence
 from hasteward.builtin.hosts.jobs.history import JobAttempt, JobHistory, kind_of, next_time
+from hasteward.builtin.hosts.jobs.results import why_skipped
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.ports.request import ClusterRequest
@@ -65,6 +66,8 @@ class Gauges:
 
     def ended(self, job: Job, answer: Envelope) -> None:
         """Count a job that has ended for a cluster."""
+        if why_skipped(answer):
+            return
         kind, seconds, succeeded = kind_of(job.command), answer.duration_ms / 1000, answer.success
         kind = TaskKind.NATIVE_VERIFY if job.verifies_natively else kind
         at = answer.timestamp + timedelta(seconds=seconds)
@@ -99,6 +102,8 @@ class Gauges:
             due = due and (last.failing_since or due)
             record = PromiseRecord(due, queued=due if one.key in busy else None, error=last.error)
             facts[subject].append(Promised(Promise(kind, one.repository), record, "hasteward get jobs"))
+            if last.skipped:
+                continue  # only the repository tells whether another machine has done it
             if kind is TaskKind.BACKUP and due and (due <= now or (last.succeeded or now) >= read):
                 changing.add(subject)
             if isinstance(subject, ClusterRef):
