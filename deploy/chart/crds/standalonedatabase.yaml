@@ -55,6 +55,10 @@ spec:
                 target:
                   description: A pod's name, or what its app labels name; the name of this object if not given.
                   type: string
+                selector:
+                  description: Labels of the pods instead of a target, such as application=spilo,cluster-name=shop.
+                    For postgres the primary among them is used.
+                  type: string
                 container:
                   description: Container in the pod, if it has several.
                   type: string
@@ -78,7 +82,8 @@ spec:
                   description: 'Database to log in to: for mongo that of dbUser (admin), for postgres any (postgres).'
                   type: string
                 host:
-                  description: Host of a database elsewhere; target is then a pod with its client programs.
+                  description: 'Host of a database elsewhere; target is then a pod with its client programs. For
+                    postgres also the members: HOST[:PORT],HOST[:PORT].'
                   type: string
                 port:
                   description: Port of the database.

@@ -30,6 +30,11 @@ class StandaloneDatabaseSpec(BaseModel):
         "",
         description="A pod's name, or what its app labels name; the name of this object if not given.",
     )
+    selector: str = Field(
+        default="",
+        description="Labels of the pods instead of a target, such as application=spilo,cluster-name=shop."
+        " For postgres the primary among them is used.",
+    )
     container: str = Field("", description="Container in the pod, if it has several.")
     secret_ref: SecretRef | None = Field(
         default=None,
@@ -45,7 +50,9 @@ class StandaloneDatabaseSpec(BaseModel):
         description="Database to log in to: for mongo that of dbUser (admin), for postgres any (postgres).",
     )
     host: str = Field(
-        "", description="Host of a database elsewhere; target is then a pod with its client programs."
+        "",
+        description="Host of a database elsewhere; target is then a pod with its client programs."
+        " For postgres also the members: HOST[:PORT],HOST[:PORT].",
     )
     port: int | None = Field(default=None, ge=1, le=65535, description="Port of the database.")
     tls: Tls | None = Field(
@@ -76,6 +83,8 @@ class StandaloneDatabaseSpec(BaseModel):
         return {
             "db_type": self.db_type.value,
             "pod": None,
+            "selector": self.selector or None,
+            "primary_only": False,
             "container": self.container or None,
             "secret_name": secret.name if secret else None,
             "secret_key": secret.key if secret else "password",
@@ -99,9 +108,15 @@ def read(body: dict[str, Any]) -> StandaloneDatabaseSpec:
     """Parse the spec of an API object. Raises InvalidInput with every invalid field."""
     name = body.get("metadata", {}).get("name", "")
     try:
-        return StandaloneDatabaseSpec.model_validate(body.get("spec"))
+        spec = StandaloneDatabaseSpec.model_validate(body.get("spec"))
     except ValidationError as error:
         fields = "; ".join(f"spec.{'.'.join(map(str, one['loc']))}: {one['msg']}" for one in error.errors())
         raise InvalidInput(
             f"StandaloneDatabase {name} cannot be used: {fields}", code="resource.invalid"
         ) from None
+    if spec.selector and (spec.target or spec.host):
+        raise InvalidInput(
+            f"StandaloneDatabase {name} cannot be used: spec.selector excludes spec.target and spec.host",
+            code="resource.invalid",
+        )
+    return spec

@@ -150,6 +150,15 @@ class StandaloneEngine(EngineSpec):
         return use_of(container)
 
     @hookimpl
+    def skip_reason(self, context: EngineContext, cluster: ClusterRef) -> str | None:
+        """With ``primary_only``, a standby leaves the jobs to its primary."""
+        if not context.options.get("primary_only"):
+            return None
+        from hasteward_standalone.collect.primary import standby_reason
+
+        return standby_reason(context, cluster)
+
+    @hookimpl
     def checks(self, context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
         """Check the container, the login and the client programs."""
         from hasteward_standalone.collect.checks import checks

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from datetime import datetime
+from functools import partial
 
 from hasteward import (
     ClusterRef,
@@ -15,7 +16,8 @@ from hasteward import (
     Refused,
 )
 from hasteward_standalone.collect import place
-from hasteward_standalone.collect.servers import mysql_server, postgresql_server
+from hasteward_standalone.collect.primary import find_server
+from hasteward_standalone.collect.servers import mysql_server
 from hasteward_standalone.facts import WITHOUT_LOGS, Choice, check_superuser, choice
 from hasteward_standalone.resources import DbType
 
@@ -24,17 +26,17 @@ def recover(context: EngineContext, cluster: ClusterRef, options: RecoveryOption
     """Log in, and plan with pgBackRest or the binary logs."""
     wanted = _supported(context, by_change=bool(options.target.before))
     check_superuser(wanted, as_superuser=bool(options.restore and options.restore.as_superuser))
-    where = place(context, cluster, wanted)
     if wanted.db_type is DbType.POSTGRES:
         from hasteward_sql.postgresql.recovery import pgbackrest
-        from hasteward_standalone.restore.postgres import destination_of
+        from hasteward_standalone.restore.postgres import writable_destination
 
-        server = postgresql_server(context, cluster, wanted, where)
-        return pgbackrest.recover(context, cluster, server, options, destination_of)
+        server = find_server(context, cluster, wanted)
+        return pgbackrest.recover(context, cluster, server, options, partial(writable_destination, context))
     from hasteward_sql.mysql import recovery
 
     if options.keep and context.via is None:
         raise InvalidInput("--keep-server needs a host (--via)", hint="omit it", code="option.not_offered")
+    where = place(context, cluster, wanted)
     return recovery.recover(context, cluster, mysql_server(context, cluster, wanted, where), options)
 
 
@@ -43,13 +45,13 @@ def window(context: EngineContext, cluster: ClusterRef, options: RecoveryOptions
     if choice(context.options).db_type in WITHOUT_LOGS:
         return None
     wanted = _supported(context, by_change=False)
-    where = place(context, cluster, wanted)
     if wanted.db_type is DbType.POSTGRES:
         from hasteward_sql.postgresql.recovery import pgbackrest
 
-        return pgbackrest.window(context, postgresql_server(context, cluster, wanted, where))
+        return pgbackrest.window(context, find_server(context, cluster, wanted))
     from hasteward_sql.mysql import recovery
 
+    where = place(context, cluster, wanted)
     return recovery.window(context, cluster, mysql_server(context, cluster, wanted, where), options)
 
 

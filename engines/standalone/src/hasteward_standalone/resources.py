@@ -103,13 +103,15 @@ def _paths(options: Mapping[str, Value], name: str) -> tuple[str, ...]:
 
 def is_local(options: Mapping[str, Value]) -> bool:
     """Whether the options name a host, and nothing in Kubernetes."""
-    return bool(options.get("db_host")) and not any(map(options.get, ("pod", "container", "secret_name")))
+    return bool(options.get("db_host")) and not any(
+        map(options.get, ("pod", "selector", "container", "secret_name"))
+    )
 
 
 def is_remote(options: Mapping[str, Value]) -> bool:
     """Whether the options name a server that is neither on a socket nor on loopback."""
     host = str(options.get("db_host") or "/")
-    return not (host.startswith("/") or host in {"localhost", "127.0.0.1", "::1"})
+    return "," in host or not (host.startswith("/") or host in {"localhost", "127.0.0.1", "::1"})
 
 
 def saved_folders(manifest: Manifest) -> tuple[str, ...]:
@@ -130,6 +132,12 @@ OPTIONS = (
     OptionSpec("db_type", "What runs there.", Kind.CHOICE, choices=tuple(DbType)),
     OptionSpec(
         "pod", "Name or app label of the pod, if it is not the name of the backups (-c).", metavar="NAME"
+    ),
+    OptionSpec(
+        "selector",
+        "Labels of the pods, such as application=spilo,cluster-name=shop. For postgres the primary among them"
+        " is used; otherwise exactly one must be running.",
+        metavar="LABELS",
     ),
     OptionSpec("container", "Container in the pod, if it has several.", metavar="NAME"),
     OptionSpec(
@@ -154,10 +162,17 @@ OPTIONS = (
     OptionSpec(
         "db_host",
         "Host or socket of the database; the client programs are this machine's, or those of --via or --pod."
+        " For postgres also the members, of which the primary is used: HOST[:PORT],HOST[:PORT]."
         " For mongo also the members: [SET/]HOST:PORT,HOST:PORT.",
         metavar="HOST",
     ),
     OptionSpec("db_port", "Port of the database.", Kind.INTEGER, metavar="PORT"),
+    OptionSpec(
+        "primary_only",
+        "For postgres with a timer on every member: on a standby, jobs are skipped and a backup is refused.",
+        Kind.BOOLEAN,
+        default=False,
+    ),
     OptionSpec(
         "db_tls",
         "TLS to --db-host: require encrypts, verify also checks the certificate.",

@@ -14,7 +14,7 @@ import pytest
 import sweeps
 from postgres_kit import drill
 
-from hasteward.domain.errors import DependencyError
+from hasteward.domain.errors import DependencyError, Refused, RunFailed
 from hasteward.domain.verdict import VerdictResult
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
@@ -169,3 +169,34 @@ def test_no_drill_of_a_database_that_is_written_to_finds_a_difference(app: Any, 
 
     assert [one.differences for one in found] == [()] * DRILLS
     assert {one.result for one in found} == {VerdictResult.VERIFIED}
+
+
+def test_tables_of_file_fdw_are_verified_without_a_superuser(clean: Any, keeper: Any) -> None:
+    """Spilo shows the server's log in such tables."""
+    clean.psql(
+        """CREATE DATABASE logs STRATEGY file_copy;\n\\connect logs
+        CREATE EXTENSION file_fdw; CREATE SERVER files FOREIGN DATA WRAPPER file_fdw;
+        CREATE TABLE log (line text, CHECK (false) NO INHERIT);
+        CREATE FOREIGN TABLE monday () INHERITS (log) SERVER files OPTIONS (filename '../1.csv');
+        CREATE VIEW failures AS SELECT * FROM monday WHERE line ~ 'FATAL'"""
+    )
+    keeper.backup()
+
+    assert drill(keeper).result is VerdictResult.VERIFIED
+    assert "restore.as_superuser" not in keeper.reporter.warnings()
+    with pytest.raises(Refused, match="only a superuser can create: foreign table"):
+        keeper.restore()
+
+
+def test_a_drill_runs_no_program_of_file_fdw(clean: Any, keeper: Any) -> None:
+    clean.psql(
+        """CREATE DATABASE logs STRATEGY file_copy;\n\\connect logs
+        CREATE EXTENSION file_fdw; CREATE SERVER files FOREIGN DATA WRAPPER file_fdw;
+        CREATE FOREIGN TABLE output (n int) SERVER files OPTIONS (program 'echo 1');
+        CREATE FUNCTION read(int) RETURNS int IMMUTABLE LANGUAGE sql AS 'SELECT n FROM public.output';
+        CREATE TABLE t AS SELECT 1 AS n; CREATE INDEX ON t (read(n))"""
+    )
+    keeper.backup()
+
+    with pytest.raises(RunFailed, match="has no handler"):
+        drill(keeper)

@@ -22,14 +22,21 @@ from hasteward import (
     text_of,
 )
 from hasteward_standalone.facts import Choice
+from hasteward_standalone.resources import DbType
 
 _DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
 #: labels that name the application of a pod
 _LABELS = ("app.kubernetes.io/instance", "app.kubernetes.io/name", "app")
+#: what the common operators and charts call the container of PostgreSQL
+_POSTGRESQL_CONTAINERS = frozenset({"postgres", "postgresql", "database", "patroni"})
 
 
 def place(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> Place:
     """Where the client programs run: the host of ``--via``, or the running pod that `cluster` names."""
+    if wanted.selector:
+        selected = selected_pods(context, cluster, wanted.selector)
+        pod = _only_running(selected, wanted.selector, "--pod, or a --selector that matches only that pod")
+        return container_of(cluster, pod, wanted)
     if context.via is not None:
         if wanted.container or wanted.pod:
             raise InvalidInput(
@@ -56,16 +63,41 @@ def place(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> Place:
             hint=f"kubectl get pods -n {cluster.namespace} --show-labels   ({flag} takes a pod's name)",
             code="pod.unknown",
         )
-    running = [pod for pod in found if _runs(pod)]
+    if wanted.db_type is DbType.POSTGRES and not wanted.db_host:
+        flag += ", or the labels of all members with --selector"
+    return container_of(cluster, _only_running(found, name, flag), wanted)
+
+
+def selected_pods(context: EngineContext, cluster: ClusterRef, selector: str) -> list[Json]:
+    """Return the pods that match `selector`, without those of finished Jobs. Raises if there is none."""
+    if context.via is not None:
+        raise InvalidInput(
+            "--selector needs Kubernetes, which --via does not use",
+            hint="leave out --via, or name the servers with --db-host",
+            code="option.invalid",
+        )
+    pods = context.kubernetes.list(PODS, cluster.namespace, labels=selector)
+    pods = [pod for pod in pods if _phase(pod) != "Succeeded"]
+    if not pods:
+        raise InvalidInput(
+            f"no pod in namespace {cluster.namespace} matches the selector {selector}",
+            hint=f"kubectl get pods -n {cluster.namespace} --show-labels",
+            code="pod.unknown",
+        )
+    return pods
+
+
+def _only_running(pods: list[Json], name: str, flag: str) -> Json:
+    running = [pod for pod in pods if is_running(pod)]
     if len(running) != 1:
-        names = ", ".join(pod["metadata"]["name"] for pod in found)
+        names = ", ".join(pod["metadata"]["name"] for pod in pods)
         what = "none of them is running" if not running else f"{len(running)} of them are running"
         raise Refused(
             f"{name} must match exactly one running pod; it matches {names}, and {what}",
             hint=f"give a pod's name with {flag}",
             code="pod.not_one",
         )
-    return _container(cluster, running[0], wanted.container)
+    return running[0]
 
 
 def _belongs(pod: Json, name: str) -> bool:
@@ -73,15 +105,24 @@ def _belongs(pod: Json, name: str) -> bool:
     return any(labels.get(label) == name for label in _LABELS)
 
 
-def _runs(pod: Json) -> bool:
-    return (pod.get("status") or {}).get("phase") == "Running" and "deletionTimestamp" not in pod["metadata"]
+def _phase(pod: Json) -> str:
+    return str((pod.get("status") or {}).get("phase"))
 
 
-def _container(cluster: ClusterRef, pod: Json, wanted: str) -> PodRef:
+def is_running(pod: Json) -> bool:
+    """Whether the pod runs, and is not being deleted."""
+    return _phase(pod) == "Running" and "deletionTimestamp" not in pod["metadata"]
+
+
+def container_of(cluster: ClusterRef, pod: Json, wanted: Choice) -> PodRef:
+    """Return the pod's container with the database. Raises InvalidInput if that is not clear."""
     meta = pod["metadata"]
     names = [str(one["name"]) for one in pod["spec"]["containers"]]
     default = (meta.get("annotations") or {}).get(_DEFAULT_CONTAINER, "")
-    chosen = wanted or default or (names[0] if len(names) == 1 else "")
+    likely = names
+    if len(names) > 1 and wanted.db_type is DbType.POSTGRES:
+        likely = [name for name in names if name in _POSTGRESQL_CONTAINERS]
+    chosen = wanted.container or default or (likely[0] if len(likely) == 1 else "")
     if chosen not in names:
         raise InvalidInput(
             f"pod {meta['name']} has the containers {', '.join(names)}"

@@ -17,7 +17,8 @@ from hasteward import (
 from hasteward_sql.postgresql.collect.checks import restore_checks
 from hasteward_standalone.collect import place
 from hasteward_standalone.collect.files import measure
-from hasteward_standalone.collect.servers import mongo_client, mysql_server, postgresql_server
+from hasteward_standalone.collect.primary import find_server
+from hasteward_standalone.collect.servers import mongo_client, mysql_server
 from hasteward_standalone.collect.tar import find_tar
 from hasteward_standalone.facts import Choice, choice
 from hasteward_standalone.resources import DbType
@@ -43,13 +44,11 @@ def _until_failure(context: EngineContext, cluster: ClusterRef) -> Iterator[Chec
 
 def _steps(context: EngineContext, cluster: ClusterRef) -> Iterator[Check]:
     wanted = choice(context.options)
+    if wanted.db_type is DbType.POSTGRES:
+        yield from _postgresql(context, cluster, wanted)
+        return
     where = place(context, cluster, wanted)
     match wanted.db_type:
-        case DbType.POSTGRES:
-            server = postgresql_server(context, cluster, wanted, where)
-            yield Check("database", f"PostgreSQL {server.release.text} answers to {server.login.user}")
-            yield check_programs(context, where, posixpath.join(server.login.programs, "pg_dump"))
-            yield from restore_checks(context, server.login)
         case DbType.MYSQL | DbType.MARIADB:
             found = mysql_server(context, cluster, wanted, where)
             yield Check("database", f"{found.flavour} {found.version} answers to {found.user}")
@@ -64,6 +63,14 @@ def _steps(context: EngineContext, cluster: ClusterRef) -> Iterator[Check]:
             yield from filter(None, [check_restore(context, client, listing)])
         case DbType.FILES:
             yield from _files(context, where, wanted)
+
+
+def _postgresql(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> Iterator[Check]:
+    server = find_server(context, cluster, wanted)
+    login = server.login
+    yield Check("database", f"PostgreSQL {server.release.text} answers to {login.user}")
+    yield check_programs(context, login.place, posixpath.join(login.programs, "pg_dump"))
+    yield from restore_checks(context, login)
 
 
 def _files(context: EngineContext, where: Place, wanted: Choice) -> Iterator[Check]:

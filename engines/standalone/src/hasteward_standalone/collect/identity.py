@@ -15,7 +15,8 @@ from hasteward import (
 )
 from hasteward_sql.postgresql.collect.identity import read_identity as read_postgresql
 from hasteward_standalone.collect import place
-from hasteward_standalone.collect.servers import mysql_server, postgresql_server
+from hasteward_standalone.collect.primary import find_server
+from hasteward_standalone.collect.servers import mysql_server
 from hasteward_standalone.facts import choice
 from hasteward_standalone.resources import DbType
 
@@ -28,15 +29,20 @@ def identify(context: EngineContext, cluster: ClusterRef) -> Identity | None:
     wanted = choice(context.options, some_paths=True)
     if wanted.db_type in {DbType.FILES, DbType.MONGO}:
         return None
-    where, context = place(context, cluster, wanted), short(context)
+    context = short(context)
     if wanted.db_type is DbType.POSTGRES:
-        found = read_postgresql(context, postgresql_server(context, cluster, wanted, where).login)
+        login = find_server(context, cluster, wanted).login
+        where = login.place
+        found = read_postgresql(context, login)
     else:
         from hasteward_sql.mysql.identity import read_identity as read_mysql
 
+        where = place(context, cluster, wanted)
         found = read_mysql(context, mysql_server(context, cluster, wanted, where))
     if wanted.db_host:
         return found  # one pod with client programs may serve many servers
+    if wanted.selector:
+        return found  # some operators give each member a StatefulSet of its own
     return replace(found, identifiers={**found.identifiers, **_owner(context, where)})
 
 

@@ -18,7 +18,9 @@ from ipaddress import ip_address
 from pathlib import Path
 
 from hasteward import LocalCluster, Value
+from hasteward_standalone.collect.patroni import as_patroni_member
 from hasteward_standalone.collect.variables import options_in
+from hasteward_standalone.facts.members import parse_hosts
 from hasteward_standalone.resources import LAYOUTS, DbType
 
 #: a line of /proc/net/unix with the flag of a listening socket, and its path
@@ -85,6 +87,19 @@ def _is_reached(
     variables = dict(word.split("=", 1) for word in prefix if "=" in word) if prefix else os.environ
     given = options_in(variables, kind) | {name: str(value) for name, value in options.items() if value}
     host, port = given.get("db_host", ""), given.get("db_port", "")
+    if kind is not DbType.POSTGRES or "," not in host:
+        return _listens_at(server, sockets, host, port, alone=alone)
+    try:
+        members = parse_hosts(host, None)
+    except ValueError:
+        return False
+    return any(
+        _listens_at(server, sockets, member.host, str(member.port or port), alone=alone) for member in members
+    )
+
+
+def _listens_at(server: LocalCluster, sockets: Sequence[Path], host: str, port: str, *, alone: bool) -> bool:
+    kind = DbType(str(server.options["db_type"]))
     if host.startswith("/"):
         paths = {os.path.realpath(path) for socket in sockets for path in (socket, socket.parent)}
         here = os.path.realpath(host) in paths
@@ -135,7 +150,7 @@ def _server(socket: Path, owner: str) -> LocalCluster | None:
         # the peer login is that of the server's own account
         prefix = ("runuser", "-u", owner, "--") if os.geteuid() == 0 else ()
         name = f"postgresql-{port}".removesuffix("-5432")
-        return LocalCluster(name, f"PostgreSQL on port {port}", options, prefix)
+        return as_patroni_member(LocalCluster(name, f"PostgreSQL on port {port}", options, prefix), socket)
     if found := _MYSQL.fullmatch(socket.name):
         kind, title = (DbType.MARIADB, "MariaDB") if shutil.which("mariadb") else (DbType.MYSQL, "MySQL")
         options = {"db_type": kind.value, "db_host": str(socket)}

@@ -74,8 +74,12 @@ def inherit(context: EngineContext, wanted: Choice, where: Place) -> tuple[Choic
     given = {options[name]: found.pop(name) for name in names if name in found and _is_option(options, name)}
     unused = {name: found.pop(name) for name in dropped if name in found}
     _check_unused(context, wanted.model_copy(update=given), where, unused)
+    if postgres and "," in given.get("db_host", ""):
+        raise InvalidInput(
+            "PGHOST lists several hosts", hint="give the list with --db-host", code="option.variable"
+        )
     try:
-        return choice({**context.options, **given}), found
+        return choice({**wanted.model_dump(), **given}), found
     except InvalidInput as error:
         used = ", ".join(name for name in options if options[name] in given and os.environ.get(name))
         raise InvalidInput(f"{error.message} (taken from {used})", code="option.variable") from None

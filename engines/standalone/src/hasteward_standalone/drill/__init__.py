@@ -10,7 +10,9 @@ from hasteward import (
     ClusterRef,
     DrillOptions,
     EngineContext,
+    Json,
     Manifest,
+    Place,
     PodRef,
     ScratchServer,
     helper_like,
@@ -19,9 +21,9 @@ from hasteward import (
 )
 from hasteward_sql.mysql.scratch import MYSQL
 from hasteward_sql.postgresql.scratch import POSTGRESQL
-from hasteward_standalone.collect import place
+from hasteward_standalone.collect import container_of, is_running, place, selected_pods
 from hasteward_standalone.drill.files import FILES
-from hasteward_standalone.facts import check_superuser, choice
+from hasteward_standalone.facts import Choice, check_superuser, choice
 from hasteward_standalone.resources import DbType
 
 _KINDS: Final = {
@@ -46,11 +48,30 @@ def drill(
     check_superuser(wanted, as_superuser=options.as_superuser)
     if options.programs or context.via is not None or manifest.tree:
         return on_this_machine(kind, context, cluster, manifest, options)
-    where = place(context, cluster, wanted)
+    if wanted.selector:
+        pods = selected_pods(context, cluster, wanted.selector)
+        where: Place = _any_member(cluster, wanted, pods)
+    else:
+        where = place(context, cluster, wanted)
+        pods = context.kubernetes.list(PODS, cluster.namespace)
     assert isinstance(where, PodRef)  # noqa: S101  a host was handled above; for the type checker
-    pods = [
-        pod for pod in context.kubernetes.list(PODS, where.namespace) if pod["metadata"]["name"] == where.name
-    ]
-    helper = helper_like(pods[0], where.container, options)
-    hosts = [f"{wanted.db_host}:{wanted.db_port or kind.port}"] if wanted.address.remote else []
-    return in_a_pod(kind, context, cluster, manifest, options, helper=helper, pods=pods, hosts=hosts)
+    model = [pod for pod in pods if pod["metadata"]["name"] == where.name]
+    helper = helper_like(model[0], where.container, options)
+    addresses = [member.address for member in wanted.each_host()]
+    hosts = [f"{address.host}:{address.port or kind.port}" for address in addresses if address.remote]
+    sources = pods if wanted.selector else model
+    return in_a_pod(kind, context, cluster, manifest, options, helper=helper, pods=sources, hosts=hosts)
+
+
+def _any_member(cluster: ClusterRef, wanted: Choice, pods: list[Json]) -> PodRef:
+    """Return a container with the server's image. No primary is needed, so this works during an outage.
+
+    A selector may also match poolers and Jobs, so the pods of StatefulSets come first.
+    """
+    members = [pod for pod in pods if _is_of_stateful_set(pod)] or pods
+    running = [pod for pod in members if is_running(pod)] or members
+    return container_of(cluster, running[0], wanted)
+
+
+def _is_of_stateful_set(pod: Json) -> bool:
+    return any(owner.get("kind") == "StatefulSet" for owner in pod["metadata"].get("ownerReferences") or ())

@@ -4,7 +4,8 @@ from __future__ import annotations
 
 from hasteward import ClusterRef, DumpOptions, DumpProof, DumpSink, EngineContext, InvalidInput
 from hasteward_standalone.collect import place
-from hasteward_standalone.collect.servers import mongo_client, mysql_server, postgresql_server
+from hasteward_standalone.collect.primary import find_server
+from hasteward_standalone.collect.servers import mongo_client, mysql_server
 from hasteward_standalone.facts import choice
 from hasteward_standalone.resources import DbType
 
@@ -16,6 +17,13 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
         raise InvalidInput(
             "-i selects a member of a cluster, and a standalone database has none", code="member.unknown"
         )
+    if wanted.db_type is DbType.POSTGRES:
+        from hasteward_standalone.dump import postgres
+
+        found = find_server(context, cluster, wanted)
+        if wanted.primary_only:
+            postgres.refuse_standby(context, found)
+        return postgres.dump(context, cluster, found, sink, options)
     where = place(context, cluster, wanted)
     match wanted.db_type:
         case DbType.MYSQL | DbType.MARIADB:
@@ -52,8 +60,3 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
             from hasteward_standalone.dump import mongo
 
             return mongo.dump(context, cluster, mongo_client(context, cluster, wanted, where), sink, options)
-        case DbType.POSTGRES:
-            from hasteward_standalone.dump import postgres
-
-            found = postgresql_server(context, cluster, wanted, where)
-            return postgres.dump(context, cluster, found, sink, options)

@@ -19,12 +19,14 @@ from hasteward_sql.formatting import human
 from hasteward_sql.postgresql.collect.capacity import free_memory
 from hasteward_sql.postgresql.collect.catalog import read_counts, read_globals
 from hasteward_sql.postgresql.collect.replica import read_replay, unlogged_tables
+from hasteward_sql.postgresql.collect.role import read_role
 from hasteward_sql.postgresql.collect.server import Server
 from hasteward_sql.postgresql.dump import Choice, Source, choose_databases, select, write
 from hasteward_sql.postgresql.dump.gaps import staleness
 from hasteward_sql.postgresql.dump.selection import require_not_swapped
 from hasteward_sql.postgresql.facts.capacity import producer_limit
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES
+from hasteward_standalone.facts.primary import describe_standby
 
 
 def dump(
@@ -56,6 +58,17 @@ def dump(
     writer, catalog = write(context, source, sink, found, databases, unlogged=unlogged)
     require_not_swapped(context, login, found, databases)
     return DumpProof(str(login), server.release.text, writer.sections, catalog)
+
+
+def refuse_standby(context: EngineContext, server: Server) -> None:
+    """Raise Refused for a standby: its backup would become the latest, with empty unlogged tables."""
+    if server.in_recovery:
+        raise Refused(
+            f"the server in {server.login} is {describe_standby(read_role(context, server))}, and"
+            " primary_only is set",
+            hint="run the backup on the primary's machine; --no-primary-only backs up this standby",
+            code="dump.standby",
+        )
 
 
 def _report_staleness(context: EngineContext, server: Server) -> None:

@@ -11,15 +11,13 @@ from pydantic import BaseModel, ConfigDict, ValidationError, field_validator, mo
 
 from hasteward import InvalidInput, Value
 from hasteward_sql.address import Address, Tls
+from hasteward_standalone.facts.members import HOST, PORTS, check_selector, parse_hosts
 from hasteward_standalone.facts.patterns import check_patterns
 from hasteward_standalone.resources import USERS, DbType, db_type, folder
 
-#: a name, an IPv6 address, or the path of a socket
-_HOST = re.compile(r"\w[\w.-]*|(?=.*:.*:)[0-9a-fA-F:.]+|/[^\0\n,]*", re.ASCII)
 #: the members of a MongoDB replica set, as its tools take them: [SET/]HOST[:PORT],...
 _MEMBER = r"(?:\w[\w.-]*|\[[0-9a-fA-F:.]+\])(?::\d{1,5})?"
 _MEMBERS = re.compile(rf"(?:\w[\w.-]*/|(?=.*,)){_MEMBER}(?:,{_MEMBER})*", re.ASCII)
-_PORTS = range(1, 65536)
 _OF_FILES = ("path", "exclude_path", "may_be_empty", "include_path", "into", "ownership_by_name")
 #: these have no point-in-time recovery
 WITHOUT_LOGS = frozenset({DbType.FILES, DbType.MONGO})
@@ -51,6 +49,8 @@ class Choice(BaseModel):
     include_path: tuple[str, ...] = ()
     into: str | None = None
     ownership_by_name: bool = False
+    selector: str = ""
+    primary_only: bool = False
 
     @field_validator("path", "exclude_path", "may_be_empty", "include_path")
     @classmethod
@@ -66,7 +66,9 @@ class Choice(BaseModel):
         if self.auth_database and self.db_type not in {DbType.MONGO, DbType.POSTGRES}:
             raise ValueError("--auth-database is for --db-type mongo or postgres")
         self._check_address()
-        self._check_tls()
+        self._check_members()
+        for member in self.each_host():
+            member._check_tls()  # noqa: SLF001  of the same class
         if self.db_type is DbType.FILES:
             self._check_paths()
         elif given := [name for name in _OF_FILES if getattr(self, name)]:
@@ -80,13 +82,26 @@ class Choice(BaseModel):
         if self.db_type is DbType.MONGO and not address.socket and {",", "/"} & set(self.db_host):
             if self.db_port or not _MEMBERS.fullmatch(self.db_host):
                 raise ValueError("--db-host takes members as [SET/]HOST:PORT,...: no URL, user or --db-port")
-        elif self.db_host and not _HOST.fullmatch(self.db_host):
+        elif "," in self.db_host:
+            if not self.has_host_list:
+                raise ValueError(
+                    f"--db-host takes one host for {self.db_type}: name the server that is written to"
+                )
+        elif self.db_host and not HOST.fullmatch(self.db_host):
             # the value is not repeated: a URL may hold a password
             raise ValueError("--db-host takes a name, an IP address or a socket's path: no URL, user or port")
-        if self.db_port is not None and self.db_port not in _PORTS:
+        if self.db_port is not None and self.db_port not in PORTS:
             raise ValueError(f"--db-port {self.db_port} is not between 1 and 65535")
         if address.socket and self.db_port and self.db_type is not DbType.POSTGRES:
             raise ValueError("--db-port does not apply to a socket")
+
+    def _check_members(self) -> None:
+        if self.selector:
+            check_selector(self.selector)
+            if self.pod or self.db_host:
+                raise ValueError("--selector excludes --pod and --db-host")
+        if self.primary_only and self.db_type is not DbType.POSTGRES:
+            raise ValueError("--primary-only is for --db-type postgres")
 
     def _check_tls(self) -> None:
         address = self.address
@@ -114,6 +129,18 @@ class Choice(BaseModel):
             if inner.startswith(outer):
                 raise ValueError(f"--path {inner!r} is inside {outer!r}")
         check_patterns("--include-path", self.include_path, self.path)
+
+    @property
+    def has_host_list(self) -> bool:
+        """Whether ``--db-host`` lists the members of a PostgreSQL cluster."""
+        return self.db_type is DbType.POSTGRES and "," in self.db_host
+
+    def each_host(self) -> list[Self]:
+        """Return the options for each host of such a list; without a list, these options alone."""
+        if not self.has_host_list:
+            return [self]
+        endpoints = parse_hosts(self.db_host, self.db_port)
+        return [self.model_copy(update={"db_host": host, "db_port": port}) for host, port in endpoints]
 
     @property
     def targets(self) -> dict[str, str]:

@@ -12,7 +12,8 @@ from hasteward import (
     RestoreSource,
 )
 from hasteward_standalone.collect import place
-from hasteward_standalone.collect.servers import mongo_client, mysql_server, postgresql_server
+from hasteward_standalone.collect.primary import find_server
+from hasteward_standalone.collect.servers import mongo_client, mysql_server
 from hasteward_standalone.facts import check_superuser, choice
 from hasteward_standalone.facts.patterns import check_patterns
 from hasteward_standalone.resources import DbType, saved_folders
@@ -24,6 +25,12 @@ def restore(
     """Find the container, log in, restore beside the live data, and swap."""
     wanted = choice(context.options, some_paths=True)
     check_superuser(wanted, as_superuser=options.as_superuser)
+    if wanted.db_type is DbType.POSTGRES:
+        from hasteward_standalone.restore import postgres
+
+        named = context.databases or tuple(source.manifest.catalog.get("databases", ()))
+        found = find_server(replace(context, databases=named), cluster, wanted)
+        return postgres.restore(context, cluster, found, source, options)
     where = place(context, cluster, wanted)
     match wanted.db_type:
         case DbType.FILES:
@@ -48,12 +55,6 @@ def restore(
             return mongo.restore(
                 context, cluster, mongo_client(context, cluster, wanted, where), source, options
             )
-        case DbType.POSTGRES:
-            from hasteward_standalone.restore import postgres
-
-            named = context.databases or tuple(source.manifest.catalog.get("databases", ()))
-            found = postgresql_server(replace(context, databases=named), cluster, wanted, where)
-            return postgres.restore(context, cluster, found, source, options)
         case DbType.MYSQL | DbType.MARIADB:
             from hasteward_sql import mysql
 

@@ -17,6 +17,7 @@ from hasteward import (
 )
 from hasteward_sql.formatting import human, unseen_space
 from hasteward_sql.postgresql.collect.capacity import volumes
+from hasteward_sql.postgresql.collect.role import read_role
 from hasteward_sql.postgresql.collect.server import Server, state_of
 from hasteward_sql.postgresql.restore import restore as restore_into
 from hasteward_sql.postgresql.restore.gates import space_needed
@@ -34,15 +35,30 @@ def restore(
     options: RestoreOptions,
 ) -> RestoreOutcome:
     """Check, show the plan, load, compare and swap."""
-    destination = destination_of(cluster, server)
+    destination = writable_destination(context, cluster, server)
     check_capacity = partial(_check_space, context, server, force=options.force)
     return restore_into(
         context, destination, source, options, notes_for=lambda _: [], check_capacity=check_capacity
     )
 
 
+def writable_destination(context: EngineContext, cluster: ClusterRef, server: Server) -> Destination:
+    """Return the server to restore into. Raises Refused for a standby, and names its primary."""
+    if not server.in_recovery:
+        return destination_of(cluster, server)
+    upstream = read_role(context, server).upstream
+    of_upstream = f" of {upstream}" if upstream else ""
+    in_pod = context.via is None and not server.login.address.host
+    members = "--selector LABELS" if in_pod else "--db-host HOST,HOST"
+    raise Refused(
+        f"the server in {server.login} is a read-only standby{of_upstream}",
+        hint=f"run the command at the primary, or name all members with {members}: the primary is then found",
+        code="restore.standby",
+    )
+
+
 def destination_of(cluster: ClusterRef, server: Server) -> Destination:
-    """The server to restore into. Raises Refused if databases cannot be swapped there."""
+    """Describe the server for the code that restores. Raises Refused for a connection pooler."""
     login = server.login
     if login.pooled:
         raise Refused(
@@ -50,12 +66,6 @@ def destination_of(cluster: ClusterRef, server: Server) -> Destination:
             " creates",
             hint="give --db-host and --db-port of the server itself",
             code="restore.pooler",
-        )
-    if server.in_recovery:
-        raise Refused(
-            f"the server in {login} is a read-only standby",
-            hint="restore into its primary",
-            code="restore.standby",
         )
     return Destination(
         cluster=cluster,
@@ -83,6 +93,7 @@ def _texts(cluster: ClusterRef, server: Server) -> Texts:
         tablespace=f"{psql} -c 'CREATE TABLESPACE ...'",
         login=f"allow scram-sha-256 logins {origin} in pg_hba.conf",
         update="update psql there to the newest minor version",
+        patroni_scope=server.patroni_scope,
     )
 
 

@@ -18,8 +18,9 @@ from hasteward import (
     kept_scratch,
 )
 from hasteward_standalone.collect import place
-from hasteward_standalone.collect.servers import mongo_client, mysql_server, postgresql_server
-from hasteward_standalone.facts import WITHOUT_LOGS, choice
+from hasteward_standalone.collect.primary import find_server
+from hasteward_standalone.collect.servers import mongo_client, mysql_server
+from hasteward_standalone.facts import WITHOUT_LOGS, Choice, choice
 from hasteward_standalone.resources import DbType
 
 
@@ -35,7 +36,7 @@ class Keeper(NamedTuple):
 def all_kept(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
     """Recovered servers are listed even if the live one is down: they may have filled its disk."""
     try:
-        inside = keeper_of(context, cluster).list_kept()
+        inside = keeper_of(context, cluster, reading=True).list_kept()
     except HastewardError as error:
         with suppress(HastewardError):
             if servers := _servers(context, cluster):
@@ -61,9 +62,11 @@ def _servers(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...
     return kept_scratch(context, cluster, context.via)
 
 
-def keeper_of(context: EngineContext, cluster: ClusterRef) -> Keeper:
-    """Find the container, and log in."""
+def keeper_of(context: EngineContext, cluster: ClusterRef, *, reading: bool = False) -> Keeper:
+    """Find the container, and log in. A standby is refused, unless the caller is only `reading`."""
     wanted = choice(context.options, some_paths=True)
+    if wanted.db_type is DbType.POSTGRES:
+        return _postgresql_keeper(context, cluster, wanted, reading=reading)
     where = place(context, cluster, wanted)
     match wanted.db_type:
         case DbType.FILES:
@@ -93,18 +96,6 @@ def keeper_of(context: EngineContext, cluster: ClusterRef) -> Keeper:
                 partial(undo.undo_restore, context, cluster, client),
                 partial(kept_use.in_use, context, client),
             )
-        case DbType.POSTGRES:
-            from hasteward_sql.postgresql.restore.kept import discard, in_use, list_kept
-            from hasteward_sql.postgresql.restore.undo import undo_restore
-            from hasteward_standalone.restore.postgres import destination_of
-
-            target = destination_of(cluster, postgresql_server(context, cluster, wanted, where))
-            return Keeper(
-                partial(list_kept, context, target),
-                partial(discard, context, target),
-                partial(undo_restore, context, target, notes_for=lambda _names: []),
-                partial(in_use, context, target),
-            )
         case DbType.MYSQL | DbType.MARIADB:
             from hasteward_sql import mysql
             from hasteward_sql.mysql.kept_use import in_use as schemas_in_use
@@ -116,3 +107,20 @@ def keeper_of(context: EngineContext, cluster: ClusterRef) -> Keeper:
                 partial(mysql.undo_restore, context, cluster, server),
                 partial(schemas_in_use, context, server),
             )
+
+
+def _postgresql_keeper(
+    context: EngineContext, cluster: ClusterRef, wanted: Choice, *, reading: bool
+) -> Keeper:
+    from hasteward_sql.postgresql.restore.kept import discard, in_use, list_kept
+    from hasteward_sql.postgresql.restore.undo import undo_restore
+    from hasteward_standalone.restore.postgres import destination_of, writable_destination
+
+    server = find_server(context, cluster, wanted)
+    target = destination_of(cluster, server) if reading else writable_destination(context, cluster, server)
+    return Keeper(
+        partial(list_kept, context, target),
+        partial(discard, context, target),
+        partial(undo_restore, context, target, notes_for=lambda _names: []),
+        partial(in_use, context, target),
+    )

@@ -21,7 +21,8 @@ SELECT json_build_object('version', current_setting('server_version'),
   'number', current_setting('server_version_num')::int, 'recovery', pg_is_in_recovery(),
   'system', (SELECT system_identifier::text FROM pg_control_system()), 'superuser', r.rolsuper,
   'directory', CASE WHEN r.rolsuper THEN current_setting('data_directory') END,
-  'tcp', inet_server_addr() IS NOT NULL,
+  'tcp', inet_server_addr() IS NOT NULL, 'started', pg_postmaster_start_time(),
+  'scope', (SELECT setting FROM pg_settings WHERE name = 'cluster_name' AND source = 'command line'),
   'pinned', (SELECT source = 'client' FROM pg_settings WHERE name = 'array_nulls'))
 FROM pg_roles r WHERE r.rolname = current_user
 """
@@ -49,6 +50,10 @@ class Server:
     system_id: str
     directory: str
     networked: bool = False
+    #: as in `ServerRole`
+    started: str = ""
+    #: the cluster_name on the server's command line, which is where Patroni puts its scope
+    patroni_scope: str = ""
 
 
 def connect(context: EngineContext, login: Login) -> Server:
@@ -83,6 +88,8 @@ def connect(context: EngineContext, login: Login) -> Server:
         system_id=str(facts["system"]),
         directory=str(facts["directory"] or ""),
         networked=bool(facts["tcp"] or login.address),
+        started=str(facts["started"]),
+        patroni_scope=str(facts["scope"] or ""),
     )
 
 

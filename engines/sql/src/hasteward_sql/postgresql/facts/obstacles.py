@@ -15,6 +15,11 @@ def beyond_load_role(objects: Iterable[str]) -> list[str]:
     return [name for name in objects if not name.startswith("publication ")]
 
 
+def is_file_table(description: str) -> bool:
+    """Whether an object that only a superuser can create is a table of file_fdw."""
+    return description.startswith("foreign table ") and description.endswith(" (file_fdw)")
+
+
 def obstacles(
     database: str, objects: Iterable[str], lacks: Mapping[str, Any] | None
 ) -> Iterator[tuple[str, str]]:

@@ -32,7 +32,7 @@ from hasteward_sql.postgresql.facts.without_rows import not_valid
 from hasteward_sql.postgresql.names import AIDS_TRIGGER, CRON
 from hasteward_sql.postgresql.restore import attempts, copies, counts, timescale
 from hasteward_sql.postgresql.restore.content import Stream
-from hasteward_sql.postgresql.restore.gates import SUPERUSER_HINT
+from hasteward_sql.postgresql.restore.gates import SUPERUSER_HINT, disables_file_fdw
 from hasteward_sql.postgresql.restore.load_triggers import (
     FINDINGS,
     RUN_CHECKS,
@@ -180,7 +180,9 @@ class DatabaseLoader:
         if role is None:
             aids = ["BEGIN;", *install(item, destination.login.user, privileged=True, rows=rows), "COMMIT;"]
         else:
-            aids = role.prepare(item, self._tablespaces, rows=rows)
+            aids = role.prepare(
+                item, self._tablespaces, rows=rows, disable_file_fdw=disables_file_fdw(destination, item)
+            )
         script = f"SET search_path = pg_catalog;\n{_NO_WAIT}" + (role.create(run) if role else "")
         script += create_database(item, run, destination.server.major, role.name if role else None)
         script += prepare_database(destination.login, item) + inside(destination.login, item.loaded_as, aids)

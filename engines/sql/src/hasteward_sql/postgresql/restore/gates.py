@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 import re
+import shlex
 from collections.abc import Collection, Iterable
 
 from hasteward import InvalidInput, Manifest, Refused, RestoreOptions
 from hasteward_sql.postgresql.collect.waits import STANDBY_HINT
 from hasteward_sql.postgresql.facts.capacity import MIB
-from hasteward_sql.postgresql.facts.obstacles import beyond_load_role
+from hasteward_sql.postgresql.facts.obstacles import beyond_load_role, is_file_table
 from hasteward_sql.postgresql.facts.release import Release
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES, FORMAT, NAME_BYTES, NEW_PREFIX, OLD_PREFIX
 from hasteward_sql.postgresql.restore.replay import restricts
@@ -151,6 +152,17 @@ def check_bound(texts: Texts, live: LiveDatabase, *, copy: bool, resumed: Collec
             hint="end them, or have pg_signal_backend granted; then run the same command again",
             code="restore.sessions",
         )
+    if live.slots and texts.patroni_scope:
+        removals = " ".join(f"--set slots.{slot}=null" for slot in live.slots)
+        raise Refused(
+            f"database {live.name} has logical replication slots: {', '.join(live.slots)}; they would stay"
+            " with the replaced one",
+            hint="Patroni recreates a permanent slot, so stop its consumer and remove it from the"
+            " configuration, or from the operator's manifest:\n"
+            f"patronictl edit-config {shlex.quote(texts.patroni_scope)} {removals}\n"
+            "drop any other slot with pg_drop_replication_slot(); then run the same command again",
+            code="restore.bound",
+        )
     for what, names, remedy in (
         ("prepared transactions", live.prepared, "COMMIT PREPARED or ROLLBACK PREPARED"),
         ("logical replication slots", live.slots, "SELECT pg_drop_replication_slot(...)"),
@@ -198,12 +210,22 @@ def check_restricts(destination: Destination) -> None:
         )
 
 
+def disables_file_fdw(destination: Destination, item: Item) -> bool:
+    """Whether file_fdw is disabled, so that the loading role may define its tables but cannot read a file.
+
+    That suits only a scratch server, and only if no materialized view may need the files.
+    """
+    return destination.disposable and not item.may_have("materialized_views")
+
+
 def _check_role(destination: Destination, found: Survey, items: Iterable[Item]) -> None:
     login, hint = destination.login, SUPERUSER_HINT
     if not login.superuser:
         hint = f"--force leaves out those that {login.user} is denied; or give a superuser with --db-user"
     for item in items:
         reasons = beyond_load_role(item.entry["superuser"]) if login.superuser else item.entry["superuser"]
+        if disables_file_fdw(destination, item):
+            reasons = [reason for reason in reasons if not is_file_table(reason)]
         if reasons:
             reasons = [*reasons, *_extensions(found, item)]
             raise Refused(

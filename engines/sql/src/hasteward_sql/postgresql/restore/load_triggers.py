@@ -188,6 +188,9 @@ BEGIN
       INSERT INTO {SCHEMA}.wrappers
         VALUES (t.oid, t.fdwacl, format('REVOKE USAGE ON FOREIGN DATA WRAPPER %I FROM %s', t.fdwname, whom));
       EXECUTE format('GRANT USAGE ON FOREIGN DATA WRAPPER %I TO %s', t.fdwname, whom);
+      IF $disable_file_fdw AND extension = 'file_fdw' THEN
+        UPDATE pg_foreign_data_wrapper SET fdwhandler = 0, fdwvalidator = 0 WHERE oid = t.oid;
+      END IF;
     END IF;
   END LOOP;
 END
@@ -261,9 +264,12 @@ def has_tables(item: Item) -> bool:
     return bool(item.entry["extensions"]) or item.may_have("functions") or item.may_have("materialized_views")
 
 
-def install(item: Item, role: str, *, privileged: bool = False, rows: bool = True) -> list[str]:
+def install(
+    item: Item, role: str, *, privileged: bool = False, rows: bool = True, disable_file_fdw: bool = False
+) -> list[str]:
     """Statements for a superuser in the empty database that `role` will load, which is a superuser too if
-    `privileged`. Without `rows`, only definitions will be loaded.
+    `privileged`. Without `rows`, only definitions will be loaded. With `disable_file_fdw`, anybody may define
+    a table of that wrapper, and nobody can ever read it.
     """
     extensions = item.entry["extensions"]
     widen = _WIDEN.replace("$extensions", _path(dict.fromkeys(row["schema"] for row in extensions)))
@@ -276,8 +282,9 @@ def install(item: Item, role: str, *, privileged: bool = False, rows: bool = Tru
     triggers = [one for one in _TRIGGERS if wanted[one[0]]]
     if early:
         quoted = literal(identifier(role))
+        give = _GIVE.replace("$disable_file_fdw", str(disable_file_fdw))
         lines += [
-            _function("give", "extension name, whom text", "void", _GIVE),
+            _function("give", "extension name, whom text", "void", give),
             _function("extend", "", "void", _EXTEND.replace("$role", quoted)),
             *map(_extension, extensions),
             f"SELECT {SCHEMA}.extend();",

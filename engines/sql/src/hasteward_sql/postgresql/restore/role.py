@@ -65,12 +65,14 @@ class LoadRole:
         """Its login to the server of `like` through `host`; the same host if that is empty."""
         return replace(like, user=self.name, password=self.password, host=host or like.host)
 
-    def prepare(self, item: Item, tablespaces: Sequence[str], *, rows: bool = True) -> list[str]:
+    def prepare(
+        self, item: Item, tablespaces: Sequence[str], *, rows: bool = True, disable_file_fdw: bool = False
+    ) -> list[str]:
         """Statements for a superuser in the empty database: "public", extensions and triggers."""
         name = identifier(self.name)
         lines = ["BEGIN;", f"ALTER SCHEMA public OWNER TO {name};"]
         lines += [f"GRANT CREATE ON TABLESPACE {identifier(space)} TO {name};" for space in tablespaces]
-        return [*lines, *install(item, self.name, rows=rows), "COMMIT;"]
+        return [*lines, *install(item, self.name, rows=rows, disable_file_fdw=disable_file_fdw), "COMMIT;"]
 
     def hand_over(self, item: Item, superuser: str) -> str:
         """Statements for a superuser at the end: owners get their objects, this role keeps nothing."""

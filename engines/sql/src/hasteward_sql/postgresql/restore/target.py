@@ -48,6 +48,8 @@ class Texts:
     login: str
     update: str
     setting: str = "set in the server's configuration:"
+    #: set if Patroni runs the server
+    patroni_scope: str = ""
 
 
 @dataclass(frozen=True, slots=True)
