@@ -14,7 +14,7 @@ import pytest
 import sweeps
 from postgres_kit import drill
 
-from hasteward.domain.errors import DependencyError, Refused, RunFailed
+from hasteward.domain.errors import DependencyError, Refused, Untried
 from hasteward.domain.verdict import VerdictResult
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
@@ -198,5 +198,6 @@ def test_a_drill_runs_no_program_of_file_fdw(clean: Any, keeper: Any) -> None:
     )
     keeper.backup()
 
-    with pytest.raises(RunFailed, match="has no handler"):
+    with pytest.raises(Untried, match="has no handler") as caught:
         drill(keeper)
+    assert "--as-superuser" in caught.value.hint

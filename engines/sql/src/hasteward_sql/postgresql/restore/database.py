@@ -225,7 +225,9 @@ class DatabaseLoader:
 
     def with_hint(self, error: RunFailed) -> RunFailed:
         """The failure of the content, with what helps if a right was missing."""
-        if self.role is None or error.hint or not is_of_rights(error.message):
+        # see `disables_file_fdw`
+        needs_rights = is_of_rights(error.message) or '"file_fdw" has no handler' in error.message
+        if self.role is None or error.hint or not needs_rights:
             return error
         hint = f"it was loaded by an unprivileged role; {SUPERUSER_HINT}"
         return RunFailed(error.message, hint=hint, code=error.code)
