@@ -9,6 +9,7 @@ from datetime import timedelta
 
 import pytest
 from fast_operator import FastOperator, Fate
+from killed_repairs import kill_repair, use_pausing_toy
 
 from hasteward.ports.kubernetes import ApiForbidden
 from hasteward.scheduling.census import encode_census
@@ -214,3 +215,16 @@ def bucket_emptied(site: FastOperator) -> None:
 
 def out_of_memory(site: FastOperator) -> None:
     site.fate = lambda kind, _job: Fate(1, None) if kind == "backup" else Fate(1)
+
+
+def killed_in_a_pause(site: FastOperator) -> None:
+    use_pausing_toy(site)
+    kill_repair(site.toy)
+
+
+def killed_without_a_pause(site: FastOperator) -> None:
+    kill_repair(site.toy)
+
+
+def killed_recovery(site: FastOperator) -> None:
+    use_pausing_toy(site, scratch=("box-recovery",))

@@ -72,6 +72,14 @@ TABLE = (
     ),
     Row(obstacles.torn_member, "health.unhealthy", in_kubernetes=True),
     Row(obstacles.bucket_emptied, "backup.vanished", in_kubernetes=True),
+    Row(obstacles.killed_in_a_pause, "repair.paused", beside=("health.unhealthy",), in_kubernetes=True),
+    Row(
+        obstacles.killed_without_a_pause,
+        "repair.interrupted",
+        beside=("health.unhealthy",),
+        in_kubernetes=True,
+    ),
+    Row(obstacles.killed_recovery, "scratch.abandoned", in_kubernetes=True),
     Row(obstacles.out_of_memory, "job.killed", in_kubernetes=True),
 )
 COMMANDS = {"backup": ("-c", "site"), "check": ("--read-data",), "stats": ()}

@@ -113,6 +113,27 @@ def play(broken: Broken, point: Point) -> Walk | None:
         return walk
 
 
+def unpause_after_kill(broken: Broken, moment: str) -> bool:
+    """Kill the repair at `moment`, run ``repair --unpause``, and walk to a healthy cluster. Raises DeadEnd.
+
+    Returns whether failover was on after ``--unpause``.
+    """
+    with broken() as case:
+        run = _Disturbed(replace(case, moves={"nothing": lambda: True}), Point("nothing", moment))
+        killed = run.shell(run.repair)
+        assert run.moved, killed.stdout
+        where = shlex.join(case.patient.where)
+        unpaused = run.shell(f"hasteward repair {where} --unpause")
+        triage = run.shell(f"hasteward triage {where}").stdout
+        is_on = "failover is off" not in triage
+        assert is_on or unpaused.returncode, unpaused.stdout
+        walk = Walk(replace(case.patient, hasteward=run), transcript=[moment, unpaused.stdout, triage])
+        walk.run(after=run.repair, said=f"next: hasteward repair {where}")
+        if run.harm:
+            raise DeadEnd("\n\n".join([*walk.transcript, *run.harm]))
+        return is_on
+
+
 def sweep(broken: Broken, chosen: Sequence[Point]) -> None:
     """Play the points. Raises DeadEnd with the first transcript, and a line for each point that fails."""
     failures: dict[Point, str] = {}

@@ -145,8 +145,8 @@ class Local(Site):
         rows = {row["table"] or full_name(row["cluster"]): row for row in answer.data["clusters"]}
         reasons = verdict.reasons_in(answer.data, common)
         if not triage:
-            health = [reason for reason in self._reasons if reason.of_health]
-            reasons = health + [reason for reason in reasons if not reason.of_health]
+            health = [reason for reason in self._reasons if reason.needs_triage]
+            reasons = health + [reason for reason in reasons if not reason.needs_triage]
         if answer.problem:
             # what was wrong is not known to be well again
             read = {full_name(row["cluster"]) for row in rows.values()}

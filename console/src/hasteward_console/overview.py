@@ -37,6 +37,11 @@ class Reason(hw.Result):
         """Whether it is the result of a cluster's triage."""
         return self.about == "health" and bool(self.cluster)
 
+    @property
+    def needs_triage(self) -> bool:
+        """Whether a status without a triage may miss it."""
+        return self.of_health or self.about == "repair"
+
 
 @dataclass(frozen=True, slots=True)
 class Uncovered(hw.Result):

@@ -66,6 +66,7 @@ def test_every_command_of_a_job_tells_what_it_did(cli: Any, there: tuple[str, ..
     cli("repair", *there)
     assert read(file).facts | {"snapshots": 0} == {
         "treated": {"box-3": "restart"},
+        "done": ["Repaired box-3 by restart"],
         "waiting": [],
         "snapshots": 0,
         "settled": "",

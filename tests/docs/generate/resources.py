@@ -64,6 +64,8 @@ WRITTEN = {
     "last-triage": "The last triage.",
     "last-triage-result": "`healthy`, `unhealthy`, `split-brain` or `unknown`.",
     "last-triage-reason": "Why it is not healthy.",
+    "interrupted-repair": "The run of a repair that nobody works on any more, and why its fence must stay.",
+    "abandoned-scratch": "The scratch clusters that dead runs have left.",
     "last-triage-report": "JSON: the answer of that triage, if it is not healthy and fits in 32 KiB.",
     "last-repair": "The last repair.",
     "promises": "JSON: for each backup, copy and verify, when it last succeeded, when it is due,"

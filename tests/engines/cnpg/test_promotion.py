@@ -133,17 +133,15 @@ def killed(engine: Engine, state: str, after: str) -> testing.World:
     return world
 
 
-@pytest.mark.parametrize(("after", "verbs"), [("branch", ["undo", "repair"]), ("rewind", ["repair"])])
-def test_triage_names_the_command_for_a_killed_promotion(
-    after: str, verbs: list[str], engine: Engine
-) -> None:
+@pytest.mark.parametrize("after", ["branch", "rewind"])
+def test_triage_names_the_command_for_a_killed_promotion(after: str, engine: Engine) -> None:
     """The advice must be the command that finishes the run, not a manual resume of reconciliation."""
     world = killed(engine, "ahead", after)
 
     first, *others = with_unfinished_repair(world.context(), world.triage(engine)).diagnoses
 
-    commands = [f"hasteward {verb} -e cnpg -c pg -n db" for verb in verbs]
-    assert (first.id, first.remedy.splitlines()) == ("repair-unfinished", commands)
+    assert (first.id, first.remedy) == ("repair-unfinished", "hasteward repair -e cnpg -c pg -n db")
+    assert first.summary == "failover is off: a repair was interrupted"
     assert {one.remedy for one in others} == {""}
 
 

@@ -73,6 +73,19 @@ def context(api: FakeKubernetes) -> EngineContext:
     return EngineContext(api, clock, RecordingReporter(), Run("a", clock.now()), Approval())
 
 
+def test_discovery_names_the_scratch_clusters_of_a_source_unless_they_are_kept(
+    context: EngineContext,
+) -> None:
+    for cluster in (source(), body("left"), body("kept")):
+        context.kubernetes.create(CLUSTERS, "db", cluster)
+    keep(context, replace(CLUSTER, name="kept"), "kept-1")
+
+    listing = plugin.discover(context, "db")
+
+    assert isinstance(listing, Known)
+    assert [cluster.scratch_clusters for cluster in listing.value] == [("left",)]
+
+
 def test_nothing_is_copied_that_reaches_outside() -> None:
     given = source(
         imageName="postgresql:17",

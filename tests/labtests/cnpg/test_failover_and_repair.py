@@ -236,6 +236,23 @@ def test_the_operator_switched_off_by_annotation_or_down(site: Any) -> None:
     site.lab.wait_ready(victim)
 
 
+def test_a_paused_operator_replaces_no_primary_and_the_cluster_still_looks_healthy(site: Any) -> None:
+    """Seen with the real operator after a killed repair: it does not update the status either."""
+    site.healthy()
+    primary = site.lab.primary
+    site.lab.annotate(reconciliationLoop="disabled")
+    site.lab.delete_pod(primary)
+    site.until(lambda: primary not in site.lab.pods)
+
+    site.stays(lambda: primary not in site.lab.pods, 2.0)
+    assert (site.status["phase"], site.status["readyInstances"]) == ("Cluster in healthy state", 3)
+    assert site.status["targetPrimary"] == primary
+
+    site.lab.annotate(reconciliationLoop=None)
+    site.until(lambda: primary in site.lab.pods)
+    site.healthy()
+
+
 def test_hibernation_takes_the_pods_and_leaves_the_volumes(site: Any) -> None:
     """pkg/reconciler/hibernation: the primary stops first, and the data survives."""
     site.lab.psql(site.lab.primary, "CREATE TABLE slept AS SELECT 42 AS n")

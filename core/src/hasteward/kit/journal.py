@@ -15,6 +15,9 @@ have ended::
        "entries": [{"act": {"id", "kind", "member", "text", "reversal", "args"},
                     "state": "pending|doing|done|postponed|released|undone", "memo": {NAME: text}},
                    ...]}, ...]}
+
+The key ``held`` says why an undo has kept a fence, until the next act. The annotation ``resumed-by`` names
+the last run that has taken the journal over.
 """
 
 from __future__ import annotations
@@ -22,6 +25,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
+from datetime import datetime
 from typing import Any
 
 from pydantic import TypeAdapter
@@ -34,6 +38,8 @@ from hasteward.ports.kubernetes import CONFIG_MAPS, ApiConflict, ApiNotFound, Js
 
 SCHEMA = 2
 _KEY = "journal"
+_HELD = "held"
+_RESUMED_BY = "hasteward.prplanit.com/resumed-by"
 _RECORDS = TypeAdapter(tuple[Record, ...])
 
 
@@ -44,6 +50,46 @@ def has_journal(kubernetes: Kubernetes, cluster: ClusterRef) -> bool:
     except ApiNotFound:
         return False
     return True
+
+
+@dataclass(frozen=True, slots=True)
+class JournalSummary:
+    """What an observer needs to know of a journal.
+
+    `run` has planned the last treatment, and `workers` are all runs that may be working on the journal.
+    `held` says why a fence has to stay until a person decides. With `only_postponed`, the run has ended in
+    order, and nothing is fenced.
+    """
+
+    run: str
+    workers: frozenset[str] = frozenset()
+    created: datetime | None = None
+    held: str = ""
+    only_postponed: bool = False
+
+
+def journal_summary(kubernetes: Kubernetes, cluster: ClusterRef) -> JournalSummary | None:
+    """Summarize the cluster's journal; None if there is none. Raises the Api* errors."""
+    try:
+        body = kubernetes.get(CONFIG_MAPS, cluster.namespace, journal_name(cluster))
+    except ApiNotFound:
+        return None
+    try:
+        records = _decode(cluster, body)
+    except Refused as error:
+        return JournalSummary("unknown", held=error.message)
+    workers = {record.run for record in records}
+    if resumed_by := (body["metadata"].get("annotations") or {}).get(_RESUMED_BY):
+        workers.add(resumed_by)
+    created = body["metadata"].get("creationTimestamp")
+    has_ended = all(record.forward and record.over for record in records if record.begun)
+    return JournalSummary(
+        run=records[-1].run,
+        workers=frozenset(workers),
+        created=datetime.fromisoformat(created) if created else None,
+        held=body["data"].get(_HELD, ""),
+        only_postponed=has_ended and any(record.postponed for record in records),
+    )
 
 
 def journal_name(cluster: ClusterRef) -> str:
@@ -98,6 +144,11 @@ class StoredJournal:
         """The first forward-only act of any treatment that may have begun."""
         return next((one.point_of_no_return for one in self.records if one.point_of_no_return), None)
 
+    @property
+    def held(self) -> str:
+        """Why the last undo has kept a fence; "" if it has not, or if an act has followed."""
+        return str(self._body["data"].get(_HELD, ""))
+
     def treatment(self, place: int) -> StoredTreatment:
         """The treatment at `place` in `records`, as a `Journal`."""
         return StoredTreatment(self, place)
@@ -106,9 +157,21 @@ class StoredJournal:
         """Write with `context` from now on."""
         self._context = context
 
-    def set(self, records: tuple[Record, ...]) -> None:
+    def take_over(self) -> None:
+        """Record that this run works on the journal, so that observers do not report it as interrupted."""
+        metadata = self._body["metadata"]
+        annotations = (metadata.get("annotations") or {}) | {_RESUMED_BY: self._context.run.id}
+        self._write(self._body | {"metadata": metadata | {"annotations": annotations}})
+
+    def set(self, records: tuple[Record, ...], *, held: str = "") -> None:
         """Replace the records. Raises Refused if another process has changed the journal."""
-        body = self._body | {"data": {_KEY: _encode(records)}}
+        data = {_KEY: _encode(records)}
+        if held:
+            data[_HELD] = held
+        self._write(self._body | {"data": data})
+        self.records = records
+
+    def _write(self, body: Json) -> None:
         name = journal_name(self._cluster)
         try:
             self._body = self._context.kubernetes.replace(CONFIG_MAPS, self._cluster.namespace, name, body)
@@ -118,7 +181,6 @@ class StoredJournal:
                 hint=f"kubectl get configmap {name} -n {self._cluster.namespace} -o yaml",
                 code="journal.changed",
             ) from error
-        self.records = records
 
     def remove(self) -> None:
         """Delete the journal: the run has ended."""

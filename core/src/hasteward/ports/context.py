@@ -420,6 +420,9 @@ class HealRequest:
     The rest is for an undo. `report` is a plain triage made just before, None if that failed. With `force`,
     a person wants the fences lifted whatever they protect, so `Held` is not raised. `replans` is set if a new
     repair follows at once: an engine may then keep a fence that it would only have to set again.
+
+    `only_pause` is set for a treatment past its point of no return. The engine may then resume the database's
+    operator, if that loses no data and the treatment can still be finished. Otherwise it refuses like `walk`.
     """
 
     journal: Journal
@@ -428,6 +431,7 @@ class HealRequest:
     report: TriageReport | None = None
     force: bool = False
     replans: bool = False
+    only_pause: bool = False
 
 
 #: the name in 0.1.0

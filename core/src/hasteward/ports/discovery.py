@@ -43,6 +43,10 @@ class FoundCluster:
     triage or repair it like its others. `paused` is set if its servers were stopped on purpose; the operator
     then treats it as suspended. With `untriaged_without_exec`, it is no failure of ``get status`` if a role
     that may not exec cannot tell its state.
+
+    `failover_off` is set while the database's operator is paused in the way that a repair pauses it.
+    `scratch_clusters` are the names of the temporary clusters of its recoveries. Each has a `temporary_lease`
+    while its run is alive, and ``discard`` removes it.
     """
 
     cluster: ClusterRef
@@ -52,6 +56,8 @@ class FoundCluster:
     untriaged: str = ""
     paused: bool = False
     untriaged_without_exec: bool = False
+    failover_off: bool = False
+    scratch_clusters: tuple[str, ...] = ()
 
     @classmethod
     def of(cls, engine: str, resource: Resource, body: Json) -> FoundCluster:

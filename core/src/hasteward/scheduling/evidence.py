@@ -122,7 +122,37 @@ class Uncovered:
     next: str
 
 
-Fact = Triaged | Promised | FailedRun | Scheduled | Gaps | Damaged | NearlyFull | Obstacle | Uncovered
+@dataclass(frozen=True, slots=True)
+class InterruptedRepair:
+    """The repair of `run` has left its journal, and nobody works on it. `held` says why a fence must stay."""
+
+    run: str
+    flags: str
+    failover_off: bool = False
+    held: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class AbandonedScratch:
+    """A recovery has died and left its scratch cluster."""
+
+    name: str
+    flags: str
+
+
+Fact = (
+    InterruptedRepair
+    | AbandonedScratch
+    | Triaged
+    | Promised
+    | FailedRun
+    | Scheduled
+    | Gaps
+    | Damaged
+    | NearlyFull
+    | Obstacle
+    | Uncovered
+)
 
 
 @dataclass(frozen=True, slots=True)

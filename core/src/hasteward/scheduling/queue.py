@@ -6,6 +6,7 @@
 - If a task must wait for a cluster or repository, no task behind it may use that either. A task that has
   waited for an hour starts before all others, except restores, their plans and repairs. So every task
   starts at some time.
+- A repair that follows an interrupted one starts even if the limit is reached, because failover may be off.
 - After a failure, the next task of the series is delayed, longer each time. Failed backups are retried after
   the delay, and so are other tasks if the error may be temporary; `ledger` queues the rest again. A backup
   that was saved with a gap is not repeated: the next would have it too.
@@ -131,6 +132,7 @@ class Queue:
         for series in self._delays.expired(now):
             if series in self._waiting:
                 self._enter_line(series)
+        resumptions = self._start_resumptions()
         free = self.limit - len(self._running)
         used = _Used(self._running.values())
         chosen = []
@@ -144,7 +146,18 @@ class Queue:
         for task in chosen:
             self._remove(task.series)
             self._running[task.series] = task
-        return chosen
+        return [*resumptions, *chosen]
+
+    def _start_resumptions(self) -> list[Task]:
+        started = []
+        for _, series in tuple(self._lines[TaskKind.REPAIR]):
+            task = self._waiting[series]
+            # It does not wait for a prune either: most interrupted repairs end without the repository.
+            if task.purpose and _Used(self._running.values()).allows(replace(task, repository="")):
+                self._remove(series)
+                self._running[series] = task
+                started.append(task)
+        return started
 
     def put_back(self, task: Task) -> None:
         """Let a task wait again that could not be started."""

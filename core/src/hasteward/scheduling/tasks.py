@@ -7,6 +7,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
+from enum import StrEnum
 from typing import Any
 
 from hasteward.domain.cluster import ClusterRef
@@ -14,7 +15,7 @@ from hasteward.domain.errors import ExitCode
 from hasteward.domain.option import Value
 from hasteward.scheduling.promise import Promise, TaskKind
 
-__all__ = ["Outcome", "Series", "Subject", "Task", "TaskKind"]
+__all__ = ["Outcome", "Purpose", "Series", "Subject", "Task", "TaskKind"]
 
 #: errors whose codes begin with these words are about the repository, not about a cluster
 _REPOSITORY_ERRORS = frozenset({"repository", "restic", "rclone", "resource"})
@@ -24,6 +25,15 @@ _REPOSITORY_ERRORS = frozenset({"repository", "restic", "rclone", "resource"})
 Series = tuple[TaskKind, ClusterRef | None, str, str]
 #: a cluster, or the name of a repository
 Subject = ClusterRef | str
+
+
+class Purpose(StrEnum):
+    """What a task does about an interrupted repair."""
+
+    #: finish or undo it, and repair what is left
+    RESUME = "resume"
+    #: only undo what is safe to undo
+    UNPAUSE = "unpause"
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +46,7 @@ class Task:
 
     `owner` is the DatabaseBackup or DatabaseRestore that asks for the task, as ``NAME/UID``; a plan adds
     ``/GENERATION``. `values` are its settings for the command, known only until the task has started.
+    `purpose` is set for a repair that follows an interrupted one.
     """
 
     kind: TaskKind
@@ -45,6 +56,7 @@ class Task:
     target: str = ""
     owner: str = ""
     values: Mapping[str, Value] = field(default_factory=dict, compare=False)
+    purpose: Purpose | None = None
 
     @property
     def series(self) -> Series:

@@ -13,10 +13,12 @@ from datetime import UTC, datetime
 from hasteward.domain.gaps import SAVED_WITH_GAP, SHRUNK
 from hasteward.scheduling.census import VANISHED
 from hasteward.scheduling.evidence import (
+    AbandonedScratch,
     Damaged,
     Fact,
     FailedRun,
     Gaps,
+    InterruptedRepair,
     NearlyFull,
     Obstacle,
     Promised,
@@ -28,13 +30,15 @@ from hasteward.scheduling.promise import GRACE, Breach, TaskKind, judge
 
 #: what a reason is about, besides the kinds of tasks
 HEALTH, GAP, SPACE = "health", "gap", "space"
+REPAIR, SCRATCH = "repair", "scratch"
+FAILOVER_OFF, INTERRUPTED, ABANDONED = "repair.paused", "repair.interrupted", "scratch.abandoned"
 DAMAGED, DIFFERS, FULL = "check.damaged", "verify.differs", "repository.space"
 _SUMMARIES = {
     DAMAGED: "backups are damaged",
     DIFFERS: "backup differs when restored",
     SHRUNK: "backup has shrunk",
 }
-_WORST_FIRST = (HEALTH, "timer", TaskKind.BACKUP, TaskKind.NATIVE, "policy", GAP)
+_WORST_FIRST = (REPAIR, HEALTH, "timer", TaskKind.BACKUP, TaskKind.NATIVE, "policy", GAP)
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,7 +78,7 @@ def rank(reason: Reason) -> tuple[bool, int]:
 def breaks_promise(reason: Breach) -> bool:
     """Whether something that was promised is not done. Nobody promises health or free space."""
     undecided = isinstance(reason, Reason) and (reason.retrying or reason.unread)
-    return not undecided and reason.promise not in {HEALTH, SPACE}
+    return not undecided and reason.promise not in {HEALTH, SPACE, REPAIR, SCRATCH}
 
 
 def promise_of(reason: Breach) -> str:
@@ -109,7 +113,7 @@ def _follows(fact: Fact, found: Sequence[tuple[Fact, Reason]]) -> bool:
     return False
 
 
-def _reasons(fact: Fact, now: datetime) -> Iterator[Reason]:
+def _reasons(fact: Fact, now: datetime) -> Iterator[Reason]:  # noqa: C901  a case for each fact
     match fact:
         case Triaged(state, text, flags) if state not in {"healthy", "untriaged"}:
             summary = "health is unknown" if state in {"unknown", "unread"} else state
@@ -135,8 +139,25 @@ def _reasons(fact: Fact, now: datetime) -> Iterator[Reason]:
             yield Reason(
                 about, repository, since or now, code, text, summary, command, item=text, unread=unread
             )
+        case InterruptedRepair():
+            yield _interrupted(fact, now)
+        case AbandonedScratch(name, flags):
+            text = f"an interrupted recovery has left the scratch cluster {name} with its volumes"
+            command = _command(f"discard {name}", flags)
+            yield Reason(SCRATCH, "", now, ABANDONED, text, "scratch cluster was left", command, item=name)
         case Triaged() | Uncovered():
             pass
+
+
+def _interrupted(fact: InterruptedRepair, now: datetime) -> Reason:
+    code, summary = INTERRUPTED, "repair is unfinished"
+    text = f"the repair of run {fact.run} was interrupted"
+    if fact.failover_off:
+        code, summary = FAILOVER_OFF, "failover is off"
+        text += " and has left the database's operator paused, so failover is off"
+    if fact.held:
+        text += f"; {fact.held}"
+    return Reason(REPAIR, "", now, code, text, summary, _command("repair", fact.flags))
 
 
 def _failed(command: str, code: str) -> str:

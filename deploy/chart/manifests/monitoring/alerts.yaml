@@ -85,6 +85,13 @@ groups:
           summary: Triage cannot tell how {{ $labels.namespace }}/{{ $labels.cluster }} is
           description: "hasteward triage -e {{ $labels.engine }} -n {{ $labels.namespace }} -c {{ $labels.cluster }}"
 
+      - alert: HastewardFailoverOff
+        expr: max by (engine, namespace, cluster) (hasteward_needs_attention{code="repair.paused"})
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.namespace }}/{{ $labels.cluster }}: failover is off, because a repair was interrupted"
+          description: "hasteward repair -e {{ $labels.engine }} -n {{ $labels.namespace }} -c {{ $labels.cluster }}"
+
       - alert: HastewardRepairFailed
         expr: sum by (engine, namespace, cluster) (increase(hasteward_repair_total{status="failure"}[1h])) > 0
         labels: {severity: warning}
@@ -146,7 +153,7 @@ groups:
         expr: >-
           max by (engine, namespace, cluster, repository, about, code) (
           hasteward_needs_attention{about!~"health|policy|status|repository|backup|native|copy|verify|native-verify|prune|check",
-          code!~"backup.shrunk|backup.incomplete"}
+          code!~"backup.shrunk|backup.incomplete|repair.paused"}
           or hasteward_needs_attention{code="status.unlisted"})
         for: 5m
         labels: {severity: warning}

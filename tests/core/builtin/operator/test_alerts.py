@@ -41,6 +41,7 @@ CASES: dict[str, tuple[str, dict[str, str], str, int, int]] = {
         9,
     ),
     "HastewardNeedsAttention": ("needs_attention", CLUSTER | {"about": "gap", "code": "x.y"}, "1x9", 4, 5),
+    "HastewardFailoverOff": ("needs_attention", CLUSTER | {"code": "repair.paused"}, "_x9 1x9", 8, 9),
     "HastewardStalled": ("step_age_seconds", {}, "0+60x20", 7, 8),
     "HastewardBackupOverdue": ("backup_overdue_seconds", CLUSTER, "0+60x200", 65, 66),
     "HastewardBackupMissing": ("backup_overdue_seconds", CLUSTER, "0+3600x60", 24, 25),
@@ -79,6 +80,8 @@ def case(alert: str) -> Iterator[dict[str, Any]]:
     kept = {key: value for key, value in labels.items() if key not in {"result", "status"}}
     if alert in {"HastewardProtectionLost", "HastewardStatusNotWritten"}:
         del kept["promise"]
+    if alert == "HastewardFailoverOff":
+        del kept["code"]
     if alert == "HastewardDown":
         kept = {}
     wanted = {

@@ -315,7 +315,13 @@ def test_foreign_and_operator_annotations_are_not_reported_as_misspelt() -> None
     written = (
         *("managed", "managed-since", "last-backup", "last-backup-duration", "last-triage", "last-verify"),
         *("last-triage-result", "last-repair", "next-backup"),
-        *("last-triage-reason", "last-triage-report", "backup-days"),
+        *(
+            "last-triage-reason",
+            "last-triage-report",
+            "backup-days",
+            "interrupted-repair",
+            "abandoned-scratch",
+        ),
     )
     annotations = {PREFIX + name: "x" for name in written} | {"exlude": "x", f"{PREFIX}policy": "default"}
 

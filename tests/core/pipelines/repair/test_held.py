@@ -21,6 +21,8 @@ from hasteward import (
     walk,
 )
 from hasteward.pipelines.repair.run import repair, undo
+from hasteward.pipelines.repair.unfinished import with_unfinished_repair
+from hasteward.pipelines.repair.unpause import unpause
 from hasteward.testing import ToyEngine, ToyWorld
 from hasteward.testing.toy.heal import Fence, handlers
 
@@ -151,3 +153,15 @@ def test_a_resumed_repair_that_is_overtaken_is_planned_anew() -> None:
     assert world.repair(world.engine, OVERWRITE).well
     assert "heal.overtaken" in world.reporter.warnings()
     assert len(world.approval.plans) == 3
+
+
+def test_unpause_keeps_the_fence_and_triage_says_why_also_after_a_refused_repair(held: ToyWorld) -> None:
+    with pytest.raises(Held):
+        unpause(held.engine, held.context(), held.cluster)
+    with pytest.raises(Refused):
+        held.repair(held.engine, RepairRequest())
+
+    report = with_unfinished_repair(held.context(), held.triage(held.engine))
+
+    assert held.fences == "box-3,box-9"
+    assert "box-3 stays fenced" in report.diagnoses[0].evidence

@@ -38,6 +38,7 @@ from hasteward.builtin.operator.policies.rules import PREFIX
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.statuses import policy_status, write
 from hasteward.builtin.operator.uncovered import TOLD, UncoveredClusters
+from hasteward.builtin.status.leftovers import DeadRuns
 from hasteward.builtin.triage.verdict import TriageState, verdict
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.events import PhaseStarted, StepDone, Warned
@@ -45,12 +46,22 @@ from hasteward.domain.report import Health
 from hasteward.ports.context import Reporter
 from hasteward.ports.discovery import ClusterObject, FoundCluster, annotated_time
 from hasteward.ports.kubernetes import ApiNotFound, Json, Kubernetes
-from hasteward.scheduling.evidence import Triaged
+from hasteward.scheduling.evidence import Fact, Triaged
 from hasteward.scheduling.metrics import Metrics
 from hasteward.scheduling.promise import PATIENCE, POLICY, STATUS
 from hasteward.scheduling.queue import Queue
-from hasteward.scheduling.tasks import Outcome, Subject, Task, TaskKind
-from hasteward.scheduling.verdict import GAP, HEALTH, SPACE, Reason, breaks_promise, promise_of
+from hasteward.scheduling.tasks import Outcome, Purpose, Subject, Task, TaskKind
+from hasteward.scheduling.verdict import (
+    ABANDONED,
+    FAILOVER_OFF,
+    GAP,
+    HEALTH,
+    INTERRUPTED,
+    SPACE,
+    Reason,
+    breaks_promise,
+    promise_of,
+)
 
 _REASONS = {
     TriageState.HEALTHY: "Healthy",
@@ -61,9 +72,16 @@ _REASONS = {
 #: Events expire after an hour, so those of broken promises are repeated
 _REPEAT = timedelta(minutes=50)
 _EVENTS = {POLICY: "ProtectionLost", STATUS: "StatusNotWritten", GAP: "BackupGap", SPACE: "NearlyFull"}
+_DEAD_RUN_EVENTS = {
+    FAILOVER_OFF: "FailoverOff",
+    INTERRUPTED: "RepairInterrupted",
+    ABANDONED: "ScratchClusterLeft",
+}
 
 
 def _event(reason: Reason) -> EventText:
+    if reason.obstacle in _DEAD_RUN_EVENTS:
+        return EventText(_DEAD_RUN_EVENTS[reason.obstacle], f"{reason.text}   [{reason.next}]", warning=True)
     name = _EVENTS.get(reason.promise, f"{camel_case(reason.promise)}Overdue")
     command = f"   [{reason.next}]" if reason.promise == SPACE else ""
     return EventText(name, with_hint(reason.text, reason.hint) + command, warning=True)
@@ -126,6 +144,8 @@ class Announcer:
         self._recent: dict[ClusterRef, tuple[str, str]] = {}
         #: why unhealthy clusters are not repaired
         self._not_repaired: dict[ClusterRef, str] = {}
+        #: what dead runs have left on each cluster; its annotations may be older
+        self._dead_runs: dict[ClusterRef, list[Fact]] = {}
         metrics.stepped()
 
     # -- clusters ----------------------------------------------------------------------------------------
@@ -161,6 +181,7 @@ class Announcer:
         for cluster in self._known - managed.keys():
             self._metrics.forget(cluster)
             self._dropped.pop(cluster, None)
+            self._dead_runs.pop(cluster, None)
             self._accepted.pop(cluster, None)
             self._outbox.drop(("status", cluster))
             for known in (self._changes, self._recorded, self._not_repaired, self._results, self._recent):
@@ -257,8 +278,26 @@ class Announcer:
         known = managed.policy.active and managed.policy.triage and state in _REASONS
         return [Triaged(state, reason, managed.found.cluster.flags)] if known else []
 
+    def update_dead_runs(self, managed: ManagedCluster, dead_runs: DeadRuns) -> None:
+        """The journal and the Leases of a cluster were read."""
+        cluster = managed.found.cluster
+        facts = dead_runs.facts(managed.found, cluster.flags)
+        has_changed = facts != self.dead_run_facts(managed)
+        self._dead_runs[cluster] = facts
+        if has_changed:
+            self._health_changed.add(cluster)
+        if has_changed or dead_runs != DeadRuns.published(managed.found):
+            self._annotate(managed.found, dead_runs.annotations)
+
+    def dead_run_facts(self, managed: ManagedCluster) -> list[Fact]:
+        """What dead runs have left on a cluster. Until that is read, the last leader's word counts."""
+        cluster = managed.found.cluster
+        if cluster in self._dead_runs:
+            return self._dead_runs[cluster]
+        return DeadRuns.published(managed.found).facts(managed.found, cluster.flags)
+
     def health_changed(self) -> set[ClusterRef]:
-        """The clusters whose `health` has changed since the last call."""
+        """The clusters whose `health` or `dead_run_facts` have changed since the last call."""
         clusters, self._health_changed = self._health_changed, set()
         return clusters
 
@@ -317,7 +356,10 @@ class Announcer:
             key: tuple[str, ...] = reason.promise, reason.repository, reason.obstacle, item
             old, told = before.get(key, (reason, now - _REPEAT))
             # `triaged` writes the Events about health
-            if abs(now - told) >= _REPEAT and (breaks_promise(reason) or reason.promise == SPACE):
+            has_event = (
+                breaks_promise(reason) or reason.promise == SPACE or reason.obstacle in _DEAD_RUN_EVENTS
+            )
+            if abs(now - told) >= _REPEAT and has_event:
                 told = now
                 self._outbox.put((str(key), subject), partial(self.event, subject, about, _event(reason)))
             after[key] = replace(reason, item=item, since=min(old.since, reason.since)), told
@@ -441,7 +483,7 @@ class Announcer:
             self._metrics.verify_ended(cluster, succeeded=succeeded, at=ended)
         elif task.kind is TaskKind.NATIVE_VERIFY:
             self._metrics.native_verify_ended(cluster, succeeded=succeeded, at=ended)
-        elif task.kind is TaskKind.REPAIR:
+        elif task.kind is TaskKind.REPAIR and task.purpose is not Purpose.UNPAUSE:
             self._metrics.repair_ended(cluster, succeeded=succeeded, at=ended)
 
     def update_queue(self, queue: Queue) -> None:

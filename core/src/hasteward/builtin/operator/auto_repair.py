@@ -43,8 +43,8 @@ class Observation:
 
     `unhealthy` are the members that do not serve, with their remediations; `health` is the state of each.
     `treated` are those that a repair would treat, or whose data it would read. `refusal` is the reason why a
-    repair would refuse. `busy` says who is working on the cluster. `unfinished` is set if an interrupted
-    repair must be finished.
+    repair would refuse. `busy` says who is working on the cluster. `unfinished` is set if a repair has
+    postponed acts, or holds a cluster that is down; `dead_runs` takes care of other unfinished repairs.
     """
 
     time: datetime

@@ -28,7 +28,7 @@ from hasteward.ports.context import Clock
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import ApiUnavailable, Resource
 from hasteward.scheduling.queue import Queue
-from hasteward.scheduling.tasks import Outcome, Series, Subject, Task, TaskKind
+from hasteward.scheduling.tasks import Outcome, Purpose, Series, Subject, Task, TaskKind
 
 Tasks = Mapping[Task, Outcome | None]
 
@@ -259,8 +259,8 @@ class Controller:
         # an earlier leader may have been unable to write the annotations
         news = self._ledger.ended(task, outcome, now) or not outcome.published
         if task.kind is TaskKind.REPAIR and task.cluster:
-            self._triages.repair_ended(task.cluster, outcome)
-        if managed and outcome.is_done:
+            self._triages.repair_ended(task.cluster, task, outcome)
+        if managed and outcome.is_done and task.purpose is not Purpose.UNPAUSE:
             if news:
                 self._announcer.succeeded(task, outcome, managed)
             for copy in copy_tasks(task, managed.policy):
@@ -353,10 +353,12 @@ class Controller:
         self._ledger.unseen = unseen
         for cluster in self._managed.keys() - managed.keys():
             self._apply_policy(cluster, None, now)
+            self._triages.dead_runs.forget(cluster)
         for cluster, one in managed.items():
             before = self._managed.get(cluster)
             if before is one:
                 continue
+            self._triages.dead_runs.changed(before, one, now)
             if before is None or before.policy != one.policy:
                 self._apply_policy(cluster, one, now)
             elif before.found.annotation("last-triage") and not one.found.annotation("last-triage"):

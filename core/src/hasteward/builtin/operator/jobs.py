@@ -31,7 +31,7 @@ from hasteward.ports.context import Clock
 from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.kubernetes import ApiForbidden, Json, Kubernetes, Resource
 from hasteward.scheduling.promise import PromiseRecord
-from hasteward.scheduling.tasks import Outcome, Task, TaskKind
+from hasteward.scheduling.tasks import Outcome, Purpose, Task, TaskKind
 
 JOBS = Resource("batch", "v1", "jobs")
 
@@ -58,7 +58,9 @@ class JobRunner:
         command = self._requests.command(self._sparing_the_listing(task, cluster), cluster, policy)
         claims = {one.repository: one.volume_claim for _, one in self._repositories(task) if one.volume_claim}
         zone = policy.time_zone if policy else ""
-        body = job_body(self._settings, task.kind, command, claims, labels_of(task), zone=zone)
+        # what follows an interrupted resumption is an unpause, and not the same again
+        settings = replace(self._settings, retries=0) if task.purpose is Purpose.RESUME else self._settings
+        body = job_body(settings, task.kind, command, claims, labels_of(task), zone=zone)
         return self._records.create(task, command, body)
 
     def tasks(self, names: Collection[str] | None = None) -> Mapping[Task, Outcome | None]:

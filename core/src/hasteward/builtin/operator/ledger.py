@@ -243,6 +243,7 @@ class Ledger:
         facts = [*self._unwritten(subject, now)]
         if managed:
             facts += self._announcer.health(managed)
+            facts += self._announcer.dead_run_facts(managed)
             facts += policy_facts(managed.policy, self._repositories.names, now)
             facts += cluster_facts(managed.found, managed.policy, records)
             facts += failure_on_object(managed.found)

@@ -18,7 +18,7 @@ from hasteward.builtin.triage.request import TriageData
 from hasteward.domain.errors import ExitCode
 from hasteward.domain.gaps import SAVED_WITH_GAP, SHRUNK
 from hasteward.domain.units import counted, size
-from hasteward.scheduling.tasks import Outcome, Task, TaskKind
+from hasteward.scheduling.tasks import Outcome, Purpose, Task, TaskKind
 from hasteward.scheduling.verdict import DAMAGED
 
 #: the annotation with the last backups of a cluster, and their number
@@ -117,6 +117,8 @@ def triage_report(data: TriageData | None) -> str | None:
 def event_of(task: Task, outcome: Outcome, command: Sequence[str]) -> EventText:
     """The Event for an outcome. It ends with the command that does the same as the task."""
     kind, shown = camel_case(task.kind), shlex.join(command)
+    if task.purpose is Purpose.UNPAUSE:
+        kind = "Unpause"
     if outcome.succeeded:
         return EventText(f"{kind}Succeeded", f"{result_of(task, outcome)}   [{shown}]")
     text = with_hint(failure_of(task, outcome)[1], outcome.hint)
@@ -150,6 +152,8 @@ def failure_of(task: Task, outcome: Outcome) -> tuple[str, str]:
         and (differences := _listed(facts.get("differences")))
     ):
         return "verify.differs", f"the restored backup differs: {differences}"
+    if task.kind is TaskKind.REPAIR and status is ExitCode.UNHEALTHY and facts.get("done"):
+        return outcome.error or "repair.failed", f"{_listed(facts['done'])}; the cluster is not healthy yet"
     ended = "without an exit status" if status is None else f"with exit status {status.value}"
     text = outcome.message or _listed(facts.get("failed")) or f"it has ended {ended}"
     return outcome.error or f"{task.kind}.failed", text
@@ -174,6 +178,8 @@ def result_of(task: Task, outcome: Outcome) -> str:  # noqa: C901  a case for ea
             text = f"{done}: {_listed(facts.get('restored')) or 'nothing'}"
         case TaskKind.NATIVE:
             text = f"backup {facts.get('native')} is completed (reported by the database's operator)"
+        case TaskKind.REPAIR if facts.get("done"):
+            text = _listed(facts["done"])
         case TaskKind.REPAIR:
             treated = facts.get("treated") or {}
             members = treated.items() if isinstance(treated, Mapping) else ()

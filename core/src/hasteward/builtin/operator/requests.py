@@ -12,7 +12,7 @@ from hasteward.cli.description import Description
 from hasteward.domain.option import Value
 from hasteward.plugins import Plugins
 from hasteward.ports.discovery import FoundCluster
-from hasteward.scheduling.tasks import Task, TaskKind
+from hasteward.scheduling.tasks import Purpose, Task, TaskKind
 
 #: the command of each native task, and the name of its setting --method
 _NATIVE = {TaskKind.NATIVE: ("backup", "method"), TaskKind.NATIVE_VERIFY: ("verify", "verify_method")}
@@ -83,7 +83,8 @@ class Requests:
                 command, setting = _NATIVE[task.kind]
                 values = {setting: "native"}
             case TaskKind.REPAIR:
-                values["no_escrow"] = not task.repository
+                values["unpause"] = task.purpose is Purpose.UNPAUSE
+                values["no_escrow"] = not (task.repository or values["unpause"])
             case TaskKind.VERIFY:
                 values["scratch_namespace"] = (policy and policy.verify_namespace) or None
                 values["scratch_pull_secret"] = policy.verify_pull_secrets if policy else ()

@@ -18,7 +18,7 @@ from hasteward.app.summary import Summary, parse, text_of
 from hasteward.builtin.operator.policies.rules import PREFIX
 from hasteward.domain.cluster import ClusterRef
 from hasteward.ports.kubernetes import ApiConflict, ApiNotFound, Json, Kubernetes, Resource
-from hasteward.scheduling.tasks import Outcome, Series, Task, TaskKind
+from hasteward.scheduling.tasks import Outcome, Purpose, Series, Task, TaskKind
 
 _KIND = f"{PREFIX}kind"
 #: the summary of a task whose outcome was published
@@ -199,6 +199,7 @@ def _annotations(task: Task) -> dict[str, str]:
         "repository": task.repository,
         "target": task.target,
         "owner": task.owner,
+        "purpose": str(task.purpose or ""),
         "due": task.due.isoformat(),
     }
     return {PREFIX + name: text for name, text in fields.items() if text}
@@ -209,6 +210,7 @@ def _task(body: Json) -> Task | None:
     meta = body["metadata"]
     annotations = meta.get("annotations") or {}
     cluster = annotations.get(f"{PREFIX}cluster", "")
+    purpose = annotations.get(f"{PREFIX}purpose")
     try:
         task = Task(
             TaskKind(meta["labels"][_KIND]),
@@ -217,6 +219,7 @@ def _task(body: Json) -> Task | None:
             annotations.get(f"{PREFIX}repository", ""),
             annotations.get(f"{PREFIX}target", ""),
             annotations.get(f"{PREFIX}owner", ""),
+            purpose=Purpose(purpose) if purpose else None,
         )
         return task if task.name == meta["name"] else None
     except (KeyError, ValueError, TypeError):

@@ -8,18 +8,20 @@ from datetime import datetime
 from hasteward.builtin.operator.announcer import Announcer
 from hasteward.builtin.operator.auto_repair import History, Observation, decide_repair
 from hasteward.builtin.operator.clusters import ManagedCluster
+from hasteward.builtin.operator.dead_runs import DeadRunWatch, is_repair_queued
 from hasteward.builtin.operator.policies.promises import triage_due
 from hasteward.builtin.operator.policies.rules import ClusterPolicy, Mode
 from hasteward.builtin.operator.timetable import repair_task
 from hasteward.builtin.operator.triage_pool import FinishedTriage, TriagePool
+from hasteward.builtin.triage.request import TriageData
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError
-from hasteward.kit.journal import has_journal
+from hasteward.kit.journal import journal_summary
 from hasteward.kit.lease import held_by
 from hasteward.ports.kubernetes import Kubernetes
 from hasteward.scheduling.promise import PATIENCE
 from hasteward.scheduling.queue import Queue
-from hasteward.scheduling.tasks import Outcome, Task, TaskKind
+from hasteward.scheduling.tasks import Outcome, Purpose, Task, TaskKind
 from hasteward.scheduling.timers import Timers
 
 #: the number of earlier repairs of a cluster that determine the delay before the next one
@@ -42,6 +44,7 @@ class TriageSchedule:
         self._announcer = announcer
         #: all managed clusters; the controller updates it
         self.managed: Mapping[ClusterRef, ManagedCluster] = {}
+        self.dead_runs = DeadRunWatch(api, announcer)
         self._timers: Timers[ClusterRef] = Timers()
         self._histories: dict[ClusterRef, History] = {}
         self._repairs: dict[ClusterRef, list[Outcome]] = {}
@@ -57,13 +60,14 @@ class TriageSchedule:
         for known in (self._histories, self._repairs):
             known.pop(cluster, None)
 
-    def repair_ended(self, cluster: ClusterRef, outcome: Outcome) -> None:
+    def repair_ended(self, cluster: ClusterRef, task: Task, outcome: Outcome) -> None:
         """Add the outcome of a repair. Call this in the order in which the repairs have ended.
 
-        The cluster is triaged immediately: if the repair was killed, members may be fenced until the next
-        one.
+        The cluster is triaged immediately, so that its published health is that after the repair.
         """
-        self._repairs[cluster] = [*self._repairs.get(cluster, ()), outcome][-_MAX_REPAIRS:]
+        self.dead_runs.repair_ended(cluster, task, outcome)
+        if task.purpose is not Purpose.UNPAUSE:
+            self._repairs[cluster] = [*self._repairs.get(cluster, ()), outcome][-_MAX_REPAIRS:]
         if cluster in self._timers and not outcome.published:
             self._timers.set(cluster, outcome.ended)
 
@@ -85,7 +89,7 @@ class TriageSchedule:
                     repairs.append(task)
             except HastewardError as error:
                 self._announcer.problem(error.message)  # the next triage decides
-        return repairs
+        return [*repairs, *self.dead_runs.repairs(self.managed, queue, now)]
 
     def _evaluate(
         self, managed: ManagedCluster, triage: FinishedTriage, now: datetime, queue: Queue
@@ -96,10 +100,26 @@ class TriageSchedule:
         scheduled = policy.triage.next(now)
         self._timers.set(cluster, scheduled)
         self._announcer.triaged(managed, triage.finished, now)
+        if triage.finished.error is not None or not triage.finished.data.healthy:
+            self.dead_runs.read_soon(cluster)
         if triage.finished.error is not None or policy.mode is not Mode.REPAIR:
             return None
-        data = triage.finished.data
-        unfinished = has_journal(self._api, cluster)
+        return self._repair_if_due(managed, triage.finished.data, queue, now=now, scheduled=scheduled)
+
+    def _repair_if_due(
+        self, managed: ManagedCluster, data: TriageData, queue: Queue, *, now: datetime, scheduled: datetime
+    ) -> Task | None:
+        cluster, policy = managed.found.cluster, managed.policy
+        journal = journal_summary(self._api, cluster)
+        if journal and not (journal.only_postponed or journal.held):
+            self.dead_runs.read_soon(cluster)
+            self._histories.pop(cluster, None)
+            return None
+        # Behind a held fence, only a cluster that is down is repaired: a start captures what it overwrites.
+        if journal and journal.held and data.primaries:
+            self._announcer.not_repairing(managed, f"this needs your decision: {journal.held}")
+            return None
+        unfinished = journal is not None
         # our own backups make no member unhealthy, and a repair waits for them in the queue
         ask = (unfinished or not data.healthy) and not _backup_runs(cluster, queue)
         holder = held_by(self._api, cluster, now) if ask else ""
@@ -108,7 +128,7 @@ class TriageSchedule:
         decision = decide_repair(history, self._repairs.get(cluster, ()), now=now, scheduled=scheduled)
         self._timers.set(cluster, decision.next_triage)
         task = repair_task(cluster, policy, now)
-        if task.series in queue:
+        if history.since and is_repair_queued(cluster, queue):
             return None
         if not decision.repair:
             self._announcer.not_repairing(managed, decision.reason if history.since else "")

@@ -30,6 +30,25 @@ PROMOTE = per_run(
     "Make the data of member N that of the cluster, if the latest data is not on the primary.",
     metavar="N",
 )
+UNPAUSE = per_run(
+    "unpause",
+    Kind.BOOLEAN,
+    "Repair nothing. Undo as much of an interrupted repair as loses no data, so that failover is on again.",
+)
+
+
+def _unpause(inputs: Inputs) -> Work:
+    from hasteward.builtin.repair.request import UnpauseRequest
+    from hasteward.builtin.repair.text import unpaused
+
+    if any(inputs.settings.integer(name) is not None for name in ("instance", "promote", "discard_branch")):
+        raise InvalidInput(
+            "--unpause repairs no member, so it does not go with -i, --promote or --discard-branch",
+            hint="give either --unpause or the member",
+            code="setting.invalid",
+        )
+    cluster = inputs.cluster()
+    return Work(UnpauseRequest(cluster), partial(unpaused, repair_command=cluster.command("repair")))
 
 
 def _work(inputs: Inputs) -> Work:
@@ -38,6 +57,8 @@ def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.repair.text import repair
     from hasteward.cli.policy_repository import find_policy
 
+    if inputs.settings.flag("unpause"):
+        return _unpause(inputs)
     settings, cluster = inputs.settings, inputs.cluster()
     repository, unset, find_later = None, None, None
     try:
@@ -74,7 +95,7 @@ COMMAND = Command(
     "Reads every member first, as `triage --deep` does, then repairs the unhealthy ones, one after the other."
     " Data that only one member has is saved and proven before it is overwritten. If a run dies, the next one"
     " finishes or undoes its repair; `hasteward undo` only undoes it.",
-    settings=(DEEP, NO_ESCROW, DISCARD_BRANCH, PROMOTE, YES, CONFIRM, *CLUSTER, *REPOSITORY),
+    settings=(DEEP, NO_ESCROW, DISCARD_BRANCH, PROMOTE, UNPAUSE, YES, CONFIRM, *CLUSTER, *REPOSITORY),
     exit_codes={
         **WORK_CODES,
         ExitCode.REPOSITORY_LOCKED: "the repository is locked",
@@ -89,7 +110,7 @@ COMMAND = Command(
         " volume. With --promote: choose whose data stays if the members have diverged. With either: decide"
         " where the files of a stopped member give no position.",
     },
-    needs_repository=lambda settings: not settings.flag("no_escrow"),
+    needs_repository=lambda settings: not (settings.flag("no_escrow") or settings.flag("unpause")),
     repository_on_demand=True,
     confirm_forced=True,
     data="hasteward.builtin.repair.request:RepairData",

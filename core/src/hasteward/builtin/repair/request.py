@@ -8,12 +8,14 @@ from typing import TYPE_CHECKING, Any, ClassVar
 from hasteward.app import rights
 from hasteward.app.document import Result
 from hasteward.app.results import ClusterData, PlanData
+from hasteward.builtin.repair.wording import repair_sentences, unpause_sentences
 from hasteward.builtin.triage.request import TriageData, data_of
 from hasteward.domain import repair as asked
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode, InvalidInput, Refused
 from hasteward.pipelines.repair.advice import advised
 from hasteward.pipelines.repair.run import repair
+from hasteward.pipelines.repair.unpause import unpause
 from hasteward.ports.context import Depth
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
@@ -46,7 +48,8 @@ class RepairData(Result):
     `snapshots` were saved first; `saved` says what each holds.
 
     `before` and `after` are triage reports, null if there is none. `settled` is the id of a dead run whose
-    repair was finished or undone first.
+    repair was dealt with first: its treatments were `finished`, `undone`, or with ``--unpause`` only
+    `unpaused`. `done` says all that has happened, in sentences.
     """
 
     cluster: ClusterData
@@ -60,6 +63,10 @@ class RepairData(Result):
     dry_run: bool
     plan: PlanData | None
     saved: tuple[SavedData, ...]
+    finished: tuple[TreatedData, ...] = ()
+    undone: tuple[TreatedData, ...] = ()
+    unpaused: tuple[TreatedData, ...] = ()
+    done: tuple[str, ...] = ()
 
     @property
     def status(self) -> ExitCode:
@@ -73,6 +80,7 @@ class RepairData(Result):
         last = self.after or self.before
         return {
             "treated": {one.member: one.remediation for one in self.treated},
+            "done": self.done,
             "waiting": self.waiting,
             "snapshots": self.snapshots,
             "settled": self.settled,
@@ -145,10 +153,9 @@ class RepairRequest:
             result = replace(result, after=advised(engine, context, result.after))
         return RepairData(
             cluster=ClusterData.of(self.cluster.cluster),
-            treated=tuple(
-                TreatedData(one.member, one.ordinal, one.remediation.value, one.reason)
-                for one in result.treated
-            ),
+            treated=_targets_data(result.treated),
+            finished=_targets_data(result.finished),
+            undone=_targets_data(result.undone),
             skipped=result.skipped,
             waiting=result.waiting,
             snapshots=result.snapshots,
@@ -158,4 +165,42 @@ class RepairRequest:
             dry_run=result.dry_run,
             plan=run.recorder.plan,
             saved=tuple(SavedData(one.snapshot, one.member) for one in result.saved),
+            done=repair_sentences(result),
         )
+
+
+@dataclass(frozen=True, slots=True)
+class UnpauseRequest:
+    """Undo as much of an interrupted repair as loses no data, and repair nothing."""
+
+    command: ClassVar[str] = "repair"
+    cluster: ClusterRequest
+
+    def perform(self, run: Execution) -> RepairData:
+        """Raises Refused if the pause has to stay."""
+        engine = run.engine(self.cluster, Capability.HEAL)
+        rights.require(run, self.cluster, engine, Capability.HEAL)
+        result = unpause(engine, run.context(self.cluster), self.cluster.cluster)
+        return RepairData(
+            cluster=ClusterData.of(self.cluster.cluster),
+            treated=(),
+            skipped=(),
+            waiting=(),
+            snapshots=(),
+            settled=result.run,
+            before=None,
+            after=None,
+            dry_run=result.dry_run,
+            plan=run.recorder.plan,
+            saved=(),
+            undone=_targets_data(result.undone),
+            unpaused=_targets_data(result.unpaused),
+            done=unpause_sentences(result),
+        )
+
+
+def _targets_data(targets: tuple[asked.Target, ...]) -> tuple[TreatedData, ...]:
+    return tuple(
+        TreatedData(target.member, target.ordinal, target.remediation.value, target.reason)
+        for target in targets
+    )

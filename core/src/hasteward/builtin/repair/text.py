@@ -5,31 +5,24 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
+from hasteward.builtin.repair.wording import NOT_HEALTHY
 from hasteward.builtin.triage.text import triage
 from hasteward.cli.human import dry_run
 from hasteward.cli.paint import Paint
-from hasteward.domain.report import Health
 
 if TYPE_CHECKING:
     from hasteward.builtin.repair.request import RepairData
 
-#: a member that replicates again is repaired, even if it still lags
-_REPAIRED = frozenset({Health.HEALTHY, Health.LAGGING})
-
 
 def repair(data: RepairData, paint: Paint) -> Iterable[str]:
     """The repaired members, the backups that were taken first, and the cluster's health now."""
-    if data.settled:
-        yield f"The unfinished repair of run {data.settled} was finished or undone first."
+    for sentence in data.done:
+        verb, _, rest = sentence.partition(" ")
+        mark = paint.warn if sentence.endswith(NOT_HEALTHY) else paint.good
+        yield f"{mark(verb)} {rest}"
     if data.dry_run:
         yield from dry_run(data.plan, paint, token=True)
         return
-    repaired = {one.member for one in data.after.members if one.health in _REPAIRED} if data.after else set()
-    for one in data.treated:
-        if one.member in repaired:
-            yield f"{paint.good('Repaired')} {one.member} by {one.remediation}"
-        else:
-            yield f"{paint.warn('Treated')} {one.member} by {one.remediation}, but it is not healthy yet"
     for saved in data.saved:
         what = f"what {saved.member} had" if saved.member else "the cluster"
         yield f"  saved first: {what}, as snapshot {saved.snapshot[:8]}"
@@ -46,3 +39,12 @@ def repair(data: RepairData, paint: Paint) -> Iterable[str]:
     if last is not None:
         yield ""
         yield from triage(last, paint)
+
+
+def unpaused(data: RepairData, paint: Paint, *, repair_command: str) -> Iterable[str]:
+    """The result of ``--unpause``."""
+    if data.dry_run:
+        yield from dry_run(data.plan, paint, token=True)
+    yield from data.done
+    if data.unpaused:
+        yield f"  next: {repair_command}"

@@ -20,7 +20,8 @@ UNLISTED = "status.unlisted"
 class ReasonData(Result):
     """Why a person is needed. `cluster` is null if it is about `repository` alone, or about the machine.
 
-    `about` is health, gap, space, policy, timer, repository, or the command of a job; `code` is stable.
+    `about` is health, repair, scratch, gap, space, policy, timer, repository, or the command of a job;
+    `code` is stable.
     `summary` says in a few words what has happened, `message` why, and `next` is one command. `lastGood` is
     the time of the last run that succeeded, or of the last backup without the gap. With `unread`, nothing is
     known to be wrong, but evidence is missing. `gap` is the id of the gap that it is about, if any.

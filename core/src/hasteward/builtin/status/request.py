@@ -17,6 +17,7 @@ from hasteward.app.report import known
 from hasteward.app.results import ClusterData
 from hasteward.app.rights import connect
 from hasteward.builtin.fleet.results import FleetData
+from hasteward.builtin.status.leftovers import has_traces, leftover_facts
 from hasteward.builtin.status.promises import BrokenData, ClusterPolicyData, read_promises, timetables
 from hasteward.builtin.status.reasons import UNLISTED, ReasonData, UncoveredData, reasons_of
 from hasteward.builtin.triage.request import data_of
@@ -46,6 +47,8 @@ if TYPE_CHECKING:
 #: how long the triage of a named cluster may take
 _TRIAGE_SECONDS = 120
 _PAUSED = "it is hibernated: its servers were stopped on purpose"
+#: the states in which a cluster is checked for an interrupted repair, even if nothing is paused
+_UNWELL = frozenset({TriageState.UNHEALTHY, TriageState.SPLIT_BRAIN, TriageState.UNKNOWN})
 
 
 @dataclass(frozen=True, slots=True)
@@ -57,7 +60,8 @@ class ClusterStatusData(Result):
     `members` and `healthy` are numbers, null without a triage. `policy` is null if the cluster has none; for
     backups that a job or a crontab makes, it has the times and no name. `table` is the name that the
     configuration file or a plugin gives the cluster. It is not `reachable` if only its backups are known.
-    `kind` is what people call it, such as PostgreSQL.
+    `kind` is what people call it, such as PostgreSQL. `failoverOff` is set if triage has found the database's
+    operator paused.
 
     With ``--published``, `triaged` is the time of the operator's last triage, and `annotations` are those of
     ours on the cluster's object, without their prefix.
@@ -75,6 +79,7 @@ class ClusterStatusData(Result):
     table: str = ""
     reachable: bool = True
     kind: str = ""
+    failover_off: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -165,12 +170,13 @@ class StatusRequest:
             unlisted = UnlistedData("Kubernetes", asked=True, reason=error.message, next=error.hint)
             data = StatusData((), () if absent else (unlisted,), run.clock.now())
         rows = self._with_named(run, data.clusters, named)
-        return _judged(replace(data, clusters=rows), evidence)
+        return _judged(replace(data, clusters=rows), [*evidence, *_left_on_named(run, rows, named)])
 
     def of_machine(self, run: Execution, machine: LocalMachine) -> StatusData:
         """Judge this machine and its named clusters, without listing the clusters of Kubernetes."""
         rows = self._with_named(run, (), machine.named)
-        return _judged(StatusData(rows, (), run.clock.now()), machine.evidence(None))
+        evidence = [*machine.evidence(None), *_left_on_named(run, rows, machine.named)]
+        return _judged(StatusData(rows, (), run.clock.now()), evidence)
 
     def _kubernetes(self, run: Execution) -> tuple[StatusData, list[Evidence]]:
         """The clusters that the engines list, with evidence on each."""
@@ -196,6 +202,12 @@ class StatusRequest:
         data = StatusData(clusters, unlisted, now, promises.broken, promises.unjudged)
         evidence += promises.evidence
         evidence += [Evidence(cluster.cluster, failure_on_object(cluster)) for _, cluster in found]
+        for (_, cluster), row in zip(found, clusters, strict=True):
+            if has_traces(cluster) or (row.state in _UNWELL and not self.published):
+                facts = leftover_facts(
+                    run.kubernetes(self.access), cluster, cluster.cluster.flags, run.clock.now()
+                )
+                evidence.append(Evidence(cluster.cluster, tuple(facts)))
         return data, [*evidence, *(promises.if_published if self.published else ())]
 
     def _with_named(
@@ -243,6 +255,21 @@ class StatusRequest:
         elsewhere = isinstance(unread, Forbidden) and not self.namespace
         hint = "give --namespace" if elsewhere else ""
         return UnlistedData(engine.info.name, asked=True, reason=unread.reason, next=hint)
+
+
+def _left_on_named(
+    run: Execution, rows: Sequence[ClusterStatusData], named: Mapping[str, ClusterRequest]
+) -> list[Evidence]:
+    """Return the interrupted repairs that have paused named clusters, which may be in another Kubernetes."""
+    evidence = []
+    for row in rows:
+        if row.table and row.failover_off:
+            request = named[row.table]
+            cluster = FoundCluster(request.cluster, failover_off=True)
+            flags = shlex.join(["-c", row.table])
+            facts = leftover_facts(run.kubernetes(request.access), cluster, flags, run.clock.now())
+            evidence.append(Evidence(request.cluster, tuple(facts)))
+    return evidence
 
 
 def _is_work(fact: Fact) -> bool:
@@ -355,6 +382,7 @@ def _triaged(
         members=len(report.assessments),
         healthy=sum(one.health is Health.HEALTHY for one in report.assessments),
         primaries=report.primaries,
+        failover_off=report.failover_off,
     )
 
 

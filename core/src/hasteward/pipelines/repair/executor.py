@@ -72,6 +72,7 @@ def treat(run: RepairRun, plan: RepairPlan, carried: StoredJournal | None) -> St
     else:
         journal = carried
         journal.under(run.context)
+        journal.take_over()
         journal.set((*late, *new))
     for place in range(len(late), len(journal.records)):
         treat_member(run, journal, place)
@@ -105,11 +106,12 @@ def postponed_steps(journal: StoredJournal | None) -> tuple[Step, ...]:
     """The acts that an earlier run postponed, and the end of its fences, for the plan."""
     records = () if journal is None else journal.records
     acts = [entry.act for record in records for entry in record.postponed]
-    fences = [step for record in reversed(records) if record.backward for step in _undo_steps(record)]
+    fences = [step for record in reversed(records) if record.backward for step in undo_steps(record)]
     return (*(Step(act.text, act.reversal) for act in acts), *fences)
 
 
-def _undo_steps(record: Record) -> list[Step]:
+def undo_steps(record: Record) -> list[Step]:
+    """The steps that undo a treatment, for the plan."""
     acts = [entry.act for entry in reversed(record.entries) if entry.begun]
     return [Step(f"undo: {act.text}", act.reversal) for act in acts if act.reversal is Reversal.REVERSIBLE]
 
@@ -204,7 +206,9 @@ def roll_back(
         except Held as held:
             repair = f"hasteward repair {run.cluster.flags}"
             held.hint = held.hint or repair
-            journal.set(_left(journal) or journal.records)
+            # before a new plan, an engine may also keep a fence that protects nothing
+            reason = journal.held if replans else held.message
+            journal.set(_left(journal) or journal.records, held=reason)
             text = f"{held.message} (undo --force lifts the fence all the same); go on with: {repair}"
             warning = Warned("undo.held", text)
             run.context.reporter.emit(StepDone("undo", held.message) if replans else warning)
@@ -245,7 +249,7 @@ def leftover_plan(cluster: ClusterRef, journal: StoredJournal, *, only_back: boo
         if record.forward and not only_back:
             on += [one.act for one in record.entries if not one.over]
         else:
-            back = _undo_steps(record) + back
+            back = undo_steps(record) + back
     members = ", ".join(dict.fromkeys(one.target.member for one in journal.records if one.begun))
     only_journal = not back and not only_back and any(record.forward for record in journal.records)
     verb = "finish" if on or only_journal else "undo"
@@ -310,4 +314,5 @@ def reread_journal(run: RepairRun, journal: StoredJournal) -> StoredJournal:
             hint=f"hasteward triage {run.cluster.flags}",
             code="journal.changed",
         )
+    again.take_over()
     return again

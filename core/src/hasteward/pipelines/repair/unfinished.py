@@ -6,6 +6,7 @@ from dataclasses import replace
 
 from hasteward.domain.errors import HastewardError
 from hasteward.domain.report import Diagnosis, Severity, TriageReport
+from hasteward.kit.interrupted import open_repair
 from hasteward.kit.journal import journal_name, unfinished
 from hasteward.ports.context import EngineContext
 
@@ -25,18 +26,34 @@ def with_unfinished_repair(context: EngineContext, report: TriageReport) -> Tria
     if journal is None:
         return report
     fenced = not all(record.forward and record.over for record in journal.records)
-    # an undo brings back no cluster that was down before
-    verbs = ("repair",) if journal.point_of_no_return or not report.primaries else ("undo", "repair")
-    found = Diagnosis(
+    is_interrupted = _is_interrupted(context, report)
+    summary = "a repair was interrupted" if is_interrupted else "a repair is running, or was interrupted"
+    is_critical = not report.healthy
+    if report.failover_off and fenced:
+        summary = f"failover is off: {summary}"
+        is_critical = is_critical or is_interrupted
+    evidence = [f"ConfigMap {journal_name(cluster)} has the journal of run {journal.run}"]
+    if journal.held:
+        evidence.append(journal.held)
+    if report.maintenance and fenced:
+        evidence.append(f"do not change this by hand: {report.maintenance}")
+    finding = Diagnosis(
         "repair-unfinished",
-        Severity.WARNING if report.healthy else Severity.CRITICAL,
-        "a repair is running, or was interrupted",
-        (
-            f"ConfigMap {journal_name(cluster)} has the journal of run {journal.run}",
-            *([f"do not change this by hand: {report.maintenance}"] if report.maintenance and fenced else []),
-        ),
-        "\n".join(f"hasteward {verb} {cluster.flags}" for verb in verbs),
+        Severity.CRITICAL if is_critical else Severity.WARNING,
+        summary,
+        tuple(evidence),
+        f"hasteward repair {cluster.flags}",
     )
     if not fenced:  # only postponed acts are left, and they may wait for what the other findings name
-        return replace(report, diagnoses=(*report.diagnoses, found))
-    return replace(report, diagnoses=(found, *(replace(one, remedy="") for one in report.diagnoses)))
+        return replace(report, diagnoses=(*report.diagnoses, finding))
+    others = (replace(diagnosis, remedy="") for diagnosis in report.diagnoses)
+    return replace(report, diagnoses=(finding, *others))
+
+
+def _is_interrupted(context: EngineContext, report: TriageReport) -> bool:
+    """Whether the run is known to be dead. Its Lease stays valid for up to a minute after a kill."""
+    try:
+        repair = open_repair(context.kubernetes, report.cluster, context.clock.now())
+    except HastewardError:
+        return False
+    return repair is not None and repair.is_interrupted

@@ -24,6 +24,7 @@ from hasteward_cnpg.heal.recycle import Recycle
 from hasteward_cnpg.heal.space import relief_handlers
 from hasteward_cnpg.heal.switches import FenceReplica, Pause, Remove
 from hasteward_cnpg.heal.unfence import Unfence
+from hasteward_cnpg.heal.unpause import can_unpause, unpause
 from hasteward_cnpg.plan.acts import Kind
 from hasteward_cnpg.plan.space import SpaceKind
 
@@ -38,6 +39,9 @@ def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> Non
         steps = promotion_steps if target.remediation is Remediation.PROMOTE else _steps
         handlers = {kind.value: step for kind, step in steps(client, order.captures).items()}
         handlers |= {Kind.UNFENCE: Unfence(client), SpaceKind.RECYCLE: Recycle(client)}
+    if order.only_pause and can_unpause(order.journal.record):
+        unpause(context, order.journal.record, handlers)
+        return
     if order.direction is Direction.BACK and not order.force:
         handlers |= {kind: Hold(handlers[kind], client, order.report) for kind in (Kind.FENCE, Kind.PAUSE)}
     walk(context, order, handlers)

@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import replace
 
 from hasteward import EngineContext, FoundCluster, Json, Reading, list_clusters
-from hasteward_galera.facts.objects import is_galera, is_replicated
-from hasteward_galera.resources import MARIADBS
+from hasteward_galera.facts.objects import is_galera, is_replicated, mapping
+from hasteward_galera.resources import MARIADBS, SUSPENDED_BY
 
 SINGLE_SERVER = "it has neither Galera nor replication, so it is backed up and restored, but not triaged"
 
@@ -18,8 +18,10 @@ def discover(context: EngineContext, namespace: str) -> Reading[tuple[FoundClust
 
 def _found(body: Json) -> FoundCluster:
     several = is_galera(body) or is_replicated(body)
+    is_suspended = bool(mapping(body.get("spec")).get("suspend"))
     return replace(
         FoundCluster.of("galera", MARIADBS, body),
         untriaged="" if several else SINGLE_SERVER,
         untriaged_without_exec=is_replicated(body),
+        failover_off=is_suspended and SUSPENDED_BY in mapping(body["metadata"].get("annotations")),
     )

@@ -12,6 +12,7 @@ from hasteward_galera.heal.latch import Latch
 from hasteward_galera.heal.rollback import Guarded, Rollback
 from hasteward_galera.heal.start import start_handlers
 from hasteward_galera.heal.switches import Orphan, Stop, Suspend, SwitchPrimary, Unlatch
+from hasteward_galera.heal.unpause import can_unpause, unpause
 from hasteward_galera.plan.kinds import Kind
 
 
@@ -21,6 +22,9 @@ def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> Non
         entry.act.kind in {Kind.STOP_ALL, Kind.UNFORCE, Kind.SETTLE} for entry in order.journal.record.entries
     )
     found = (start_handlers if starts else handlers)(ClusterClient(cluster), order.captures)
+    if order.only_pause and not starts and can_unpause(context, ClusterClient(cluster), order.journal.record):
+        unpause(context, order.journal.record, found)
+        return
     if order.direction is Direction.BACK:
         rollback = Rollback(ClusterClient(cluster), order)
         found = {kind: Guarded(handler, rollback) for kind, handler in found.items()}

@@ -1,0 +1,80 @@
+"""What a repair has done, in the same words for the command line, the console and Events."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import TYPE_CHECKING
+
+from hasteward.domain.report import Health, Remediation
+
+if TYPE_CHECKING:
+    from hasteward.domain.repair import Target
+    from hasteward.pipelines.repair.run import RepairResult
+    from hasteward.pipelines.repair.unpause import UnpauseResult
+
+#: a member that replicates again is repaired, even if it still lags
+_SERVING = frozenset({Health.HEALTHY, Health.LAGGING})
+NOT_HEALTHY = ", but it is not healthy yet"
+
+
+def repair_sentences(result: RepairResult) -> tuple[str, ...]:
+    """Return all that a repair has done, in order."""
+    lines = []
+    if result.finished:
+        lines.append(f"Finished {_work_of(result.finished)} that run {result.settled} had begun")
+    if not result.dry_run:
+        if result.undone:
+            lines.append(_undid(result.undone, result.settled))
+        if result.settled and not lines:
+            lines.append(f"Took over the journal of run {result.settled}, which had left nothing to undo")
+        members = result.after.assessments if result.after else ()
+        serving = [member.member for member in members if member.health in _SERVING]
+        lines += [treatment_line(target, serving) for target in result.treated]
+    return tuple(lines)
+
+
+def unpause_sentences(result: UnpauseResult) -> tuple[str, ...]:
+    """Return what ``repair --unpause`` has done."""
+    if result.dry_run:
+        return ()
+    if result.unpaused:
+        return (f"Resumed the database's operator; {_work_of(result.unpaused)} is still unfinished",)
+    if result.undone:
+        return (_undid(result.undone, result.run),)
+    return ("No repair has left anything to undo",)
+
+
+def _undid(targets: Sequence[Target], run: str) -> str:
+    return f"Undid {_work_of(targets)} that run {run} had begun"
+
+
+def _work_of(targets: Sequence[Target]) -> str:
+    parts = []
+    for target in targets:
+        match target.remediation:
+            case Remediation.BOOTSTRAP:
+                parts.append(f"the start of the cluster from {target.member}")
+            case Remediation.PROMOTE:
+                parts.append(f"the promotion of {target.member}")
+            case Remediation.NONE:
+                parts.append("the stop of servers")
+            case _:
+                parts.append(f"the {target.remediation} of {target.member}")
+    return " and ".join(dict.fromkeys(parts))
+
+
+def treatment_line(target: Target, serving: Sequence[str]) -> str:
+    """Say what was done with a target. The member that starts a cluster is not the one that was broken."""
+    name = target.member
+    others = ", ".join(member for member in serving if member != name)
+    if target.remediation is Remediation.BOOTSTRAP:
+        line = f"Started the cluster from {name}"
+    elif target.remediation is Remediation.PROMOTE:
+        line = f"Promoted {name}"
+    elif name in serving:
+        return f"Repaired {name} by {target.remediation}"
+    else:
+        line = f"Treated {name} by {target.remediation}"
+    if name not in serving:
+        return f"{line}{NOT_HEALTHY}"
+    return f"{line}; {others} joined it" if others else line

@@ -1,0 +1,81 @@
+"""Gather the facts about what dead runs have left on a cluster, for ``get status`` and for the operator."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+from datetime import datetime
+
+from hasteward.domain.errors import HastewardError
+from hasteward.kit.interrupted import OpenRepair, abandoned_scratch, open_repair
+from hasteward.ports.discovery import FoundCluster
+from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES, Kubernetes
+from hasteward.scheduling.evidence import AbandonedScratch, Fact, InterruptedRepair, Obstacle
+from hasteward.scheduling.verdict import REPAIR
+
+#: the operator's annotations, for roles that may read neither journals nor Leases
+_REPAIR, _SCRATCH = "interrupted-repair", "abandoned-scratch"
+
+
+@dataclass(frozen=True, slots=True)
+class DeadRuns:
+    """`repair` is the run of an interrupted repair, and `held` the reason why its fence has to stay.
+    `scratch` are the scratch clusters whose runs are dead.
+    """
+
+    repair: str = ""
+    held: str = ""
+    scratch: tuple[str, ...] = ()
+
+    @classmethod
+    def of(cls, repair: OpenRepair | None, scratch: tuple[str, ...]) -> DeadRuns:
+        """A repair whose run is alive does not count."""
+        if repair is None or not repair.is_interrupted:
+            return cls(scratch=scratch)
+        return cls(repair.journal.run, repair.journal.held, scratch)
+
+    @classmethod
+    def published(cls, cluster: FoundCluster) -> DeadRuns:
+        """Read what the operator has written on the cluster's object."""
+        run, _, held = cluster.annotation(_REPAIR).partition(" ")
+        return cls(run, held, tuple(cluster.annotation(_SCRATCH).split()))
+
+    @property
+    def annotations(self) -> dict[str, str | None]:
+        """The annotations that `published` reads; None removes one."""
+        repair = f"{self.repair} {self.held}".strip()
+        return {_REPAIR: repair or None, _SCRATCH: " ".join(self.scratch) or None}
+
+    def facts(self, cluster: FoundCluster, flags: str) -> list[Fact]:
+        """Return the facts for the verdict. `flags` name the cluster in a command."""
+        facts: list[Fact] = []
+        if self.repair:
+            facts.append(InterruptedRepair(self.repair, flags, cluster.failover_off, self.held))
+        facts += [AbandonedScratch(name, flags) for name in self.scratch if name in cluster.scratch_clusters]
+        return facts
+
+
+def has_traces(cluster: FoundCluster) -> bool:
+    """Whether the cluster's object suggests that a run works on it, or has died."""
+    return cluster.failover_off or bool(cluster.scratch_clusters) or DeadRuns.published(cluster) != DeadRuns()
+
+
+def leftover_facts(api: Kubernetes, cluster: FoundCluster, flags: str, now: datetime) -> list[Fact]:
+    """Read the journal and the Leases. For what cannot be read, the operator's annotations count."""
+    dead_runs = DeadRuns.published(cluster)
+    namespace = cluster.cluster.namespace
+    obstacle = "this role may not read ConfigMaps and Leases"
+    try:
+        if api.may("get", LEASES, namespace):
+            dead_runs = replace(dead_runs, scratch=abandoned_scratch(api, cluster, now))
+            if api.may("get", CONFIG_MAPS, namespace):
+                repair = open_repair(api, cluster.cluster, now)
+                return DeadRuns.of(repair, dead_runs.scratch).facts(cluster, flags)
+    except HastewardError as error:
+        obstacle = error.message
+    facts = dead_runs.facts(cluster, flags)
+    is_watched = cluster.annotation("managed") == "true"
+    if cluster.failover_off and not (dead_runs.repair or is_watched):
+        text = f"cannot tell whether an interrupted repair has paused the database's operator: {obstacle}"
+        command = f"hasteward triage {flags}"
+        facts.append(Obstacle(REPAIR, "repair.unread", "failover is off", text, command, unread=True))
+    return facts

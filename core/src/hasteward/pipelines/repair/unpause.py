@@ -1,0 +1,81 @@
+"""Undo as much of an interrupted repair as loses no data, so that the cluster has its failover again."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from hasteward.domain.capability import Capability
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import Refused
+from hasteward.domain.plan import Plan, Reversal, Step
+from hasteward.domain.repair import RepairRequest, Target
+from hasteward.kit.journal import StoredJournal, unfinished
+from hasteward.pipelines.repair.executor import RepairRun, reread_journal, roll_back, undo_steps
+from hasteward.plugins import Engine
+from hasteward.ports.context import Direction, EngineContext, HealRequest
+
+
+@dataclass(frozen=True, slots=True)
+class UnpauseResult:
+    """`run` is the interrupted run, "" if there is none. The treatments of `unpaused` have passed their point
+    of no return: they pause nothing any more, but a repair still has to finish them.
+    """
+
+    run: str = ""
+    undone: tuple[Target, ...] = ()
+    unpaused: tuple[Target, ...] = ()
+    dry_run: bool = False
+
+
+def unpause(engine: Engine, context: EngineContext, cluster: ClusterRef) -> UnpauseResult:
+    """Undo the repair; past its point of no return, only let the engine end its pause.
+
+    Raises Held if a fence protects data, and Refused if a treatment needs its pause until it is finished.
+    """
+    journal = unfinished(context, cluster)
+    if journal is None:
+        return UnpauseResult()
+    run = RepairRun(engine, context, cluster, None, RepairRequest(escrow=False))
+    with run.guarded():
+        if not run.context.approve(_plan(cluster, journal)):
+            return UnpauseResult(journal.run, dry_run=True)
+        journal = reread_journal(run, journal)
+        undone = tuple(record.target for record in journal.records if record.backward)
+        unpaused = []
+        for place, record in enumerate(journal.records):
+            if record.forward and not record.over:
+                _end_pause(run, journal, place)
+                unpaused.append(record.target)
+        if unpaused:
+            # An unfinished treatment may rely on the fence of an earlier one, so nothing else is undone.
+            return UnpauseResult(journal.run, unpaused=tuple(unpaused))
+        if held := roll_back(run, journal):
+            raise held
+        if not any(record.postponed for record in journal.records):
+            journal.remove()
+    return UnpauseResult(journal.run, undone)
+
+
+def _plan(cluster: ClusterRef, journal: StoredJournal) -> Plan:
+    steps = []
+    for record in reversed(journal.records):
+        if record.backward:
+            steps += undo_steps(record)
+        elif record.forward and not record.over:
+            text = f"resume the database's operator; the repair of {record.target.member} stays unfinished"
+            steps = [Step(text, Reversal.REVERSIBLE)]
+            break
+    return Plan(
+        f"end the pause that run {journal.run} has left on {cluster.namespace}/{cluster.name}",
+        tuple(steps) or (Step("remove its journal, unless steps are postponed"),),
+        notes=("a fence stays as long as it protects data that is not captured",),
+    )
+
+
+def _end_pause(run: RepairRun, journal: StoredJournal, place: int) -> None:
+    order = HealRequest(journal.treatment(place), run.escrow, Direction.BACK, only_pause=True)
+    try:
+        run.engine.require(Capability.HEAL).heal(context=run.context, cluster=run.cluster, order=order)
+    except Refused as error:
+        error.hint = f"hasteward repair {run.cluster.flags}"
+        raise

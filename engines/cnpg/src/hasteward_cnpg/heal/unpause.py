@@ -1,0 +1,26 @@
+"""Resumes reconciliation in a repair that has passed its point of no return."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from hasteward import EngineContext, Record, StepHandler
+from hasteward_cnpg.plan.acts import Kind
+
+
+def can_unpause(record: Record) -> bool:
+    """Whether a replica is overwritten in place. A promotion and a relief need their pause to the end."""
+    return record.target.remediation.overwrites and any(
+        entry.act.kind == Kind.ADOPT for entry in record.entries
+    )
+
+
+def unpause(context: EngineContext, record: Record, handlers: Mapping[str, StepHandler]) -> None:
+    """Give the operator its failover back while a replica's data is being replaced.
+
+    The replica stays fenced, so it is never promoted, and data of its own was captured before the first
+    change. The journal stays as it is, because each step on the volumes pauses reconciliation again.
+    """
+    for entry in reversed(record.entries):
+        if entry.begun and entry.act.kind in {Kind.HELPER, Kind.PAUSE}:
+            handlers[entry.act.kind].undo(context, entry.act, record, entry.memo)

@@ -1,0 +1,27 @@
+"""Resumes the MariaDB in the repair of a member that has passed its point of no return."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from hasteward import EngineContext, Record, StepHandler
+from hasteward_galera.analyse import components
+from hasteward_galera.heal.client import ClusterClient
+from hasteward_galera.heal.fence import begun
+from hasteward_galera.heal.members import read_now
+from hasteward_galera.plan.kinds import Kind
+
+
+def can_unpause(context: EngineContext, client: ClusterClient, record: Record) -> bool:
+    """Whether the repair only waits for the member to join others that serve.
+
+    Before that, the operator would start the member on files that are not captured, or half deleted.
+    """
+    waits = begun(record, Kind.REJOIN) and begun(record, Kind.SUSPEND)
+    return bool(waits and components(read_now(context, client.cluster)))
+
+
+def unpause(context: EngineContext, record: Record, handlers: Mapping[Kind, StepHandler]) -> None:
+    """Hand the cluster back, as the repair itself does when its wait for the member times out."""
+    for entry in reversed(begun(record, Kind.SUSPEND, Kind.LATCH)):
+        handlers[Kind(entry.act.kind)].undo(context, entry.act, record, entry.memo)
