@@ -217,6 +217,8 @@ def local_only() -> Iterator[Postgres]:
 def test_the_loading_role_connects_by_whichever_method_is_allowed(local_only: Postgres, keep: Any) -> None:
     keeper = keep(local_only)
     keeper.options["secret_file"] = None
+    # as CloudNativePG does from 1.31 on
+    local_only.psql("REVOKE CONNECT ON DATABASE postgres, template1, app FROM PUBLIC")
     keeper.backup()
     local_only.psql("DELETE FROM t", "app")
 

@@ -192,7 +192,8 @@ class DatabaseLoader:
         if role is not None:
             with self._shared.lock if self._shared.host is None else contextlib.nullcontext():
                 if self._shared.host is None:
-                    self._shared.host = log_in(self._context, destination, role).host
+                    # The role may lack CONNECT on every database but its own.
+                    self._shared.host = log_in(self._context, destination, role, item.loaded_as).host
             self._load_login = role.login(destination.login, self._shared.host)
 
     def replay(self, stream: Stream) -> None:
