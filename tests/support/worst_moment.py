@@ -142,6 +142,7 @@ def sweep(broken: Broken, chosen: Sequence[Point]) -> None:
             play(broken, point)
         except DeadEnd as error:
             failures[point] = str(error)
+        gc.collect()  # each `main` freezes the garbage before it, which adds up to gigabytes in a sweep
     if failures:
         lines = [f"{point}: {text.splitlines()[-1]}" for point, text in failures.items()]
         raise DeadEnd("\n".join([next(iter(failures.values())), "", *lines]))
