@@ -29,6 +29,8 @@ class Level:
     bootstrap_in_pod: bool = False
     #: a replica that has replayed past the primary's fork is fenced until its PVC is replaced
     fences_diverged: bool = False
+    #: a fenced replica holds up neither a failover nor the creation of other pods
+    passes_fences: bool = False
     #: PUBLIC may not connect to `postgres`, `template1` and the application's database of a new cluster
     connect_revoked: bool = False
 
@@ -66,6 +68,7 @@ LEVELS = {
             "unrecoverable_any_state": True,
             "bootstrap_in_pod": True,
             "fences_diverged": True,
+            "passes_fences": True,
             "connect_revoked": True,
         }
     ),

@@ -13,6 +13,7 @@ from typing import Any
 
 from . import archive, conf, logs
 from .door import Door, DoorError, request
+from .server import run
 from .settings import LOCAL_PORT, WAL_VOLUME, Settings, conninfo, read
 
 #: A lab-only Cluster annotation that throttles clones, so that tests can observe one in progress.
@@ -55,7 +56,7 @@ def join() -> int:
     argv += ["--waldir", str(wal_folder())] if WAL_VOLUME.exists() else []
     rate = told["cluster"]["metadata"].get("annotations", {}).get(CLONE_RATE)
     argv += ["--max-rate", rate] if rate else []
-    code = subprocess.run(argv, check=False).returncode
+    code = run(argv, "pg_basebackup")
     if code:
         return code
     if rate:

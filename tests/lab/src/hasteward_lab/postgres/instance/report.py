@@ -5,6 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from . import wire
+from .archive import lsn
 from .settings import Settings
 
 Report = dict[str, Any]
@@ -66,7 +67,27 @@ def ask(settings: Settings) -> Report:
         }
         if primary:
             report.update(_primary_part(connection))
+        elif divergence := _divergence(settings, report["replayLsn"]):
+            report["divergence"] = divergence
     return {key: value for key, value in report.items() if value != ""}
+
+
+def _divergence(settings: Settings, replayed: str) -> Report | None:
+    """Describe why a standby cannot switch to the newest timeline whose history it has; None if it can."""
+    own = max((int(path.name[:8], 16) for path in settings.wal.glob("[0-9A-F]" * 24)), default=0)
+    history = max(settings.wal.glob("*.history"), default=None)
+    if history is None or not 0 < own < int(history.stem, 16):
+        return None
+    rows = [line.split() for line in history.read_text(encoding="utf-8").splitlines()]
+    fork = next((row[1] for row in rows if row[:1] == [str(own)]), "")
+    if fork and lsn(replayed) <= lsn(fork):
+        return None
+    return {
+        "timeLineID": own,
+        "primaryTimeLineID": int(history.stem, 16),
+        "forkLSN": fork,
+        "replayLSN": replayed,
+    }
 
 
 def _primary_part(connection: wire.Connection) -> Report:

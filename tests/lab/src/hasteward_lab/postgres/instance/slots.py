@@ -34,6 +34,8 @@ def on_primary(server: Server, settings: Settings, cluster: dict[str, Any]) -> N
     """Create missing slots; drop the inactive slots of removed instances."""
     enabled, prefix, _ = wish(cluster)
     members = cluster.get("status", {}).get("instanceNames", [])
+    diverged = cluster.get("status", {}).get("divergedInstances", {})
+    members = [name for name in members if not diverged.get(name, {}).get("parked")]
     wanted = {slot_name(prefix, name) for name in members if name != settings.pod} if enabled else set()
     with wire.Connection() as connection:
         there = {str(row[0]): row[1] == "t" for row in connection.query(_LOCAL)}

@@ -7,7 +7,8 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from hasteward_lab.api.resources import CLAIMS, PODS
-from hasteward_lab.postgres.operator import adoption, hibernation, rollout
+from hasteward_lab.postgres.instance.fencing import is_fenced
+from hasteward_lab.postgres.operator import adoption, diverged, hibernation, rollout
 from hasteward_lab.postgres.operator import status as state
 from hasteward_lab.postgres.operator.failover import Failover, role_of, set_role
 from hasteward_lab.postgres.operator.instances import Instances, not_up
@@ -82,8 +83,17 @@ class Pass:
 
     def _judge(self, asked: View, rows: list[Object], reports: list[Report]) -> float | None:
         view = self._parts.desk.write_status(asked, lambda fields: state.report(asked, fields, rows))
+        if self._parts.level.fences_diverged and not view.spec.get("replica"):
+            view = diverged.record(self._parts.desk, view, reports)
+        reports = [report for report in reports if not self._passed_over(view, report.name)]
         due = self._guards(view, reports)
         return self._act(view, reports) if due is None else due
+
+    def _passed_over(self, view: View, name: str) -> bool:
+        """Whether the instance is a replica that is neither elected nor waited for."""
+        if not self._parts.level.passes_fences or name == view.status.get("currentPrimary"):
+            return False
+        return is_fenced(view.cluster, name) or name in view.status.get(diverged.FIELD, {})
 
     def _derive(self, view: View) -> View:
         maker = self._parts.maker(view.cluster)
@@ -141,6 +151,7 @@ class Pass:
         due = _first(
             lambda: hibernation.step(desk, view),
             lambda: self._change_primary(view, reports),
+            lambda: diverged.contain(desk, view),
             lambda: instances.jobs(view),
             lambda: self._sweep(view),
             lambda: instances.unrecoverable(view),
@@ -153,13 +164,15 @@ class Pass:
             if not rollout.restarting(view):
                 desk.phase(view, "Waiting for the instances to become active", text)
             return _SOON
-        if not all(ready(pod) for pod in view.pods) or any(row.said is None for row in reports):
+        awaited = [pod for pod in view.pods if not self._passed_over(view, name_of(pod))]
+        if not all(ready(pod) for pod in awaited) or any(row.said is None for row in reports):
             # All instances must report before another is created; the phase does not show this wait.
             return _SOON
         instances.resize(view)
         due = _first(
             lambda: instances.reattach(view),
             lambda: instances.scale(view),
+            lambda: _SOON if len(awaited) < len(view.pods) else None,
             lambda: rollout.step(desk, view, reports),
             # The instance manager reports when the restart is done.
             lambda: _SOON if rollout.restarting(view) else None,
