@@ -27,6 +27,7 @@ REPAIRS = {
     "free space": ("full", ()),
     "replace": ("empty", ()),
     "rewind": ("diverged", ("-i", "3", "--force")),
+    "new volumes": ("diverged, fenced by the operator", ("-i", "3", "--force")),
     "promote a standby": ("ahead", ("--promote", "3")),
     "promote a former primary": ("diverged", ("--promote", "3", "--force")),
 }
@@ -76,6 +77,7 @@ class Busy:
             "evict the target": partial(self.evict, "pg-3"),
             "fail over": partial(self.fail_over, "pg-2"),
             "late pass": self.late_pass,
+            "fence as diverged": self.fence_as_diverged,
             "scale down": self.scale_down,
             "revert": self.revert,
             "revert, fail over": lambda: self.revert() and self.fail_over("pg-2"),
@@ -134,11 +136,21 @@ class Busy:
         self.truth._operate(self.api)
         return self.api.version != before
 
+    def fence_as_diverged(self) -> bool:
+        """A pass of 1.31 that began before our fence acts on what the standby pg-3 reported then."""
+        data = self.truth.volumes["pg-3"].get("pgdata")
+        if self.truth.named() == "pg-3" or data is None or not data.standby:
+            return False
+        self.truth.diverging.add("pg-3")
+        self.truth.contain_diverged(self.api)
+        return True
+
     def scale_down(self) -> bool:
         if self.truth.named() == "pg-3" or RECONCILIATION in self.truth.annotations(self.api):
             return False
         self.evict("pg-3")
-        self.api.remove(PERSISTENT_VOLUME_CLAIMS, "db", "pg-3")
+        if (PERSISTENT_VOLUME_CLAIMS.title, "db", "pg-3") in self.api.objects:
+            self.api.remove(PERSISTENT_VOLUME_CLAIMS, "db", "pg-3")
         del self.truth.volumes["pg-3"]
         change = {"spec": {"instances": 2}, "status": {"instanceNames": ["pg-1", "pg-2"]}}
         self.api.patch(CLUSTERS, "db", "pg", change)

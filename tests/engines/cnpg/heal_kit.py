@@ -6,6 +6,7 @@ recreates missing pods (unless reconciliation is paused) and pods start.
 
 from __future__ import annotations
 
+import copy
 import json
 from collections.abc import Callable
 from dataclasses import dataclass, field, replace
@@ -73,6 +74,9 @@ WITHOUT_COMMITS = replace(
 )
 DIVERGED = replace(WITHOUT_COMMITS, commits=WITHOUT_COMMITS.commits | {(3, 0x4880000)})
 STUCK = replace(REPLICA, end=0x4100000, commits=REPLICA.until(0x4100000), whole=False)
+#: a standby that had received more of timeline 1 than the member that was promoted
+PAST_THE_FORK = Data(timeline=1, end=0x3100000, ancestors=(), commits=PRIMARY.until(0x3000000))
+PAST_THE_FORK_WITH_COMMITS = replace(PAST_THE_FORK, commits=PAST_THE_FORK.commits | {(1, 0x3080000)})
 BEHIND = replace(STUCK, whole=True)
 
 
@@ -101,6 +105,8 @@ class Truth:
     #: called while a member's server stops
     on_stop: Callable[[Truth], None] = lambda _truth: None
     ran: list[str] = field(default_factory=list)
+    #: replicas that report a divergence at the operator's next pass, as from 1.31 on
+    diverging: set[str] = field(default_factory=set)
 
     # -- the objects --------------------------------------------------------------------------------------
 
@@ -168,10 +174,43 @@ class Truth:
                 self.volumes[name] = {"pgdata": self.cloned()}
                 self.crashing.discard(name)
 
+    def contain_diverged(self, api: FakeKubernetes) -> None:
+        """Keep diverged replicas fenced. Once a replica's claim and pods are gone, clone it anew."""
+        body = api.objects[CLUSTERS.title, "db", "pg"]
+        listed = {*body["status"].get("divergedInstances", ()), *self.diverging}
+        if not listed:
+            return
+        self.diverging.clear()
+        listed.discard(body["status"]["currentPrimary"])
+        pods = [PodRef("db", name, "") for title, _, name in api.objects if title == PODS.title]
+        mounted = {self._member(api, pod) for pod in pods}
+        gone = {
+            name
+            for name in listed - mounted
+            if (PERSISTENT_VOLUME_CLAIMS.title, "db", name) not in api.objects
+        }
+        for name in gone & set(self.volumes):
+            self._claim(api, name)
+            self.volumes[name] = {"pgdata": self.cloned()}
+        fenced = (parse_fences(self.annotations(api).get(FENCED_INSTANCES, ""))[0] | listed) - gone
+        changed = copy.deepcopy(body)
+        changed["metadata"].setdefault("annotations", {})[FENCED_INSTANCES] = json.dumps(sorted(fenced))
+        changed["status"]["divergedInstances"] = {name: {"parked": True} for name in listed - gone}
+        if changed != body:
+            api.add(CLUSTERS, changed)
+
+    def _may_create_pods(self, api: FakeKubernetes, members: list[str]) -> bool:
+        """The operator waits for every member that has a pod, unless it has fenced the member itself."""
+        diverged = api.objects[CLUSTERS.title, "db", "pg"]["status"].get("divergedInstances", ())
+        if any((PERSISTENT_VOLUME_CLAIMS.title, "db", name) not in api.objects for name in diverged):
+            return False
+        return all(self.serves(api, name) or name in diverged for name in members)
+
     def _operate(self, api: FakeKubernetes) -> None:
         self._replace_unrecoverable(api)
+        self.contain_diverged(api)
         members = [name for name in self.volumes if (PODS.title, "db", name) in api.objects]
-        if all(self.serves(api, name) for name in members):
+        if self._may_create_pods(api, members):
             for name in self.volumes:
                 if (PODS.title, "db", name) not in api.objects:
                     self.crashing -= {name} - self.stubborn
@@ -459,6 +498,15 @@ def _set(name: str, data: Data) -> Callable[[Truth], None]:
     return lambda truth: truth.volumes[name].update(pgdata=data)
 
 
+def _fenced_by_operator(data: Data) -> Callable[[Truth], None]:
+    def diverge(truth: Truth) -> None:
+        truth.version = "1.31.0"
+        truth.volumes["pg-3"]["pgdata"] = data
+        truth.diverging.add("pg-3")
+
+    return diverge
+
+
 def _crashes(truth: Truth) -> None:
     truth.volumes["pg-3"]["pgdata"] = BEHIND
     truth.crashing.add("pg-3")
@@ -501,6 +549,8 @@ SICK: dict[str, Callable[[Truth], None]] = {
     "stray": _set("pg-3", WITHOUT_COMMITS),
     "stray that cannot be rewound": _no_rewind,
     "diverged": _set("pg-3", DIVERGED),
+    "stray, fenced by the operator": _fenced_by_operator(PAST_THE_FORK),
+    "diverged, fenced by the operator": _fenced_by_operator(PAST_THE_FORK_WITH_COMMITS),
     "empty": lambda truth: truth.volumes["pg-3"].clear(),
     "two": _two,
     "both down": _both_down,

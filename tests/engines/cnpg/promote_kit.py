@@ -82,6 +82,7 @@ class Changing(Truth):
 
     def _operate(self, api: FakeKubernetes) -> None:
         self._replace_unrecoverable(api)
+        self.contain_diverged(api)
         primary = self.named()
         members = [name for name in self.volumes if (PODS.title, "db", name) in api.objects]
         if primary not in members and primary not in self._fenced(api):
@@ -89,7 +90,7 @@ class Changing(Truth):
             if serving:
                 self._fail_over(api, serving[0])
                 return
-        if all(self.serves(api, name) for name in members):
+        if self._may_create_pods(api, members):
             missing = sorted(set(self.volumes) - set(members), key=lambda name: (name != self.named(), name))
             for name in missing[:1]:
                 self.crashing.discard(name)

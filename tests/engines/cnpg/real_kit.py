@@ -23,6 +23,7 @@ from hasteward_lab.state import LabError
 
 CLUSTER = ("-e", "cnpg", "-c", "pg", "-n", "db")
 PAUSE = "cnpg.io/reconciliationLoop"
+FENCES = "cnpg.io/fencedInstances"
 SETTLES_WITHIN = 90.0
 
 
@@ -156,7 +157,12 @@ def picture(lab: Lab) -> dict[str, Any]:
     held = {plural: sorted(row["metadata"]["name"] for row in lab.get(plural)) for plural in kinds}
     # The API server defaults logLevel on any write.
     spec = {key: value for key, value in body["spec"].items() if key != "logLevel"}
-    return held | {"annotations": body["metadata"].get("annotations") or {}, "spec": spec}
+    annotations = body["metadata"].get("annotations") or {}
+    # The operator's own fences go with the PVCs of the diverged replicas.
+    diverged = sorted(body["status"].get("divergedInstances", ()))
+    if diverged and annotations.get(FENCES) == json.dumps(diverged):
+        del annotations[FENCES]
+    return held | {"annotations": annotations, "spec": spec}
 
 
 def captured_rows(hasteward: Tool, ordinal: int, folder: Path) -> dict[str, int]:

@@ -27,4 +27,4 @@ def test_every_persistently_broken_member_but_a_diverged_one_is_repaired(state: 
 
     decision = decide_repair(history, (), now=history.last.time, scheduled=NOW + timedelta(days=1))
 
-    assert decision.repair is (state != "diverged"), decision.reason
+    assert decision.repair is not state.startswith("diverged"), decision.reason

@@ -97,6 +97,22 @@ class TestCapturesAtLength(HealConformance):
     stride = sweeps.stride(40)
 
 
+@pytest.mark.long
+@pytest.mark.timeout(3600)
+class TestNewVolumesAtLength(HealConformance):
+    """A replica that the operator has fenced as diverged loses its claims, with or without a capture."""
+
+    engine = WithADump()
+    repairs = MappingProxyType(
+        {
+            "stray, fenced by the operator": UNSAVED,
+            "diverged, fenced by the operator": RepairRequest(instance=3, force=True),
+        }
+    )
+    world = TestCnpg.world
+    stride = sweeps.stride(40)
+
+
 #: The sweep below tests every n-th point; `TestTwoMembersAtLength` covers the rest.
 STRIDE = 9
 

@@ -192,6 +192,11 @@ OTHERS = (
         ("delete the data of pg-3", "clone pg-1", "rename the clone to the data directory of pg-3"),
         full="pg-3",
     ),
+    OtherRepair(
+        "diverged-replica-fenced",
+        ("delete the PVCs of pg-3", "resume reconciliation", "lift the fence"),
+        ("-i", "3", "--force"),
+    ),
     OtherRepair("empty-pgdata", ("annotate pod pg-2", "wait until")),
     OtherRepair("slot-name-prefix", ("delete pod pg-2", "wait until pg-2 streams")),
 )
@@ -207,14 +212,14 @@ def test_the_acts_of_other_treatments_are_ended_by_one_command_too(
         run.reach(lab, scenario)
         if other.full:
             lab.fill(other.full, 20_000_000)
-        before, hasteward, writer = picture(lab), tool(lab, tmp_path), Writer(lab)
+        before, hasteward, writer = picture(lab), tool(lab, tmp_path), Writer(lab, lab.primary)
         with writer.at_work(), returning(lab):
             settle(hasteward, *other.flags)
             argv = ("repair", *CLUSTER, "--yes", *other.flags)
             points = killed_everywhere(lab, hasteward, argv, Everywhere(other.acts, other.acts))
         missed = [act for act in other.acts if not any(point.startswith(act) for point in points)]
         assert missed == []
-        everything_is_well(lab, writer.acknowledged)
+        everything_is_well(lab, writer.acknowledged, writer.primary)
         assert picture(lab) == before
 
 

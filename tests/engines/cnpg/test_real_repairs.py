@@ -11,7 +11,18 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from real_kit import CLUSTER, Writer, everything_is_well, operator_returns, picture, settle, tool
+from real_kit import (
+    CLUSTER,
+    Writer,
+    everything_is_well,
+    kill_at,
+    of,
+    operator_returns,
+    picture,
+    returning,
+    settle,
+    tool,
+)
 
 from hasteward_lab.lab import Lab
 from hasteward_lab.scenarios import load, run
@@ -36,6 +47,35 @@ def test_a_diverged_replica_is_captured_and_rewound(tmp_path: Path) -> None:
         assert picture(lab) == before
         listed = hasteward("get", "backups")[1]["data"]["backups"]
         assert "db/pg/3-pgdata.tar" in {one["path"] for one in listed if one["proven"]}
+
+
+@pytest.mark.long
+def test_a_replica_that_the_operator_lists_as_diverged_during_its_rewind_gets_new_volumes(
+    tmp_path: Path,
+) -> None:
+    update = {"level": "1.31", "time_scale": 0.4, "spec": {"walStorage": {"size": "384Mi"}}}
+    scenario = load.scenario("diverged-replica-ready").model_copy(update=update)
+    repair = ("repair", *CLUSTER, "--yes")
+    with run.start(scenario, None, keep=False, say=lambda _message: None) as lab:
+        run.reach(lab, scenario)
+        claims, hasteward = _claim_uids(lab), tool(lab, tmp_path)
+        lab.psql("pg-1", "CREATE TABLE acknowledged (n int)")
+        with returning(lab):
+            kill_at(hasteward, (*repair, "-i", "3", "--force"), of("delete the helper pod"))
+        status = {"divergedInstances": {"pg-3": {"parked": True, "pvcUID": claims["pg-3"]}}}
+        lab.client.call("PATCH", f"{lab.cluster_path}/status", {"status": status})
+
+        code, answer = hasteward(*repair)
+
+        assert code == 0, answer["said"]
+        everything_is_well(lab, [])
+        assert {name for name, uid in _claim_uids(lab).items() if uid != claims[name]} == {"pg-3", "pg-3-wal"}
+
+
+def _claim_uids(lab: Lab) -> dict[str, str]:
+    return {
+        claim["metadata"]["name"]: claim["metadata"]["uid"] for claim in lab.get("persistentvolumeclaims")
+    }
 
 
 @pytest.mark.long

@@ -79,6 +79,7 @@ ENDS: dict[str, End] = {
         captured=(2,),
     ),
     "diverged-fork-recycled": Healed({"pg-3": "reseed"}, (("-i", "3", "--force"),), captured=(3,)),
+    "diverged-replica-fenced": Healed({"pg-3": "reseed"}, (("-i", "3", "--force"),), captured=(3,)),
     "diverged-replica-ready": Healed({"pg-3": "rewind"}, (("-i", "3", "--force"),), captured=(3,)),
     "empty-pgdata": Healed({"pg-2": "reseed"}),
     "exec-forbidden": Left(),

@@ -247,7 +247,7 @@ def test_a_cluster_without_a_primary() -> None:
 
     answer = analyse(found)
 
-    assert "the data of pg-1, which the Cluster names as its primary, could not be read" in answer.reason
+    assert answer.reason.startswith("pg-1 could not be read (")
     assert answer.assessments[1].missing == ("the position and timeline of the primary",)
 
 

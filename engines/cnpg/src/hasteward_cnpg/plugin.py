@@ -109,7 +109,7 @@ _REPAIR = (
     Right("delete", "", "pods"),
     # the annotation that asks the operator to clone a member again
     Right("patch", "", "pods"),
-    # a temporary volume for the WAL of a primary whose own volume is full
+    # a temporary volume for the WAL of a primary whose own volume is full, and the PVCs of a diverged replica
     Right("create", "", "persistentvolumeclaims", always=False),
     Right("delete", "", "persistentvolumeclaims", always=False),
 )
@@ -197,9 +197,14 @@ class CnpgEngine(EngineSpec):
     ) -> RepairPlan:
         """Plan the repair of each target, or the promotion of one."""
         from hasteward import Remediation
-        from hasteward_cnpg.collect.repair_inputs import check_may_claim, read_repair_inputs
+        from hasteward_cnpg.collect.repair_inputs import (
+            check_may_claim,
+            check_may_replace,
+            read_repair_inputs,
+        )
         from hasteward_cnpg.collect.timelines import next_timeline
         from hasteward_cnpg.evidence import Evidence
+        from hasteward_cnpg.plan.acts import Kind as ActKind
         from hasteward_cnpg.plan.held import without_pause
         from hasteward_cnpg.plan.promote import promotion_plan
         from hasteward_cnpg.plan.repair import repair_plan
@@ -209,10 +214,14 @@ class CnpgEngine(EngineSpec):
         inputs = read_repair_inputs(context, cluster, evidence)
         if targets[0].remediation is Remediation.PROMOTE:
             timeline = next_timeline(context, cluster, evidence)
-            return promotion_plan(cluster, evidence, inputs, targets[0], timeline)
-        plan = repair_plan(cluster, evidence, inputs, targets)
-        if any(act.kind == SpaceKind.CLAIM for treatment in plan.treatments for act in treatment.acts):
+            plan = promotion_plan(cluster, evidence, inputs, targets[0], timeline)
+        else:
+            plan = repair_plan(cluster, evidence, inputs, targets)
+        kinds = {act.kind for treatment in plan.treatments for act in treatment.acts}
+        if SpaceKind.CLAIM in kinds:
             check_may_claim(context, cluster)
+        if ActKind.REPLACE in kinds:
+            check_may_replace(context, cluster)
         return plan
 
     @hookimpl

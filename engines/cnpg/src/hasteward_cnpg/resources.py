@@ -18,6 +18,8 @@ STORAGE_CLASSES: Final = Resource("storage.k8s.io", "v1", "storageclasses")
 
 #: selected by name, because sidecars may come first
 CONTAINER: Final = "postgres"
+#: from 1.31 on, this init container fills a new member's volumes instead of a Job
+BOOTSTRAP_CONTAINER: Final = "bootstrap-instance"
 SUPERUSER: Final = "postgres"
 #: if PGDATA is not set in the container
 DATA_DIRECTORY: Final = "/var/lib/postgresql/data/pgdata"

@@ -291,7 +291,7 @@ def test_beside_an_illegible_primary_all_data_of_a_member_may_be_its_own() -> No
     verdict = judge(seen(down("pg-1", RECYCLED), *others))
 
     assert (verdict.authority, verdict.illegible, verdict.newest) == (Authority.UNDETERMINABLE, ("pg-1",), ())
-    assert verdict.reason == f"{NO_DATA}; pg-1 could not be read (WAL is recycled); {MAY_HAVE}"
+    assert verdict.reason == "pg-1 could not be read (WAL is recycled)"
     assert verdict.branches == {"pg-2": Branch("timeline 2 up to 0/70", None)}
     assert [*verdict.standing.values()] == [
         Standing.UNKNOWN,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import Any
 
 import pytest
@@ -20,8 +21,8 @@ from wal_evidence import (
 )
 
 from hasteward_cnpg.analyse.authority import judge
-from hasteward_cnpg.analyse.promotion import highest_timeline, not_promotable, rewind_point
-from hasteward_cnpg.evidence import Lsn
+from hasteward_cnpg.analyse.promotion import better_candidate, highest_timeline, not_promotable, rewind_point
+from hasteward_cnpg.evidence import Lsn, MemberEvidence, Trouble
 
 REPLICA = standby("pg-3", 0x70, 0x50)
 DIVERGED = compared(FORMER, 0x50, own=1, lacks=2)
@@ -102,3 +103,37 @@ def test_nothing_is_rewound_without_both_positions_and_the_primary() -> None:
     assert rewind_point(seen(PRIMARY, illegible), illegible, PRIMARY) is None
     assert rewind_point(seen(PRIMARY, illegible), PRIMARY, illegible) is None
     assert rewind_point(seen(DIVERGED, REPLICA), REPLICA, DIVERGED) is None
+
+
+SHORTER, LONGER = stopped("pg-2", 0x60), stopped("pg-3", 0x61)
+
+
+@pytest.mark.parametrize(
+    ("member", "other", "better"),
+    [
+        (SHORTER, LONGER, "pg-3"),
+        (compared(SHORTER, 0x60, to="pg-3"), LONGER, "pg-3"),
+        (compared(SHORTER, 0x60, to="pg-3", alike=FAILED), LONGER, "pg-3"),
+        (compared(SHORTER, 0x60, to="pg-3", alike=DIFFERENT), LONGER, ""),
+        (LONGER, SHORTER, ""),
+        (FORMER, LONGER, ""),
+        (down("pg-2", RECYCLED), LONGER, ""),
+        (SHORTER, stopped("pg-3", 0x60), ""),
+        (SHORTER, stopped("pg-3", 0x70, 0x50), ""),
+        (SHORTER, standby("pg-3", 0x70, system_id="8"), ""),
+        (SHORTER, replace(LONGER, troubles=frozenset({Trouble.NO_CONTROL})), ""),
+    ],
+)
+def test_a_standby_is_behind_a_sound_member_whose_wal_continues_its_own(
+    member: MemberEvidence, other: MemberEvidence, better: str
+) -> None:
+    evidence = seen(down("pg-1", RECYCLED), member, other)
+
+    assert better_candidate(evidence, judge(evidence), member) == better
+
+
+def test_a_standby_with_every_commit_is_behind_nobody() -> None:
+    complete = compared(stopped("pg-2", 0x70, 0x50), 0x70, lacks=0)
+    evidence = seen(PRIMARY, complete)
+
+    assert better_candidate(evidence, judge(evidence), complete) == ""

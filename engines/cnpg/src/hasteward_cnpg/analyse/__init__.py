@@ -110,9 +110,11 @@ def _recovering(evidence: Evidence, verdict: Verdict, assessments: tuple[Assessm
     for member, assessed in sorted(
         zip(evidence.members, assessments, strict=True), key=lambda pair: pair[0] is not leader
     ):
-        if assessed.health in {Health.HEALTHY, Health.LAGGING} or blocked_by(member):
+        if assessed.health in {Health.HEALTHY, Health.LAGGING}:
             continue
-        if cluster is not None and cluster.is_fenced(member.name):
+        if blocked_by(member) and not member.unplaced_job:
+            continue
+        if cluster is not None and (cluster.is_fenced(member.name) or member.name in cluster.diverged):
             continue
         if verdict.standing[member.name] in {Standing.DIVERGED, Standing.AHEAD}:
             continue

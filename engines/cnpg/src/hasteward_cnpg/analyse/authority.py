@@ -200,8 +200,8 @@ def _no_reference(cluster: ClusterFacts, reference: MemberEvidence | None) -> Op
 # --- one member against the reference ---------------------------------------------------------------------
 
 
-def _question_if_unread(member: MemberEvidence) -> OpenQuestion | None:
-    """The open question about a member whose position is unknown."""
+def _question_if_unread(member: MemberEvidence, risk: str = "") -> OpenQuestion | None:
+    """The open question about a member whose position is unknown. `risk` ends its text."""
     match member.position:
         case Known() | Absent():
             return None
@@ -214,7 +214,7 @@ def _question_if_unread(member: MemberEvidence) -> OpenQuestion | None:
             )
             server_reason = member.server.reason if isinstance(member.server, Unread) else ""
             reasons = "; ".join(dict.fromkeys(filter(None, (server_reason, why))))
-            text = f"{member.name} could not be read ({reasons}); it may have commits that the primary lacks"
+            text = f"{member.name} could not be read ({reasons}){risk}"
             return OpenQuestion(kind, text, member.name, _is_illegible(member))
 
 
@@ -226,7 +226,8 @@ def _compare_member(member: MemberEvidence, reference: MemberEvidence, theirs: P
         return streamed
     match member.position:
         case Unread():
-            return _Result(Standing.UNKNOWN, _question_if_unread(member))
+            risk = "; it may have commits that the primary lacks"
+            return _Result(Standing.UNKNOWN, _question_if_unread(member, risk))
         case Absent():
             return _Result(Standing.NOTHING)
         case Known(mine):
@@ -343,6 +344,7 @@ def _branch(position: Position, fork: Lsn, tally: Tally) -> Branch:
 
 # --- the cluster ------------------------------------------------------------------------------------------
 
+_UNREAD = frozenset({Uncertainty.MEMBER_DOWN, Uncertainty.MEMBER_UNREAD})
 _PROOF_AGAINST = frozenset({Uncertainty.AHEAD, Uncertainty.DIVERGED})
 
 
@@ -371,7 +373,7 @@ def _verdict(
     illegible: tuple[str, ...] = ()
     if unknown or reference is None:
         authority = Authority.UNDETERMINABLE
-        reason = "; ".join(question.text for question in dict.fromkeys((*questions, *unknown)))
+        reason = _why_undeterminable([*questions, *unknown])
         if all(question.illegible for question in unknown):
             illegible = tuple(dict.fromkeys(question.member for question in unknown))
         newest = newest if illegible else ()
@@ -380,6 +382,17 @@ def _verdict(
     else:
         reason = "; ".join(question.text for question in against)
     return Verdict(authority, reason, tuple(questions), standing, branches, newest, illegible)
+
+
+def _why_undeterminable(questions: list[OpenQuestion]) -> str:
+    """Join the questions. An unread primary is mentioned once, by the question that gives the cause."""
+    explained = {question.member for question in questions if question.kind in _UNREAD}
+    texts = [
+        question.text
+        for question in questions
+        if question.kind is not Uncertainty.NO_PRIMARY or question.member not in explained
+    ]
+    return "; ".join(dict.fromkeys(texts))
 
 
 def _among_the_known(

@@ -16,6 +16,7 @@ from hasteward import (
 )
 from hasteward_cnpg.analyse.authority import Standing, Verdict, cluster_of, needs_comparison, reference_of
 from hasteward_cnpg.analyse.grace import recovery_reason, source_disconnected
+from hasteward_cnpg.analyse.promotion import better_candidate
 from hasteward_cnpg.analyse.remedy import PATIENCE_SECONDS
 from hasteward_cnpg.analyse.remedy import remediation as remedy
 from hasteward_cnpg.evidence import (
@@ -53,7 +54,9 @@ def assess(
     reference = server_of(primary)
     cluster = cluster_of(evidence)
     notes = _pod_evidence(member.pod)
-    if cluster is not None and cluster.is_fenced(member.name):
+    if cluster is not None and member.name in cluster.diverged:
+        notes.append("the Cluster lists it in status.divergedInstances")
+    elif cluster is not None and cluster.is_fenced(member.name):
         notes.append("it is fenced by the Cluster's annotation")
     if member.seeding:
         notes.append(member.seeding)
@@ -81,6 +84,7 @@ def assess(
         reason=found.reason,
         branch=verdict.branches.get(member.name),
         blank=isinstance(member.position, Absent),
+        behind=better_candidate(evidence, verdict, member),
     )
 
 

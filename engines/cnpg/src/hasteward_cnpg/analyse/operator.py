@@ -39,8 +39,10 @@ def _not_healthy(member: MemberEvidence) -> str:
 def fences_in_the_way(evidence: Evidence, name: str) -> tuple[str, ...]:
     """The other fenced members that have a pod: the operator creates none for `name` until they are ready."""
     cluster = cluster_of(evidence)
+    if cluster is None or cluster.diverged:  # an operator that fences replicas itself waits for no fenced pod
+        return ()
     others = (one.name for one in evidence.members if one.name != name and isinstance(one.pod, Known))
-    return () if cluster is None else tuple(filter(cluster.is_fenced, others))
+    return tuple(filter(cluster.is_fenced, others))
 
 
 def rewound_at_start(evidence: Evidence, standing: Mapping[str, Standing], fenced: str) -> tuple[str, ...]:

@@ -6,8 +6,11 @@ from collections.abc import Collection
 
 from hasteward import Authority, Known, Unread
 from hasteward_cnpg.analyse.authority import CONTAINED, Verdict, follows, reference_of
-from hasteward_cnpg.evidence import Evidence, Lsn, MemberEvidence
+from hasteward_cnpg.evidence import Evidence, Lsn, MemberEvidence, Trouble
 from hasteward_cnpg.facts.lineage import compare
+
+#: with these, no server can recover a member's files
+UNRECOVERABLE_DAMAGE = frozenset({Trouble.NO_CONTROL, Trouble.NO_CHECKPOINT})
 
 
 def not_promotable(verdict: Verdict, member: str, captures: Collection[str]) -> str:
@@ -34,6 +37,27 @@ def _not_captured(verdict: Verdict, member: str, captures: Collection[str]) -> s
         at_stake |= {name for name, found in verdict.standing.items() if found not in CONTAINED}
     lost = ", ".join(sorted(at_stake - {member, *captures}))
     return lost and f"{lost} may have commits that would be lost: {verdict.reason}"
+
+
+def better_candidate(evidence: Evidence, verdict: Verdict, standby: MemberEvidence) -> str:
+    """Name a member that could be promoted, and whose WAL continues that of the standby; "" if none does.
+
+    A member that wrote its own WAL has none: members that were promoted separately have equal timeline
+    numbers. Neither has a member with every commit, because the WAL that it lacks holds no data.
+    """
+    if standby.writes or standby.name in verdict.newest or not isinstance(standby.position, Known):
+        return ""
+    for other in evidence.members:
+        usable = other.system_id == standby.system_id and not other.troubles & UNRECOVERABLE_DAMAGE
+        if not usable or not isinstance(other.position, Known):
+            continue
+        comparison = standby.against(other.name)
+        if comparison is not None and isinstance(comparison.alike, Known) and not comparison.alike.value:
+            continue
+        relation = compare(standby.position.value, other.position.value)
+        if relation.mine == 0 and relation.theirs > 0:
+            return other.name
+    return ""
 
 
 def highest_timeline(evidence: Evidence) -> int:

@@ -160,6 +160,8 @@ def _needed(
         return Remedy(Remediation.WAIT, blocked)
     if standing is Standing.NOTHING:
         return Remedy(Remediation.RESEED, "it has no data")
+    if _fenced_as_diverged(member, cluster):
+        return Remedy(Remediation.RESEED, "the operator keeps it fenced as diverged until it has new PVCs")
     # a diverged member that recovers loses its own commits, so a person has to decide
     recovering = recovery_reason(member, cluster, primary) if standing is not Standing.DIVERGED else ""
     if recovering and not _fenced(member, cluster):
@@ -173,13 +175,17 @@ def _fenced(member: MemberEvidence, cluster: ClusterFacts | None) -> bool:
     return cluster is not None and cluster.is_fenced(member.name)
 
 
+def _fenced_as_diverged(member: MemberEvidence, cluster: ClusterFacts | None) -> bool:
+    return cluster is not None and member.name in cluster.diverged
+
+
 def _left_to_a_person(
     member: MemberEvidence, needed: Remedy, cluster: ClusterFacts | None, primary: ServerFacts | None
 ) -> str:
     """Why no repair does what is `needed` by itself; "" if it may."""
     if cluster is not None and cluster.hibernated:
         return "the cluster is hibernated"
-    if _fenced(member, cluster):
+    if _fenced(member, cluster) and not _fenced_as_diverged(member, cluster):
         if needed.remediation.overwrites:
             return f"{needed.reason}; it is fenced, {_IF_NAMED}"
         return "it is fenced: without the fence it starts, and with -i it is reseeded"

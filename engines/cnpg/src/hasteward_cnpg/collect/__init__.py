@@ -2,13 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any
 
 from hasteward import (
-    PODS,
     Absent,
     ApiNotFound,
     ClusterRef,
@@ -29,6 +28,7 @@ from hasteward_cnpg.collect.clusters import data_claims, member_pods
 from hasteward_cnpg.collect.deep import compare_with, deepen, file_reader
 from hasteward_cnpg.collect.files import Place, read_files
 from hasteward_cnpg.collect.logs import log_lines
+from hasteward_cnpg.collect.seeding import with_seeding
 from hasteward_cnpg.collect.server import read_server, server_query
 from hasteward_cnpg.evidence import (
     ClaimState,
@@ -46,10 +46,8 @@ from hasteward_cnpg.facts.objects import (
     parse_cluster,
     parse_pod,
     parse_volumes,
-    seeding_job,
-    unplaced_job,
 )
-from hasteward_cnpg.resources import CLUSTERS, all_pods_selector, pod_of
+from hasteward_cnpg.resources import CLUSTERS, pod_of
 from hasteward_sql.postgresql.collect.client import run_each
 
 #: pauses before another look at a member in transition; a standby retries its primary every five seconds
@@ -128,40 +126,14 @@ def _read(context: EngineContext, cluster: ClusterRef) -> _Snapshot:
     primary = facts.value.current_primary if isinstance(facts, Known) else ""
     seen = {name: _pod(name, pods, context.clock.now()) for name in found}
     servers = _servers(context, cluster, seen, primary)
-    seeding, jobs = _seeding_jobs(context, cluster, seen, volumes)
-    members = tuple(
-        MemberEvidence(
-            name,
-            name in named,
-            seen[name],
-            servers[name],
-            _claim(name, volumes),
-            seeding=seeding_job(name, jobs) if name in seeding else "",
-            unplaced_job=unplaced_job(name, jobs) if name in seeding else "",
-        )
-        for name in found
-    )
-    evidence = Evidence(facts, _inventory(pods, volumes), members, detached)
+    members = []
+    for name in found:
+        member = MemberEvidence(name, name in named, seen[name], servers[name], _claim(name, volumes))
+        if isinstance(pods, Known) and isinstance(volumes, Known) and name in volumes.value.seeding:
+            member = with_seeding(context, cluster, member, pods.value)
+        members.append(member)
+    evidence = Evidence(facts, _inventory(pods, volumes), tuple(members), detached)
     return _Snapshot(evidence, body, pods.value if isinstance(pods, Known) else {})
-
-
-def _seeding_jobs(
-    context: EngineContext,
-    cluster: ClusterRef,
-    pods: Mapping[str, Reading[PodFacts]],
-    volumes: Known[Volumes] | Unread,
-) -> tuple[Sequence[str], Sequence[Mapping[str, Any]]]:
-    """The members being seeded, and the pods of the Jobs. A member that has a pod is seeded already."""
-    if isinstance(volumes, Unread):
-        return (), ()
-    seeding = [name for name in volumes.value.seeding if isinstance(pods.get(name), Absent)]
-    if not seeding:
-        return (), ()
-    labels = all_pods_selector(cluster.name)
-    jobs = attempt(
-        "the pods of Jobs", lambda: context.kubernetes.list(PODS, cluster.namespace, labels=labels)
-    )
-    return seeding, jobs.value if isinstance(jobs, Known) else ()
 
 
 def reread(context: EngineContext, cluster: ClusterRef, member: str, place: Place) -> Evidence:

@@ -50,7 +50,7 @@ from hasteward_cnpg.evidence.volumes import VolumeFacts
 from hasteward_cnpg.facts.lineage import Relation
 from hasteward_cnpg.facts.logs import failed_write, last_error, login_troubles, troubles
 from hasteward_cnpg.facts.objects import helper_facts, mapping, parse_volumes
-from hasteward_cnpg.resources import CONTAINER, DATA_DIRECTORY, pod_of
+from hasteward_cnpg.resources import BOOTSTRAP_CONTAINER, CONTAINER, DATA_DIRECTORY, pod_of
 
 _TRIES = 3
 _DEFAULT_SEGMENT = 16 * 1024 * 1024
@@ -106,10 +106,12 @@ class Reader:
 
     @staticmethod
     def _runs(containers: Known[_Containers] | Unread) -> bool:
-        """Whether the server's container runs; True if unknown."""
+        """Whether a container runs that writes to the volumes; True if unknown."""
         if isinstance(containers, Unread):
             return True
-        return any(running for name, _, running in containers.value if name == CONTAINER)
+        return any(
+            running for name, _, running in containers.value if name in {CONTAINER, BOOTSTRAP_CONTAINER}
+        )
 
     def _by_helper(self, member: MemberEvidence) -> Reading[FileFacts]:
         claimed = self._claimed(member.name)
@@ -185,7 +187,11 @@ class Reader:
                 body = self.context.kubernetes.get(PODS, self.cluster.namespace, name)
             except ApiNotFound:  # without a pod, no server runs
                 return []
-            statuses = mapping(body.get("status")).get("containerStatuses") or ()
+            status = mapping(body.get("status"))
+            statuses = [
+                *(status.get("initContainerStatuses") or ()),
+                *(status.get("containerStatuses") or ()),
+            ]
             return [
                 (one.get("name"), one.get("restartCount"), "running" in mapping(one.get("state")))
                 for one in statuses

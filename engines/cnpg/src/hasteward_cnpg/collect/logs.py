@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import contextlib
-
-from hasteward import ClusterRef, EngineContext, HastewardError
+from hasteward import ClusterRef, EngineContext, HastewardError, PodRef
 from hasteward_cnpg.resources import pod_of
 
 _LINES = 400
@@ -14,10 +12,14 @@ def log_lines(
     context: EngineContext, cluster: ClusterRef, member: str, *, previous: bool = True
 ) -> list[str]:
     """The last lines of the member's container; with `previous`, after those of the one before."""
-    lines: list[str] = []
-    for earlier in (True, False) if previous else (False,):
-        with contextlib.suppress(HastewardError):
-            lines += context.kubernetes.log(
-                pod_of(cluster, member), previous=earlier, lines=_LINES
-            ).splitlines()
-    return lines
+    pod = pod_of(cluster, member)
+    earlier = container_log(context, pod, previous=True) if previous else []
+    return earlier + container_log(context, pod, previous=False)
+
+
+def container_log(context: EngineContext, pod: PodRef, *, previous: bool) -> list[str]:
+    """The last lines of a container's current run, or of its previous run."""
+    try:
+        return context.kubernetes.log(pod, previous=previous, lines=_LINES).splitlines()
+    except HastewardError:
+        return []

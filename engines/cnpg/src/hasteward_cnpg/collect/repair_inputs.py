@@ -56,11 +56,19 @@ def read_repair_inputs(context: EngineContext, cluster: ClusterRef, evidence: Ev
 
 def check_may_claim(context: EngineContext, cluster: ClusterRef) -> None:
     """Raises PermissionDenied without the right to create a volume, which few repairs need."""
+    _check_claim_right(context, cluster, "create", "a temporary volume is needed")
+
+
+def check_may_replace(context: EngineContext, cluster: ClusterRef) -> None:
+    """Raises PermissionDenied without the right to delete the volumes of a diverged replica."""
+    _check_claim_right(context, cluster, "delete", "replacing the PVCs of a diverged replica is needed")
+
+
+def _check_claim_right(context: EngineContext, cluster: ClusterRef, verb: str, need: str) -> None:
     with contextlib.suppress(ApiForbidden):  # we may have the right, but not the right to ask
-        if not context.kubernetes.may("create", PERSISTENT_VOLUME_CLAIMS, cluster.namespace):
+        if not context.kubernetes.may(verb, PERSISTENT_VOLUME_CLAIMS, cluster.namespace):
             raise PermissionDenied(
-                f"a temporary volume is needed, but not allowed in namespace {cluster.namespace}:"
-                " create persistentvolumeclaims",
+                f"{need}, but not allowed in namespace {cluster.namespace}: {verb} persistentvolumeclaims",
                 hint="apply deploy/rbac/repair.yaml again",
                 code="permission.missing",
             )

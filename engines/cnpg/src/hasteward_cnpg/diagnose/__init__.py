@@ -21,7 +21,7 @@ from hasteward import (
     Unread,
 )
 from hasteward_cnpg.analyse import LAG_BYTES, Analysis, analyse
-from hasteward_cnpg.analyse.authority import accepting_writes, cluster_of
+from hasteward_cnpg.analyse.authority import accepting_writes, cluster_of, reference_of
 from hasteward_cnpg.analyse.grace import source_disconnected
 from hasteward_cnpg.analyse.members import readable_when_stopped
 from hasteward_cnpg.analyse.operator import fences_in_the_way, rewound_at_start
@@ -39,7 +39,15 @@ from hasteward_cnpg.diagnose.member import (
     source_lost,
 )
 from hasteward_cnpg.diagnose.space import forced_relief
-from hasteward_cnpg.evidence import BY_HELPER, ClusterFacts, DatabaseSize, Evidence, MemberEvidence, Trouble
+from hasteward_cnpg.evidence import (
+    BY_HELPER,
+    ClusterFacts,
+    DatabaseSize,
+    Evidence,
+    MemberEvidence,
+    Trouble,
+    failed,
+)
 from hasteward_cnpg.facts.capacity import human
 from hasteward_cnpg.resources import RECONCILIATION
 from hasteward_sql.postgresql.names import NEW_PREFIX, OLD_PREFIX
@@ -84,7 +92,9 @@ def _maintenance(evidence: Evidence) -> str:
     if not isinstance(evidence.cluster, Known):
         return ""
     facts = evidence.cluster.value
-    fenced = ", ".join(member.name for member in evidence.members if facts.is_fenced(member.name))
+    # the operator's fence of a diverged replica asks for a repair
+    names = [member.name for member in evidence.members if member.name not in facts.diverged]
+    fenced = ", ".join(filter(facts.is_fenced, names))
     found = (
         f"reconciliation is paused ({RECONCILIATION}: disabled)" if facts.reconciliation_off else "",
         "the cluster is hibernated" if facts.hibernated else "",
@@ -112,8 +122,11 @@ def diagnose(
     """All findings, the most severe first."""
     found = [*availability.findings(cluster, evidence, analysis), *findings(cluster, evidence, analysis)]
     found += outlook.findings(cluster, evidence, analysis)
-    for member in evidence.members:
-        found += _of_member(cluster, evidence, analysis, member, patience)
+    # the primary first: while it is down, the findings about its replicas are only consequences
+    primary = reference_of(evidence)
+    for member in sorted(evidence.members, key=lambda member: member is not primary):
+        diverged = _diverged(cluster, evidence, analysis, member)
+        found += [diverged] if diverged else _of_member(cluster, evidence, analysis, member, patience)
     found += _restore_leftovers(cluster, evidence, analysis)
     return tuple(sorted(found, key=lambda one: _ORDER[one.severity]))
 
@@ -171,6 +184,28 @@ def _repair(cluster: ClusterRef, analysis: Analysis, assessed: Assessment) -> st
     return commands.repair_for(cluster, analysis.authority, assessed)
 
 
+def _diverged(
+    cluster: ClusterRef, evidence: Evidence, analysis: Analysis, member: MemberEvidence
+) -> Diagnosis | None:
+    """The only finding about a replica that the operator fences as diverged; None for other members."""
+    facts, assessed = cluster_of(evidence), analysis.assessment(member.name)
+    if facts is None or assessed is None or facts.hibernated or member.name not in facts.diverged:
+        return None
+    remedy = _repair(cluster, analysis, assessed)
+    if member in readable_when_stopped(evidence):
+        remedy = commands.triage(cluster, "--deep=stop")
+    elif failed(member.position):
+        remedy = _read_more(cluster, evidence, member.name)
+    return Diagnosis(
+        "cnpg-replica-diverged",
+        Severity.CRITICAL,
+        f"CloudNativePG has fenced {member.name}, because it diverged from the primary's timeline",
+        (*assessed.evidence, "a lifted fence returns until the replica has new PVCs or is promoted"),
+        remedy,
+        member.name,
+    )
+
+
 def _fenced(
     cluster: ClusterRef, facts: ClusterFacts, assessed: Assessment, endangered: tuple[str, ...], heal: str
 ) -> Diagnosis:
@@ -188,11 +223,21 @@ def _fenced(
 
 
 def _recovering(cluster: ClusterRef, member: MemberEvidence, why: str) -> Diagnosis:
+    if failure := member.failed_join:
+        log = (f"its log: {failure.error}",) if failure.error else ()
+        return Diagnosis(
+            "cnpg-join-failed",
+            Severity.WARNING if failure.retrying else Severity.CRITICAL,
+            f"the operator has failed to seed {member.name}{', and tries again' if failure.retrying else ''}",
+            (f"container {failure.container} of pod {failure.pod} ended with {failure.ended}", *log),
+            commands.logs(cluster, failure.pod, previous=failure.retrying, container=failure.container),
+            member.name,
+        )
     if member.unplaced_job:
         return Diagnosis(
             "cnpg-join-unschedulable",
             Severity.WARNING,
-            f"{member.name} cannot be seeded until its Job finds a node",
+            f"{member.name} cannot be seeded until pod {member.unplaced_job} finds a node",
             (why,),
             commands.describe_pod(cluster, member.unplaced_job),
             member.name,
@@ -238,14 +283,9 @@ def _kept(cluster: ClusterRef, member: str, database: DatabaseSize, which: str) 
     if database.undone:
         summary = "an undo kept the restored database; it takes space until you drop it"
         return Diagnosis("cnpg-undo-kept", Severity.INFO, summary, (which,), drop, member)
-    return Diagnosis(
-        "cnpg-restore-kept",
-        Severity.INFO,
-        "a restore kept the replaced database; it takes space until you drop it or undo the restore",
-        (which, f"to drop it: {drop}"),
-        f"hasteward undo {cluster.flags}",
-        member,
-    )
+    summary = "a restore kept the replaced database; it takes space until you drop it"
+    evidence = (which, "once it is dropped, the restore cannot be undone")
+    return Diagnosis("cnpg-restore-kept", Severity.INFO, summary, evidence, drop, member)
 
 
 def _state(

@@ -53,10 +53,10 @@ def _authority(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> I
 def _ahead(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis, against: tuple[str, ...]
 ) -> Diagnosis:
-    """A stopped leader is rewound by its operator as soon as it starts, unless it is promoted before."""
+    """A former primary is rewound by its operator as soon as it starts, unless it is promoted before."""
     leader = analysis.newest[0]
     member, assessed = evidence.member(leader), analysis.assessment(leader)
-    if member is None or not isinstance(member.server, Known):
+    if member is None or (member.writes and not isinstance(member.server, Known)):
         against = (
             *against,
             f"when {leader} starts, its operator rewinds it to the primary and these commits are lost",
@@ -108,8 +108,21 @@ def _change_of_primary(
             remedy = commands.cancel_switchover(cluster, old)
         elif failed(new.position):
             remedy = commands.triage(cluster, "--deep")
+    elif _held_back(facts, evidence, analysis):
+        seen.append(f"{facts.target_primary} lacks WAL of {old}, which has stopped and cannot send it")
+        remedy = commands.cancel_switchover(cluster, old)
     summary = "a switchover is in progress; if it lasts, the target cannot take over"
-    yield Diagnosis("cnpg-switchover-stuck", Severity.WARNING, summary, tuple(seen), remedy)
+    # a switchover that is held back has left the cluster without a primary
+    severity = Severity.CRITICAL if _held_back(facts, evidence, analysis) else Severity.WARNING
+    yield Diagnosis("cnpg-switchover-stuck", severity, summary, tuple(seen), remedy)
+
+
+def _held_back(facts: ClusterFacts, evidence: Evidence, analysis: Analysis) -> bool:
+    """Whether the target has long been waiting for WAL of the stopped primary, as it does from 1.31 on."""
+    old, target = evidence.member(facts.current_primary), facts.target_primary
+    stopped = old is not None and old.has_container and isinstance(old.files, Known)
+    stays_behind = analysis.standing.get(target) is Standing.BEHIND and target not in analysis.recovering
+    return stopped and stays_behind and _not_promoted(evidence.member(target))
 
 
 def _not_promoted(target: MemberEvidence | None) -> bool:

@@ -56,10 +56,10 @@ def describe_pod(cluster: ClusterRef, member: str) -> str:
     return f"kubectl describe pod {member} -n {cluster.namespace}"
 
 
-def logs(cluster: ClusterRef, member: str, *, previous: bool = False) -> str:
+def logs(cluster: ClusterRef, member: str, *, previous: bool = False, container: str = CONTAINER) -> str:
     """Show the log of a server, or that of its previous container."""
     option = "--previous" if previous else "--tail=200"
-    return f"kubectl logs {member} -n {cluster.namespace} -c {CONTAINER} {option}"
+    return f"kubectl logs {member} -n {cluster.namespace} -c {container} {option}"
 
 
 def annotate(cluster: ClusterRef, change: str) -> str:

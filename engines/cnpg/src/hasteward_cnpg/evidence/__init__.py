@@ -314,6 +314,8 @@ class ClusterFacts:
     source_archives: bool = False
     #: whether a rollback of ours has kept reconciliation paused
     held: bool = False
+    #: the replicas in status.divergedInstances: the operator fences each again until its PVC is replaced
+    diverged: frozenset[str] = frozenset()
 
     @property
     def creating(self) -> bool:
@@ -328,6 +330,20 @@ class ClusterFacts:
     def is_fenced(self, member: str) -> bool:
         """Whether the annotation fences the member, by name or with ``*``."""
         return member in self.fenced or "*" in self.fenced
+
+
+@dataclass(frozen=True, slots=True)
+class FailedJoin:
+    """The last failed attempt of the operator to fill a member's volumes."""
+
+    pod: str
+    container: str
+    #: exit status and reason
+    ended: str
+    #: whether the container runs again, so that the failure is in its previous log
+    retrying: bool
+    #: the line of its log that says why; "" if none does
+    error: str = ""
 
 
 #: reason for unread files in a plain triage
@@ -372,6 +388,7 @@ class MemberEvidence:
     #: its volumes, by field, whose storage class is known not to enlarge them; read if space is short
     fixed: frozenset[str] = frozenset()
     failed_write: FailedWrite | None = None
+    failed_join: FailedJoin | None = None
 
     @property
     def position(self) -> Reading[Position]:

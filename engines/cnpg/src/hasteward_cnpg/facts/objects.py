@@ -10,10 +10,11 @@ from posixpath import normpath
 from typing import Any
 
 from hasteward import ClusterRef, Helper, Mount, Provisions
-from hasteward_cnpg.evidence import ClaimState, ClusterFacts, ContainerState, PodFacts
+from hasteward_cnpg.evidence import ClaimState, ClusterFacts, ContainerState, FailedJoin, PodFacts
 from hasteward_cnpg.facts.ages import age_of
 from hasteward_cnpg.facts.redaction import without_secrets
 from hasteward_cnpg.resources import (
+    BOOTSTRAP_CONTAINER,
     CONTAINER,
     EXTENSION_MOUNT,
     FENCED_INSTANCES,
@@ -73,7 +74,14 @@ def parse_cluster(body: Mapping[str, Any], now: datetime | None = None) -> Clust
         archives=_archives(spec),
         archive_error=_archive_error(_condition(status, "ContinuousArchiving")),
         slot_prefix=str(slots.get("slotPrefix") or SLOT_PREFIX),
+        diverged=_diverged_replicas(status),
     )
+
+
+def _diverged_replicas(status: Mapping[str, Any]) -> frozenset[str]:
+    """A promoted member stays listed until the operator's next pass, but is not fenced for that."""
+    primaries = {status.get("currentPrimary"), status.get("targetPrimary")}
+    return frozenset(name for name in mapping(status.get("divergedInstances")) if name not in primaries)
 
 
 def _archives(spec: Mapping[str, Any]) -> bool:
@@ -127,14 +135,16 @@ def parse_fences(text: str) -> tuple[frozenset[str], str]:
 def parse_pod(body: Mapping[str, Any], now: datetime | None = None) -> PodFacts:
     """The state of the container that runs the server, found by name; without `now` it has no age."""
     status = mapping(body.get("status"))
-    statuses = status.get("containerStatuses") or ()
-    entry = mapping(next((s for s in statuses if mapping(s).get("name") == CONTAINER), None))
+    entry = _container_status(body, CONTAINER)
     state = mapping(entry.get("state"))
     found = next((s for s in ContainerState if s.value in state), ContainerState.MISSING)
     detail = mapping(state.get(found.value))
     # without a Ready condition the pod has not been ready since its creation
     seen = bool(_condition(status, "Ready"))
     since = _unready_since(status) if seen else mapping(body.get("metadata")).get("creationTimestamp")
+    if _fresh(status):
+        # a clone in the init container may take hours, which are not the server's time to start
+        since = _termination(_container_status(body, BOOTSTRAP_CONTAINER), "state").get("finishedAt") or since
     return PodFacts(
         phase=str(status.get("phase") or "Unknown"),
         terminating="deletionTimestamp" in mapping(body.get("metadata")),
@@ -145,9 +155,22 @@ def parse_pod(body: Mapping[str, Any], now: datetime | None = None) -> PodFacts:
         age=age_of(mapping(state.get("running")).get("startedAt"), now),
         unready=age_of(since, now),
         fresh=_fresh(status),
-        last=_ended(mapping(mapping(entry.get("lastState")).get("terminated"))),
+        last=_ended(_termination(entry, "lastState")),
         unplaced=_unplaced(_condition(status, "PodScheduled")),
     )
+
+
+def _container_status(pod: Mapping[str, Any], name: str) -> Mapping[str, Any]:
+    """The status of a container or an init container; empty if the pod has none of that name."""
+    for kind in ("containerStatuses", "initContainerStatuses"):
+        for container in mapping(pod.get("status")).get(kind) or ():
+            if mapping(container).get("name") == name:
+                return mapping(container)
+    return {}
+
+
+def _termination(container: Mapping[str, Any], state: str) -> Mapping[str, Any]:
+    return mapping(mapping(container.get(state)).get("terminated"))
 
 
 def _condition(status: Mapping[str, Any], kind: str) -> Mapping[str, Any]:
@@ -200,7 +223,7 @@ def uid_of(body: Mapping[str, Any] | None) -> str:
 class Volumes:
     """The claims of data volumes by member, and those that were detached from the cluster on purpose.
 
-    `seeding` are members whose volume is filled by a Job of the operator, now or soon. `identities` are the
+    `seeding` are members whose volume is filled by the operator, now or soon. `identities` are the
     UIDs: a new volume gets the name of the deleted one.
     """
 
@@ -236,13 +259,49 @@ def parse_volumes(bodies: list[dict[str, Any]]) -> Volumes:
     return Volumes(claims, tuple(sorted(detached)), frozenset(seeding), identities)
 
 
+def is_bootstrapping(pod: Mapping[str, Any]) -> bool:
+    """Whether the pod has the init container that fills volumes, and its server has never started."""
+    declared = mapping(pod.get("spec")).get("initContainers") or ()
+    if not any(mapping(container).get("name") == BOOTSTRAP_CONTAINER for container in declared):
+        return False
+    server = parse_pod(pod)
+    waits = server.container in {ContainerState.WAITING, ContainerState.MISSING}
+    return waits and not server.restarts and not server.last
+
+
+def failed_join(member: str, pods: Iterable[Mapping[str, Any]]) -> FailedJoin | None:
+    """The last failure of the newest pod that seeds the member; None without one, or after a success."""
+    workers = [pod for pod in pods if _seeding_container(member, pod)]
+    if not workers:
+        return None
+    newest = max(workers, key=lambda pod: str(pod["metadata"].get("creationTimestamp")))
+    name = _seeding_container(member, newest)
+    container = _container_status(newest, name)
+    ended = _termination(container, "state") or _termination(container, "lastState")
+    if not ended.get("exitCode"):
+        return None
+    return FailedJoin(
+        name_of(newest), name, _ended(ended), retrying="running" in mapping(container.get("state"))
+    )
+
+
+def _seeding_container(member: str, pod: Mapping[str, Any]) -> str:
+    """The pod's container that seeds the member, or "". A Job's container is named after its role."""
+    labels = mapping(mapping(pod.get("metadata")).get("labels"))
+    if labels.get(LABEL_INSTANCE) != member:
+        return ""
+    return BOOTSTRAP_CONTAINER if is_bootstrapping(pod) else str(labels.get(LABEL_JOB_ROLE) or "")
+
+
 def seeding_job(member: str, jobs: Iterable[Mapping[str, Any]]) -> str:
-    """What seeds a volume, from the pods of the operator's Jobs."""
+    """What seeds a volume, from the pods of the operator's Jobs or the member's own pod."""
     body = _job_pod(member, jobs)
     if body is None:
         return "its operator is seeding it, or will soon (no pod of the Job runs now)"
     if why := _job_unplaced(body):
         return f"pod {name_of(body)} is to seed it, and cannot be scheduled: {why}"
+    if is_bootstrapping(body):
+        return f"its operator is seeding it (init container {BOOTSTRAP_CONTAINER})"
     return f"its operator is seeding it (pod {name_of(body)} is {_job_phase(body)})"
 
 
@@ -254,12 +313,7 @@ def unplaced_job(member: str, jobs: Iterable[Mapping[str, Any]]) -> str:
 
 def _job_pod(member: str, jobs: Iterable[Mapping[str, Any]]) -> Mapping[str, Any] | None:
     for body in jobs:
-        labels = mapping(mapping(body.get("metadata")).get("labels"))
-        if (
-            labels.get(LABEL_INSTANCE) == member
-            and labels.get(LABEL_JOB_ROLE)
-            and _job_phase(body) not in _ENDED
-        ):
+        if _seeding_container(member, body) and _job_phase(body) not in _ENDED:
             return body
     return None
 

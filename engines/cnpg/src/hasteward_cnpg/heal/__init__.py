@@ -21,6 +21,7 @@ from hasteward_cnpg.heal.pods import HelperPod, MarkUnrecoverable, Rejoin, Resta
 from hasteward_cnpg.heal.promote import promotion_steps
 from hasteward_cnpg.heal.recheck import Rechecked
 from hasteward_cnpg.heal.recycle import Recycle
+from hasteward_cnpg.heal.replace import ReplaceVolumes
 from hasteward_cnpg.heal.space import relief_handlers
 from hasteward_cnpg.heal.switches import FenceReplica, Pause, Remove
 from hasteward_cnpg.heal.unfence import Unfence
@@ -66,6 +67,7 @@ def _steps(client: ClusterClient, captures: Captures) -> dict[Kind, StepHandler]
         Kind.EMPTY: Rechecked(Empty(volumes), volumes),
         Kind.CLONE: Rechecked(Clone(volumes), volumes),
         Kind.ADOPT: Rechecked(Adopt(volumes), volumes),
+        Kind.REPLACE: ReplaceVolumes(volumes),
         Kind.REJOIN: Rejoin(client),
         Kind.DISCARD: Discard(client),
     }

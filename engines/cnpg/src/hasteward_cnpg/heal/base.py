@@ -26,3 +26,13 @@ def helper_of(cluster: ClusterRef, act: Act) -> PodRef:
     body = json.loads(act.args["manifest"])
     container = str(body["spec"]["containers"][0]["name"])
     return PodRef(cluster.namespace, str(body["metadata"]["name"]), container)
+
+
+def claims_of(act: Act) -> list[str]:
+    """The claims of the helper pod that the act starts."""
+    volumes = json.loads(act.args["manifest"])["spec"]["volumes"]
+    return [
+        volume["persistentVolumeClaim"]["claimName"]
+        for volume in volumes
+        if "persistentVolumeClaim" in volume
+    ]

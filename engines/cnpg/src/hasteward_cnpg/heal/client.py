@@ -24,7 +24,7 @@ from hasteward_cnpg.collect import read_cluster
 from hasteward_cnpg.collect.clusters import data_claims, member_pods
 from hasteward_cnpg.collect.server import read_server
 from hasteward_cnpg.evidence import ClusterFacts, ContainerState, ServerFacts
-from hasteward_cnpg.facts.objects import mapping, name_of, parse_pod, uid_of
+from hasteward_cnpg.facts.objects import failed_join, is_bootstrapping, mapping, name_of, parse_pod, uid_of
 from hasteward_cnpg.facts.server import not_following
 from hasteward_cnpg.resources import (
     CA_MOUNT,
@@ -252,8 +252,8 @@ class ClusterClient:
         """Why a member does not stream from the primary; "" if it does, or has become the primary."""
         near = short(context)
         try:
-            if self.pod(near, member) is None:
-                return f"the operator has not created pod {member} yet"
+            if why := self._not_started(near, member):
+                return why
             facts = read_cluster(near, self.cluster)
             primary = read_server(near, pod_of(self.cluster, facts.current_primary))
             server = read_server(near, pod_of(self.cluster, member))
@@ -267,10 +267,21 @@ class ClusterClient:
             return "" if member == facts.current_primary else f"{member} accepts writes"
         return not_following(server, primary)
 
+    def _not_started(self, context: EngineContext, member: str) -> str:
+        """What the operator has yet to do before the member's server starts; "" if nothing."""
+        body = self.pod(context, member)
+        if body is None:
+            return f"the operator has not created pod {member} yet"
+        if failure := failed_join(member, [body]):
+            return f"its clone has failed ({failure.ended}), and the operator tries again"
+        return "the operator is cloning it" if is_bootstrapping(body) else ""
+
     def blocked(self, context: EngineContext, member: str) -> bool:
         """Whether the operator waits for another member before it creates this one's pod."""
         try:
             pods = member_pods(context, self.cluster)
         except HastewardError:
             return False
-        return member not in pods and not all(parse_pod(body).serving for body in pods.values())
+        # a pod that is being seeded may be the member's replacement, under another name
+        awaited = [body for body in pods.values() if not is_bootstrapping(body)]
+        return member not in pods and not all(parse_pod(body).serving for body in awaited)

@@ -34,6 +34,7 @@ from hasteward_cnpg.capture import save_pgdata
 from hasteward_cnpg.collect import reread
 from hasteward_cnpg.collect.files import Place, read_checksum
 from hasteward_cnpg.collect.login import login_of
+from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.evidence import Lsn
 from hasteward_cnpg.facts import shell
 from hasteward_cnpg.heal.base import Step, entry_of, helper_of
@@ -44,6 +45,9 @@ from hasteward_sql.postgresql.collect.client import ask, one_line
 
 _PROGRESS = re.compile(r"(\d+)/(\d+) kB")
 _EXIT = re.compile(r"@@exit (\d+)\s*$")
+#: errors of libpq from a server that starts or stops, and from a server that rejects the login
+_RESTARTING = re.compile(r"the database system is |terminating connection ")
+_REJECTED = re.compile(r"FATAL: |SSL error")
 _TAIL = 4096
 #: stderr goes to stdout, where the progress is parsed; the exit status follows at the end
 _WITH_STATUS = r'"$@" 2>&1; echo "@@exit $?"'
@@ -81,7 +85,7 @@ class VolumeMaintenance:
             raise RunFailed(
                 f"{pod.name} cannot reach {donor.name} at {donor.address} for replication:"
                 f" {one_line(answer.stderr) or 'no message'}",
-                hint=f"kubectl get networkpolicies -n {self.client.cluster.namespace}",
+                hint=self._unreachable_hint(context, record, donor, one_line(answer.stderr)),
                 code="heal.unreachable",
             )
         found = answer.stdout.decode("utf-8", "replace").strip().split("|")
@@ -93,6 +97,15 @@ class VolumeMaintenance:
                 f" it has system identifier {' on timeline '.join(found[:2])}",
             )
         return conninfo, answer.algorithm
+
+    def _unreachable_hint(self, context: EngineContext, record: Record, donor: Donor, error: str) -> str:
+        """The network is to blame only if the primary runs and the connection has not reached it."""
+        cluster = self.client.cluster
+        if _RESTARTING.search(error) or self.client.in_recovery(context, donor.name) is not False:
+            return retry_command(cluster, record)
+        if _REJECTED.search(error):
+            return commands.logs(cluster, donor.name)
+        return f"kubectl get networkpolicies -n {cluster.namespace}"
 
 
 def arguments(act: Act, *more: str) -> tuple[str, ...]:

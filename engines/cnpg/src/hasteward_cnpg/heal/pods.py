@@ -22,8 +22,9 @@ from hasteward_cnpg.analyse import Standing, analyse
 from hasteward_cnpg.analyse.remedy import crash_loop, is_lost
 from hasteward_cnpg.collect import collect, read_cluster
 from hasteward_cnpg.facts.objects import mapping, parse_pod
-from hasteward_cnpg.heal.base import Step, helper_of
+from hasteward_cnpg.heal.base import Step, claims_of, helper_of
 from hasteward_cnpg.heal.client import PATIENCE_SECONDS, POLL_SECONDS
+from hasteward_cnpg.plan.acts import Kind
 from hasteward_cnpg.resources import UNRECOVERABLE
 
 #: seconds between messages while waiting
@@ -97,11 +98,7 @@ class HelperPod(Step):
         del record, memo
         body = json.loads(act.args["manifest"])
         name = str(body["metadata"]["name"])
-        claims = [
-            volume["persistentVolumeClaim"]["claimName"]
-            for volume in body["spec"]["volumes"]
-            if "persistentVolumeClaim" in volume
-        ]
+        claims = claims_of(act)
         for left in self.client.stale_helpers(context, claims, name):
             end_helper(context, self.client.cluster.namespace, left)
         others = self.client.pods_using(context, claims, name)
@@ -141,8 +138,7 @@ class Rejoin(Step):
                 context.reporter.emit(StepDone("heal", text))
             if waited > PATIENCE_SECONDS and self.client.blocked(context, act.member):
                 return f"the operator does not create pod {act.member} while another member is down"
-            if loop := self._restarted_in_vain(context, record):
-                text = f"the restart of {act.member} has not helped: {loop}"
+            if text := self._fenced_as_diverged(context, record) or self._restarted_in_vain(context, record):
                 context.reporter.emit(Warned("heal.not_streaming", text))
                 return None
             if waited > context.tuning.heal_seconds:
@@ -166,7 +162,24 @@ class Rejoin(Step):
         if record.target.remediation is not Remediation.RESTART:
             return ""
         body = self.client.pod(context, record.target.member)
-        return "" if body is None else crash_loop(parse_pod(body))
+        loop = "" if body is None else crash_loop(parse_pod(body))
+        return loop and f"the restart of {record.target.member} has not helped: {loop}"
+
+    def _fenced_as_diverged(self, context: EngineContext, record: Record) -> str:
+        """Says so if the operator has listed the member during a repair that keeps its PVCs; "" otherwise."""
+        member, cluster = record.target.member, self.client.cluster
+        if any(entry.act.kind in {Kind.REPLACE, Kind.MARK_UNRECOVERABLE} for entry in record.entries):
+            return ""
+        facts = read_cluster(context, cluster)
+        if member not in facts.diverged or not facts.is_fenced(member):
+            return ""
+        # the triage at the end reads the member's files in its container
+        if not self.client.has_container(context, member):
+            return ""
+        return (
+            f"the operator has fenced {member} as diverged during this repair, and only new PVCs end that:"
+            f" hasteward repair {cluster.flags}"
+        )
 
     def _missing(self, context: EngineContext, act: Act) -> str:
         if "members" not in act.args:

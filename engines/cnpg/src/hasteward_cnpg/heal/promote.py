@@ -40,6 +40,7 @@ from hasteward_cnpg.heal.data import (
 )
 from hasteward_cnpg.heal.pods import Rejoin
 from hasteward_cnpg.heal.recheck import Rechecked
+from hasteward_cnpg.heal.replace import ReplaceVolumes
 from hasteward_cnpg.heal.stopped import (
     CaptureStopped,
     Client,
@@ -256,6 +257,7 @@ def promotion_steps(found: ClusterClient, captures: Captures) -> dict[Kind, Step
         Kind.BRANCH: Branch(volumes, client),
         Kind.REWIND: Rechecked(Follow(volumes), volumes),
         Kind.ADOPT: Rechecked(Adopt(volumes), volumes),
+        Kind.REPLACE: ReplaceVolumes(volumes),
         Kind.REJOIN: Rejoin(client),
     }
     whole: dict[Kind, StepHandler] = {

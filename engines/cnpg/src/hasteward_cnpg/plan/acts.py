@@ -21,7 +21,8 @@ from hasteward import (
     SecretMount,
     manifest,
 )
-from hasteward_cnpg.facts.names import claim_of_tablespace
+from hasteward_cnpg.evidence import Evidence
+from hasteward_cnpg.facts.names import claim_of_tablespace, next_member
 from hasteward_cnpg.facts.objects import HelperFacts
 from hasteward_cnpg.facts.repair_inputs import RepairInputs
 from hasteward_cnpg.resources import (
@@ -56,11 +57,29 @@ class Kind(StrEnum):
     ADOPT = "adopt"
     REJOIN = "rejoin"
     DISCARD = "discard"
+    REPLACE = "replace"
     #: of a promotion
     REREAD = "reread"
     BRANCH = "branch"
     NAME = "name"
     START = "start"
+
+
+def rejoin(evidence: Evidence, member: str, primary: str, *, renamed: str = "") -> Act:
+    """Wait until the member or its replacement streams. `renamed` says why that gets another name."""
+    text = f"wait until {member} streams from {primary}"
+    args = {}
+    if renamed:
+        text = f"wait until the new member that replaces {member} streams ({renamed})"
+        args = {"members": json.dumps(sorted(known.name for known in evidence.members))}
+    return Act("rejoin", Kind.REJOIN, member, text, Reversal.READ_ONLY, args)
+
+
+def lower_number(evidence: Evidence, member: str) -> str:
+    """Describe the lower free number that the member's replacement gets from 1.30 on; "" if none is free."""
+    taken = [known.name for known in evidence.members] + list(evidence.detached)
+    name = next_member(taken, member)
+    return "" if name == member else f"{name}, the lowest free number"
 
 
 def unfence(member: str) -> Act:
@@ -190,6 +209,14 @@ class Place:
             self._act(Kind.CLONE, text, Reversal.FORWARD_ONLY, self._args),
             self._adopt(f"rename the clone to the data directory of {name}", "drop"),
         ]
+
+    def replace_volumes(self) -> Act:
+        """Delete the member's claims, so that the operator creates a new member."""
+        claims = ", ".join(mount.claim for mount in self.helper().mounts)
+        text = (
+            f"delete the PVCs of {self.member} ({claims}); the operator clones {self.primary} onto new ones"
+        )
+        return self._act(Kind.REPLACE, text, Reversal.FORWARD_ONLY, self._args)
 
     def _adopt(self, text: str, old: str) -> Act:
         return self._act(Kind.ADOPT, text, Reversal.FORWARD_ONLY, {**self._args, "old": old})

@@ -68,6 +68,7 @@ class Checked:
         return tuple(
             f"the data and the fence of {name} (this repair did not set the fence, and lifts it at the end)"
             for name in filter(self._facts.is_fenced, members)
+            if name not in self._facts.diverged
         )
 
     def _check_fence(self, member: str) -> None:

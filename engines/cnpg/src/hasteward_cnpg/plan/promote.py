@@ -29,7 +29,7 @@ from hasteward import (
     why_not,
 )
 from hasteward_cnpg.analyse import analyse
-from hasteward_cnpg.analyse.promotion import rewind_point
+from hasteward_cnpg.analyse.promotion import UNRECOVERABLE_DAMAGE, rewind_point
 from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.evidence import ClaimState, Evidence, MemberEvidence, Trouble
 from hasteward_cnpg.facts.names import ordinal_of
@@ -37,7 +37,7 @@ from hasteward_cnpg.facts.objects import HelperFacts
 from hasteward_cnpg.facts.repair_inputs import MemberInputs, RepairInputs
 from hasteward_cnpg.facts.scratch import ROOM
 from hasteward_cnpg.facts.timeline import NextTimeline, history_files
-from hasteward_cnpg.plan.acts import Kind, Place
+from hasteward_cnpg.plan.acts import Kind, Place, lower_number, rejoin
 from hasteward_cnpg.plan.checks import Checked
 
 #: for the socket and the log of the server that starts the timeline
@@ -83,7 +83,7 @@ class _Promotion(Checked):
 
     def _check_recovers(self, member: MemberEvidence) -> None:
         """Refused unless a server can recover the member's files to a known position."""
-        damage = ", ".join(sorted(member.troubles & {Trouble.NO_CONTROL, Trouble.NO_CHECKPOINT}))
+        damage = ", ".join(sorted(member.troubles & UNRECOVERABLE_DAMAGE))
         why = why_not(member.position) or damage
         if why:
             text = f"no server can recover the data of {member.name}: {why}"
@@ -215,6 +215,8 @@ class _Promotion(Checked):
         return self._act(Kind.START, text, Reversal.FORWARD_ONLY, {})
 
     def _follow(self, name: str) -> list[Act]:
+        if name in self._facts.diverged:
+            return [_named(self._places[name].replace_volumes())]
         rewind, adopt = self._places[name].rewind()
         args = {**rewind.args, "histories": self._histories()}
         new = self._target.member
@@ -232,8 +234,8 @@ class _Promotion(Checked):
         return _named(acts[kind])
 
     def _rejoin(self, name: str) -> Act:
-        text = f"wait until {name} streams from {self._target.member}"
-        return Act(f"rejoin-{name}", Kind.REJOIN, name, text, Reversal.READ_ONLY)
+        renamed = lower_number(self._evidence, name) if name in self._facts.diverged else ""
+        return _named(rejoin(self._evidence, name, self._target.member, renamed=renamed))
 
 
 def _named(act: Act) -> Act:

@@ -4,12 +4,12 @@ A member is repaired in place: it is fenced, reconciliation is paused, its pod i
 gets exclusive use of its volumes. Then the evidence is read again from files that nothing writes to, data
 that only this member has is captured, and only then anything is overwritten. The operator's own method
 (``alpha.cnpg.io/unrecoverable``) deletes the volumes without a check, so it is only used for members without
-data.
+data. A replica that the operator has fenced as diverged takes the same steps up to its capture, and then
+its claims are deleted.
 """
 
 from __future__ import annotations
 
-import json
 from collections.abc import Iterator, Mapping
 from typing import Final
 
@@ -33,11 +33,11 @@ from hasteward_cnpg.diagnose import commands
 from hasteward_cnpg.diagnose.space import more_space
 from hasteward_cnpg.evidence import Evidence, MemberEvidence, ServerFacts, Trouble
 from hasteward_cnpg.facts.capacity import human
-from hasteward_cnpg.facts.names import next_member, ordinal_of
+from hasteward_cnpg.facts.names import ordinal_of
 from hasteward_cnpg.facts.objects import HelperFacts
 from hasteward_cnpg.facts.repair_inputs import MemberInputs, RepairInputs
 from hasteward_cnpg.facts.server import commits_need, streams_damaged
-from hasteward_cnpg.plan.acts import Kind, Place, unfence
+from hasteward_cnpg.plan.acts import Kind, Place, lower_number, rejoin, unfence
 from hasteward_cnpg.plan.checks import Checked
 from hasteward_cnpg.plan.space import relief_plan, with_checkpoint
 from hasteward_cnpg.resources import UNRECOVERABLE
@@ -46,6 +46,8 @@ from hasteward_cnpg.resources import UNRECOVERABLE
 _UNRECOVERABLE_SINCE: Final = (1, 28)
 #: since this version a new member gets the lowest free number, before that the next one
 _LOWEST_SINCE: Final = (1, 30)
+#: since this version the operator creates pods while another member is fenced
+_PASSES_FENCES_SINCE: Final = (1, 31)
 #: space to leave free beside a second copy, for new WAL and the file system
 _SPARE: Final = 128 * 1024 * 1024
 
@@ -136,6 +138,8 @@ class _Planner(Checked):
 
     def held_up(self, names: list[str]) -> Iterator[str]:
         """Says which of these members cannot return because another one is fenced."""
+        if self._grounds.version is not None and self._grounds.version >= _PASSES_FENCES_SINCE:
+            return
         for name in names:
             for other in fences_in_the_way(self._evidence, name):
                 yield f"the operator creates no pod for {name} while {other} is fenced; that fence stays"
@@ -207,12 +211,7 @@ class _Planner(Checked):
         return (Act("restart", Kind.RESTART, name, text, Reversal.FORWARD_ONLY), self._rejoin(name))
 
     def _rejoin(self, name: str, *, renamed: str = "") -> Act:
-        text = f"wait until {name} streams from {self._analysis.primary}"
-        args = {}
-        if renamed:
-            text = f"wait until the new member that replaces {name} streams ({renamed})"
-            args = {"members": json.dumps(sorted(member.name for member in self._evidence.members))}
-        return Act("rejoin", Kind.REJOIN, name, text, Reversal.READ_ONLY, args)
+        return rejoin(self._evidence, name, self._analysis.primary, renamed=renamed)
 
     # -- the operator's way ------------------------------------------------------------------------------
 
@@ -252,9 +251,7 @@ class _Planner(Checked):
         version = self._grounds.version
         if version is None or version < _LOWEST_SINCE:
             return "this operator version uses the next number"
-        members = [member.name for member in self._evidence.members] + list(self._evidence.detached)
-        new = next_member(members, name)
-        return "" if new == name else f"{new}, the lowest free number"
+        return lower_number(self._evidence, name)
 
     # -- in place ----------------------------------------------------------------------------------------
 
@@ -275,7 +272,7 @@ class _Planner(Checked):
             member.name,
             self._analysis.primary,
             self._helper(member.name, inputs),
-            fenced=self._facts.is_fenced(member.name),
+            fenced=self._facts.is_fenced(member.name) or member.name in self._facts.diverged,
             ignores_fence=Trouble.NO_LOGIN in member.troubles,
         )
 
@@ -285,6 +282,9 @@ class _Planner(Checked):
         acts = place.quiesce(empty=empty)
         if target.capture:
             acts.append(place.capture())
+        if target.member in self._facts.diverged:
+            rejoined = self._rejoin(target.member, renamed=lower_number(self._evidence, target.member))
+            return (*acts, place.replace_volumes(), *place.release(), rejoined)
         kept = ""
         if target.remediation is Remediation.REWIND:
             acts += place.rewind()
