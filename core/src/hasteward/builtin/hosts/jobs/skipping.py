@@ -8,30 +8,28 @@ from typing import TYPE_CHECKING
 from hasteward.app.report import known
 from hasteward.cli.clusters import cluster_inputs
 from hasteward.cli.inputs import Inputs
+from hasteward.config.tables import Table
 
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
-    from hasteward.builtin.hosts.jobs.tables import PlannedJob
-    from hasteward.config.tables import Table
+    from hasteward.config.resolve import Settings
 
 
-def reason_to_skip(planned: PlannedJob, all_clusters: Sequence[Table], run: Execution) -> str | None:
-    """Return why this machine skips the job, or None to run it.
+def reason_to_skip(clusters: Sequence[Settings | Table], run: Execution) -> str | None:
+    """Return why this machine skips a job on these clusters, or None to run it.
 
-    A job on a repository, such as a prune, is skipped only if all of its clusters are. If it names no
-    clusters, `all_clusters` of the file count.
+    A job on a repository, such as a prune, is skipped only if all of its clusters are.
     """
     reasons = []
     try:
-        if planned.job.verb.about_cluster:
-            return _ask_engine(Inputs(planned.settings, run))
-        for table in planned.clusters or all_clusters:
-            reason = _ask_engine(cluster_inputs(table, run))
+        for cluster in clusters:
+            inputs = cluster_inputs(cluster, run) if isinstance(cluster, Table) else Inputs(cluster, run)
+            reason = _ask_engine(inputs)
             if not reason:
                 return None
             reasons.append(reason)
     except Exception as error:  # noqa: BLE001  in doubt the job runs, and reports its own failure
-        run.recorder.detail(f"job {planned.job.name} is not skipped: {known(error).message}")
+        run.recorder.detail(f"the job is not skipped: {known(error).message}")
         return None
     return "; ".join(reasons) or None
 

@@ -326,9 +326,15 @@ class Jobs:
             explain=partial(explanation, text, complete, keys, again),
             about=(found[0].engine, found[0].namespace, found[0].name) if len(found) == 1 else ("", "", ""),
             verifies_natively=job.verifies_natively,
-            reason_to_skip=partial(reason_to_skip, planned, self._all_clusters(), run),
+            reason_to_skip=partial(reason_to_skip, self._deciding_clusters(planned), run),
         )
         return JobView(made, text, complete, keys)
+
+    def _deciding_clusters(self, planned: PlannedJob) -> Sequence[Settings | Table]:
+        """Return the clusters that decide whether the job is skipped: its own, or else all of the file."""
+        if planned.job.verb.about_cluster:
+            return [planned.settings]
+        return planned.clusters or self._all_clusters()
 
     def selection_of(self, planned: PlannedJob) -> str:
         """The `selection` tag of the snapshots of a backup job. No server is asked."""
