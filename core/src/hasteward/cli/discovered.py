@@ -97,8 +97,9 @@ def has_table(inputs: Inputs) -> bool:
 
 
 def with_declared_options(typed: TypedCommand) -> None:
-    """If the settings do not say what kind of data the cluster has, take the options of its object, such as
-    a StandaloneDatabase. Only flags override them.
+    """If the settings do not say what kind of data the cluster has, take the options of its object.
+
+    Only flags override them.
     """
     session, settings = typed.session, typed.session.settings
     if not (typed.needs_cluster and _lacks_kind_of_data(typed) and session.namespace):

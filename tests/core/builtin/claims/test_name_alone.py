@@ -52,8 +52,12 @@ def tool(lab: Lab, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Hastewa
 def test_a_point_in_time_is_restored(lab: Lab, tool: Hasteward) -> None:
     moment = lab.psql("pg-1", "SELECT now()")
     lab.psql("pg-1", "UPDATE t SET word = 'changed'", "app")
+    restore = ("restore", "-c", "pg", "-n", "db", "--database", "app", "--at", moment)
+    _, refusal = tool.told(*restore, "--dry-run", status=4)
+    (grant_role,) = advice_in(refusal).commands
+    assert tool.shell(grant_role).returncode == 0
 
-    _, messages = tool.told("restore", "-c", "pg", "-n", "db", "--database", "app", "--at", moment, "--yes")
+    _, messages = tool.told(*restore, "--yes")
 
     assert (ANNOUNCED in messages, lab.psql("pg-1", "TABLE t", "app")) == (True, "saved")
 

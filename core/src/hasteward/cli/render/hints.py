@@ -28,7 +28,9 @@ _PROGRAMS = {
     "loginctl": r"enable-linger$",
 }
 #: placeholders that have to be filled in first
-_OPEN = re.compile(r"(?:^|[\s/=])(?:N|ID|RUN|NAME|PATH|FILE|DIR|URL|<[^>]+>|\.\.\.|…)(?=[\s/.,]|$)")
+_OPEN = re.compile(
+    r"(?:^|[\s/=])(?:N|ID|RUN|NAME|NAMESPACE:NAME|PATH|FILE|DIR|URL|<[^>]+>|\.\.\.|…)(?=[\s/.,]|$)"
+)
 #: a comma that ends a word, outside of quotes, belongs to a sentence
 _PROSE = re.compile(r"\w, ")
 _QUOTED = re.compile(r"""(['"]).*?\1""")

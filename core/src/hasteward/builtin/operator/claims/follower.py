@@ -83,6 +83,7 @@ class Follower:
                 self._lost = True
                 raise self._job.lost(str(error)) from error
             if done.error:
+                done.error.hint = self._job.with_account(done.error.hint)
                 raise done.error
             output.prove(done.digest)
             return done.result

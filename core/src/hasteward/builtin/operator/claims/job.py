@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import contextlib
 import itertools
+import re
 import secrets
 from dataclasses import replace
 
@@ -37,6 +38,8 @@ _LABELS = {"app.kubernetes.io/name": "hasteward", "app.kubernetes.io/component":
 #: how long a Job stays whose follower was killed, so that its log can be read
 _KEPT_SECONDS = 24 * 3600
 _LOOK_SECONDS = 0.25
+#: how a hint names an account that it does not know
+_ANY_ACCOUNT = re.compile(r"--serviceaccount=NAMESPACE:NAME(?: +# .*)?")
 #: after this time, the user is told that the pod has not started
 _SLOW_SECONDS = 15.0
 
@@ -50,7 +53,7 @@ class WorkerJob:
         self._run, self._claimed, self._repositories = run, claimed, repositories
         self._api = run.kubernetes(claimed.access)
         self._name = f"worker-{secrets.token_hex(4)}"
-        self._namespace = self._container = ""
+        self._namespace = self._container = self._account = ""
 
     def start(self) -> PodRef:
         """Create it, and wait until its pod runs. Raises InvalidInput, DependencyError, the Api* errors."""
@@ -58,6 +61,7 @@ class WorkerJob:
         body = self._body(settings)
         self._namespace = settings.namespace
         self._container = body["spec"]["template"]["spec"]["containers"][0]["name"]
+        self._account = body["spec"]["template"]["spec"]["serviceAccountName"]
         job = self._api.create(JOBS, self._namespace, body)
         self._say(f"{self._claimed.name} is on a claim, so this runs in Job {self._namespace}/{self._name}")
         clock = self._run.clock
@@ -80,6 +84,10 @@ class WorkerJob:
         if self._namespace:
             with contextlib.suppress(HastewardError):
                 self._api.delete(JOBS, self._namespace, self._name)
+
+    def with_account(self, hint: str) -> str:
+        """Fill the Job's account into a command that grants a role: the Job lacks it, and not the user."""
+        return _ANY_ACCOUNT.sub(f"--serviceaccount={self._namespace}:{self._account}", hint)
 
     def unreachable(self, why: str) -> HastewardError:
         """The error for a worker that has got no order."""
