@@ -13,9 +13,8 @@ from hasteward import HastewardError, Json, Refused, Untried
 from hasteward_cnpg.facts.logs import last_error
 from hasteward_cnpg.facts.objects import mapping, name_of, parse_pod
 from hasteward_cnpg.facts.redaction import without_secrets
-from hasteward_cnpg.resources import LABEL_JOB_ROLE
+from hasteward_cnpg.resources import BOOTSTRAP_CONTAINER, LABEL_JOB_ROLE
 
-_BOOTSTRAP = "bootstrap-instance"
 #: the container of the Barman Cloud plugin, which runs barman and logs its errors
 SIDECAR = "plugin-barman-cloud"
 UPGRADE_PLUGIN = "upgrade the Barman Cloud plugin to 0.15 or newer, which CloudNativePG 1.31 needs to recover"
@@ -46,7 +45,7 @@ def recovery_container(pod: Json) -> RecoveryContainer | None:
         phase = parse_pod(pod).phase
         return RecoveryContainer(role, is_running=phase == "Running", failures=int(phase == "Failed"))
     for status in mapping(pod.get("status")).get("initContainerStatuses", ()):
-        if status["name"] == _BOOTSTRAP:
+        if status["name"] == BOOTSTRAP_CONTAINER:
             return _init_container(status)
     return None
 
@@ -57,10 +56,10 @@ def _init_container(status: Json) -> RecoveryContainer:
     is_running = "running" in state
     last_end = mapping(state.get("terminated") or mapping(status.get("lastState")).get("terminated"))
     if not last_end.get("exitCode"):
-        return RecoveryContainer(_BOOTSTRAP, is_running, failures=0)
+        return RecoveryContainer(BOOTSTRAP_CONTAINER, is_running, failures=0)
     restarts = status.get("restartCount", 0)
     failures = restarts if is_running else restarts + 1
-    return RecoveryContainer(_BOOTSTRAP, is_running, failures, last_end.get("reason", ""))
+    return RecoveryContainer(BOOTSTRAP_CONTAINER, is_running, failures, last_end.get("reason", ""))
 
 
 def _has_failed(pod: Json, log: str) -> bool:
@@ -86,11 +85,11 @@ def logged_commit(log: str) -> datetime | None:
 def state_of(pod: Json) -> str:
     """The phase, with what keeps the pod from running."""
     container = recovery_container(pod)
-    if container and container.name == _BOOTSTRAP:
+    if container and container.name == BOOTSTRAP_CONTAINER:
         if container.failures:
-            return f"container {_BOOTSTRAP} of pod {name_of(pod)} has failed ({container.ending})"
+            return f"container {BOOTSTRAP_CONTAINER} of pod {name_of(pod)} has failed ({container.ending})"
         if container.is_running:
-            return f"container {_BOOTSTRAP} of pod {name_of(pod)} is Running"
+            return f"container {BOOTSTRAP_CONTAINER} of pod {name_of(pod)} is Running"
     facts, status = parse_pod(pod), mapping(pod.get("status"))
     containers = (*status.get("initContainerStatuses", ()), *status.get("containerStatuses", ()))
     states = (state for row in containers for state in mapping(row.get("state")).values())
