@@ -177,7 +177,7 @@ def _unproven(member: MemberEvidence, reference: MemberEvidence | None) -> _Resu
         return _Result(
             Standing.UNKNOWN, branch=Branch(f"timeline {position.timeline} up to {position.end}", None)
         )
-    return _Result(Standing.UNKNOWN, _question_if_unread(member))
+    return _Result(Standing.UNKNOWN, _question_if_unread(member, risk=""))
 
 
 def _is_illegible(member: MemberEvidence) -> bool:
@@ -200,7 +200,7 @@ def _no_reference(cluster: ClusterFacts, reference: MemberEvidence | None) -> Op
 # --- one member against the reference ---------------------------------------------------------------------
 
 
-def _question_if_unread(member: MemberEvidence, risk: str = "") -> OpenQuestion | None:
+def _question_if_unread(member: MemberEvidence, risk: str) -> OpenQuestion | None:
     """The open question about a member whose position is unknown. `risk` ends its text."""
     match member.position:
         case Known() | Absent():
