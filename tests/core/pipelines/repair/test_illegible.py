@@ -201,3 +201,10 @@ def test_in_every_state_only_a_person_decides_and_no_files_are_overwritten_uncap
                 else:
                     assert legible
     assert decided > 1000
+
+
+def test_the_promotion_of_a_member_that_is_known_to_be_behind_is_not_suggested() -> None:
+    *others, last = DEAD.assessments
+    report = replace(DEAD, assessments=(*others, replace(last, behind="box-1")))
+
+    assert [choice.request.promote for choice in refusal(report, RepairRequest()).choices] == [1]

@@ -82,7 +82,8 @@ def _outage_report(data: TriageData, paint: Paint) -> Iterable[str]:
 
     yield f"{_title(data, paint)} {_summary(headline)}"
     yield from _evidence_lines(_without_repetition(data, worst, members))
-    yield f"  {paint.bold(data.recovering or _latest(data))}"
+    if data.recovering != headline.summary:
+        yield f"  {paint.bold(data.recovering or _latest(data))}"
     if reason not in headline.summary and not data.recovering:
         yield f"  because {merge_clauses(reason, _names(data))}"
     yield ""

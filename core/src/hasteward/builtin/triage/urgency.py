@@ -17,9 +17,14 @@ _DISPLAYS = re.compile(r"kubectl (get|describe|logs|top|auth|\w+ status)\b")
 
 
 def is_outage(data: TriageData) -> bool:
-    """Whether no primary is known to work; if the report names no primary, whether no member is."""
+    """Whether no primary is known to work; if the report names no primary, whether no member is.
+
+    An outage lasts until the database's operator has ended its recovery.
+    """
     if data.healthy or not data.members:
         return False
+    if data.recovering:
+        return True
     working = {member.member for member in data.members if member.health in {Health.HEALTHY, Health.LAGGING}}
     if data.primaries:
         return working.isdisjoint(data.primaries)

@@ -71,6 +71,8 @@ def diagnose(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> tup
         *about_cluster(cluster, evidence, analysis),
         *about_operator(cluster, evidence, analysis),
     ]
+    if analysis.recovering:
+        return tuple(found)  # the operator restarts the members, so advice on one of them would mislead
     for member in evidence.members:
         found += about_member(cluster, evidence, member, analysis)
     return tuple(found)
