@@ -187,6 +187,16 @@ def test_a_failing_job_does_not_hold_up_the_start() -> None:
     assert any(b"jug" in content for content in world.repository.files.values())
 
 
+@pytest.mark.parametrize(("primary", "advised"), [("db-0", False), ("db-1", False), ("db-2", True)])
+def test_clients_need_not_wait_for_a_full_transfer_to_the_primary(primary: str, advised: bool) -> None:
+    truth, world = job_keeps_failing()
+    truth.api.objects[MARIADB]["status"]["currentPrimary"] = primary
+
+    world.repair(ENGINE, PROMOTE)
+
+    assert ("heal.primary_joins" in world.reporter.warnings()) is advised
+
+
 def test_without_the_right_to_delete_the_job_the_run_waits_and_prints_the_command() -> None:
     truth, world = job_keeps_failing()
     truth.pass_left, truth.api.denied = 90, {("delete", "jobs")}

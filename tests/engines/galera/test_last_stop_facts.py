@@ -13,7 +13,10 @@ from hasteward_galera.facts.last_stop import parse_last_stop, parse_members_page
 
 JOINED = "[Note] WSREP: New COMPONENT: primary = yes, bootstrap = no, my_idx = 0, memb_num = 1\n"
 WAITS = JOINED.replace("primary = yes", "primary = no")
-NEW_HISTORY = f"[Note] WSREP: GCache history reset: {U}:353 -> {OTHER}:0\n"
+CACHE = f"""[Note] WSREP: Recovering GCache ring buffer: version: 2, UUID: {U}, offset: 1280
+[Note] WSREP: Recovering GCache ring buffer: found gapless sequence 4-353
+"""
+NO_CRASH = "[Note] WSREP: restore pc from disk failed\n"
 AT_353 = Position(U, 353)
 PAGE = members_page(U, [node(0), node(1), node(2)], ["db-0", "db-1", "db-2"], deleted="db-1")
 VIEW = View(U, frozenset({node(0), node(2)}), frozenset({"db-0", "db-2"}))
@@ -28,8 +31,11 @@ VIEW = View(U, frozenset({node(0), node(2)}), frozenset({"db-0", "db-2"}))
         (start_log(353) + JOINED, LastStop(U, AT_353, joined=True)),
         (start_log(353) + JOINED + start_log(-1), LastStop(U, None)),
         (start_log(353) + start_log(-1, uuid=ZERO), LastStop(ZERO, None)),
-        (start_log(-1, safe=1) + JOINED + NEW_HISTORY, LastStop(U, AT_353, safe=True, joined=True)),
-        (start_log(-1, uuid=ZERO) + JOINED + NEW_HISTORY, LastStop(ZERO, None, joined=True)),
+        (start_log(-1) + CACHE + NO_CRASH, LastStop(U, AT_353)),
+        (start_log(-1) + CACHE, LastStop(U, None)),
+        (start_log(-1) + CACHE + start_log(-1) + CACHE + NO_CRASH, LastStop(U, None)),
+        (start_log(-1, uuid=OTHER) + CACHE + NO_CRASH, LastStop(OTHER, None)),
+        (start_log(353) + start_log(1)[:50], None),
     ],
 )
 def test_a_position_outlasts_only_the_servers_that_have_not_joined(log: str, stop: LastStop | None) -> None:

@@ -63,7 +63,8 @@ def test_a_correct_recovery_is_only_watched(level: str, tmp_path: Path) -> None:
 def test_a_recovery_without_evidence_is_fenced_and_the_cluster_is_started(tmp_path: Path) -> None:
     with all_pods_deleted(tmp_path, "26.6") as site:
         assert site.tool is not None
-        replace_pods(site)  # the logs with the positions are gone
+        site.lab.chaos.lose("db-0", "galera.cache")
+        replace_pods(site)  # neither a log nor the cache has the position of db-0
         hand.latch(site.lab)
         repair = site.tool.start("repair", *site.where)
         site.lab.wait(lambda: site.lab.cluster_object()["spec"].get("suspend"), 60)

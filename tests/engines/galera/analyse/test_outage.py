@@ -104,6 +104,7 @@ def test_a_recovery_that_will_not_end_is_not_waited_for(evidence: Evidence, why:
     "passing",
     [
         {"found_nobody": True},
+        {"cause": "WSREP: 131: A node with the same UUID already exists in the cluster."},
         {"pod": NOTHING},
         {"pod": pod(terminating=True)},
         {"server": serving(0, 10, primary=False).server},

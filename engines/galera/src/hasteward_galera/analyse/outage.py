@@ -28,6 +28,8 @@ _START_SECONDS = 2 * 60
 _STATE_SECONDS = 2 * 60
 #: by default it begins within 40 seconds after the last pod was ready
 _LATCH_SECONDS = 60
+#: Servers that start together sometimes exit with this error. Their next start works.
+_SAME_UUID = "A node with the same UUID already exists"
 
 
 class Course(StrEnum):
@@ -161,7 +163,8 @@ def _failure(evidence: Evidence) -> str:
 def _does_not_start(member: MemberEvidence) -> bool:
     """Until the operator has replaced its pod, a server also ends because it finds no Primary component."""
     stays = isinstance(member.pod, Known) and not member.pod.value.terminating
-    return stays and server_of(member) is None and bool(member.cause) and not member.found_nobody
+    passes = member.found_nobody or _SAME_UUID in member.cause
+    return stays and server_of(member) is None and bool(member.cause) and not passes
 
 
 def _unsafe(evidence: Evidence, verdict: Verdict) -> str:

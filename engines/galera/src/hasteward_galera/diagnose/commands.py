@@ -35,6 +35,13 @@ def gate_of(cluster: ClusterRef, *, wanted: bool) -> str:
     return f"kubectl patch statefulset {cluster.name} -n {cluster.namespace} --type merge -p '{merge}'"
 
 
+def redirect_primary(cluster: ClusterRef, member: str) -> str:
+    """The command that points the primary Service at a member, until the operator is resumed."""
+    selector = {"statefulset.kubernetes.io/pod-name": member}
+    merge = json.dumps({"spec": {"selector": selector}}, separators=(",", ":"))
+    return f"kubectl patch service {cluster.name}-primary -n {cluster.namespace} --type merge -p '{merge}'"
+
+
 def overwrite(cluster: ClusterRef, member: Assessment) -> str:
     """The command that overwrites a member which may have data of its own, and what that gives up."""
     lost = member.branch.text if member.branch is not None else "its data"

@@ -4,7 +4,11 @@ A starting server resets the seqno in ``grastate.dat`` to -1, but logs the old c
 
     WSREP: Found saved state: 4a5aafaf-04ea-11f2-ac27-720e34af6e7c:353, safe_to_bootstrap: 1
 
-It does not open InnoDB until it has joined, so the table with its last component is still as it left it.
+That log is gone after two restarts. But after a clean shutdown, Galera's cache ends at the same position::
+
+    WSREP: Recovering GCache ring buffer: found gapless sequence 4-353
+
+A server does not open InnoDB until it has joined, so the table with the last component is unchanged too.
 """
 
 from __future__ import annotations
@@ -16,7 +20,7 @@ from dataclasses import replace
 from typing import Final
 
 from hasteward import Answer
-from hasteward_galera.evidence import LastStop, View
+from hasteward_galera.evidence import LastStop, Position, View
 from hasteward_galera.facts.galera import parse_grastate, position
 
 #: $1 data directory. The few rows of the table are all on the root page of its index, the fourth page.
@@ -28,9 +32,11 @@ exit 0
 """
 
 _UUID = r"[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}"
-_SAVED_STATE = re.compile(rf"WSREP: Found saved state: ({_UUID}):(-1|\d{{1,12}}), safe_to_bootstrap: ([01])")
-#: logged by a server that bootstraps without a seqno, and so begins a new history
-_NEW_HISTORY = re.compile(rf"WSREP: GCache history reset: ({_UUID}):([1-9]\d{{0,11}}) -> {_UUID}:0\b")
+_START = "WSREP: Found saved state: "
+_SAVED_STATE = re.compile(rf"({_UUID}):(-1|\d{{1,12}}), safe_to_bootstrap: ([01])")
+_CACHE_END = re.compile(r"WSREP: Recovering GCache ring buffer: found gapless sequence \d+-(\d{1,12})\b")
+#: there is no gvwstate.dat, which only a crash leaves behind
+_NO_CRASH = "WSREP: restore pc from disk failed"
 _JOINED = "WSREP: New COMPONENT: primary = yes"
 
 # The records of an InnoDB page are a linked list from "infimum" to "supremum". Each has a header of five
@@ -43,21 +49,30 @@ _ROW = re.compile(rf"({_UUID}).{{13}}({_UUID})([ -~]{{32}})".encode(), re.DOTALL
 def parse_last_stop(log: str) -> LastStop | None:
     """Parse the logs of one or more consecutive starts of a server. None if they contain no start."""
     stop = None
-    for line in log.splitlines():
-        if saved := _SAVED_STATE.search(line):
-            uuid = saved[1]
-            stopped_at = position(uuid, int(saved[2]))
-            if stopped_at is None and stop is not None and stop.uuid == uuid and not stop.joined:
-                # The server before has only waited, so the data is still where that server found it.
-                stopped_at = stop.position
-            stop = LastStop(uuid, stopped_at, safe=saved[3] == "1")
-        elif stop is None:
-            continue
-        elif _JOINED in line:
-            stop = replace(stop, joined=True)
-        elif (reset := _NEW_HISTORY.search(line)) and reset[1] == stop.uuid and stop.position is None:
-            stop = replace(stop, position=position(stop.uuid, int(reset[2])))
+    for start in log.split(_START)[1:]:
+        stop = _parse_start(start, stop)
     return stop
+
+
+def _parse_start(log: str, before: LastStop | None) -> LastStop | None:
+    saved = _SAVED_STATE.match(log)
+    if saved is None:
+        return None
+    uuid = saved[1]
+    stopped_at = position(uuid, int(saved[2]))
+    if stopped_at is None and before is not None and before.uuid == uuid and not before.joined:
+        # The server before has only waited, so the data is still where that server found it.
+        stopped_at = before.position
+    elif stopped_at is None and _NO_CRASH in log:
+        stopped_at = _end_of_cache(log, uuid)
+    return LastStop(uuid, stopped_at, safe=saved[3] == "1", joined=_JOINED in log)
+
+
+def _end_of_cache(log: str, uuid: str) -> Position | None:
+    end = _CACHE_END.search(log)
+    if end is None or f"UUID: {uuid}, offset" not in log:
+        return None
+    return position(uuid, int(end[1]))
 
 
 def with_waiting_files(stop: LastStop, answers: Mapping[str, Answer]) -> LastStop:

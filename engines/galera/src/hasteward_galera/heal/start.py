@@ -11,6 +11,7 @@ from hasteward import (
     PERSISTENT_VOLUME_CLAIMS,
     Act,
     Captures,
+    ClusterRef,
     Depth,
     EngineContext,
     HastewardError,
@@ -28,8 +29,9 @@ from hasteward import (
 )
 from hasteward_galera.analyse import Choice, analyse, confirm, confirm_chosen, positions, server_of
 from hasteward_galera.capture import Stopped, save_datadir
-from hasteward_galera.collect import collect
+from hasteward_galera.collect import collect, read_cluster
 from hasteward_galera.collect.fenced_readings import forget_readings
+from hasteward_galera.diagnose.commands import redirect_primary
 from hasteward_galera.evidence import Evidence, Position
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.helpers import config_folder, data_folder, helper_on, volumes
@@ -295,12 +297,25 @@ class Lead(Step):
             what=f"{act.member} does not serve yet",
         )
         if not why:
+            _advise_on_primary_service(context, self.client.cluster, record)
             return
         text = f"{act.member} has not started the cluster after {context.tuning.heal_seconds:.0f} s: {why}"
         if record.run == context.run.id:
             logs = f"kubectl logs {act.member} -n {self.client.cluster.namespace} -c mariadb --tail=200"
             raise RunFailed(text, hint=logs, code="heal.not_leading")
         context.reporter.emit(Warned("heal.not_leading", f"{text}; this start is given up"))
+
+
+def _advise_on_primary_service(context: EngineContext, cluster: ClusterRef, record: Record) -> None:
+    """The suspended operator does not move the Service away from a member that needs a full transfer."""
+    first, primary = record.target.member, read_cluster(context, cluster).primary
+    if primary in {"", first} or _position(record, primary) is not None:
+        return
+    text = (
+        f"Service {cluster.name}-primary leads to {primary}, which has to receive all data first;"
+        f" to use {first} until the repair ends, run: {redirect_primary(cluster, first)}"
+    )
+    context.reporter.emit(Warned("heal.primary_joins", text))
 
 
 class JoinFirst(Rejoin):
