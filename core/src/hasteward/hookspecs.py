@@ -536,7 +536,8 @@ class EngineSpec(PluginSpec):
         change the cluster's data. The server MUST NOT touch anything outside itself (archiving, replication,
         subscriptions, events, jobs, paths). Unless it is kept, it MUST be removed at the end, or after a kill
         by the next recovery. Both raise Refused if the logs do not lead to exactly that moment, and core then
-        names the nearest backup; Untried if the server's surroundings are at fault. Optional.
+        names the nearest backup; Untried if the server's surroundings are at fault. A refusal that would stop
+        any restore has a code that begins with ``restore.``, and names no backup. Optional.
         """
         raise NotImplementedError
 

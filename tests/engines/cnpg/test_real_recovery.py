@@ -236,7 +236,7 @@ def test_the_plan_shows_an_unknown_database_and_a_small_quota(lab: Lab, hastewar
 def test_a_failing_archive_names_a_time_that_can_be_restored(lab: Lab, hasteward: Tool) -> None:
     def plan_while_archiver_retries(moment: str) -> Any:
         with ThreadPoolExecutor() as pool:
-            run = pool.submit(hasteward, "restore", *CLUSTER, "--dry-run", "--at", moment)
+            run = pool.submit(lambda: hasteward("restore", *CLUSTER, "--dry-run", "--at", moment))
             while not run.done():
                 sql(lab, "SELECT pg_reload_conf(), pg_sleep(1)")
             return run.result()[1]

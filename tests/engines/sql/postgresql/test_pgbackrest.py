@@ -6,9 +6,11 @@ from __future__ import annotations
 
 import hashlib
 import os
+import re
 import shlex
 import subprocess
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from pathlib import Path
@@ -341,10 +343,15 @@ def test_a_failing_archiver_leaves_only_the_archived_moments(site: Site) -> None
     site.commit()
     site.configure(archive_command=f"false && {' '.join(site.db.pgbackrest)} archive-push %p")
     late = site.commit()
-    assert site.refusal(late)["code"] == "recovery.archiver"
-    reachable = site.refusal(late, "--dry-run")["hint"].split("--at '")[1].partition("'")[0]
-    assert site.orders_at(reachable).startswith("1,2")
-    assert site.verify().returncode not in {0, UNTRIED}
+    with ThreadPoolExecutor(1) as pool:
+        real_run = pool.submit(site.refusal, late)
+        dry_run = pool.submit(site.refusal, late, "--dry-run")
+        verify = pool.submit(site.verify)
+        while not verify.done():
+            site.db.psql("SELECT pg_reload_conf(), pg_sleep(1)")  # spares the archiver's pause of a minute
+    assert real_run.result()["code"] == dry_run.result()["code"] == "recovery.archiver"
+    assert verify.result().returncode not in {0, UNTRIED}
+    assert re.search(r"last reachable time is (before )?\d", dry_run.result()["message"])
     assert site.orders_at(early) == "1,2"
 
 

@@ -100,6 +100,7 @@ def recover(context: EngineContext, cluster: ClusterRef, options: RecoveryOption
             recovery = replace(recovery, live=replace(live, failing=False))
         else:
             notes.append(f"archiving fails, and {reach}")
+            recovery = replace(recovery, is_archived=reach.is_exact)
     notes += plugin_notes(source, members, archive)
     libraries = mapping(source["spec"].get("postgresql")).get(PRELOAD) or ()
     if omitted := [name for name in libraries if name not in spec["postgresql"][PRELOAD]]:
@@ -155,6 +156,8 @@ class _Recovery:
     backup: BaseBackup
     primary: Login | None
     live: WalState | None
+    #: the WAL has shown that the archive reaches the moment
+    is_archived: bool = False
 
     def steps(self, archive: Archive) -> tuple[Step, ...]:
         base = f"base backup {self.backup.name}" if self.backup.name else "the nearest base backup"
@@ -169,6 +172,8 @@ class _Recovery:
     @property
     def _needs_archiver(self) -> bool:
         """An archiver that has failed only after the moment does not matter."""
+        if self.is_archived:
+            return False
         time, live = self.options.target.time, self.live
         return not (time and live and live.failing and time < (live.archived or live.now))
 

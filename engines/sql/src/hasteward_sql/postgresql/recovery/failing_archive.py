@@ -11,37 +11,44 @@ from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.recovery.history import in_utc
 from hasteward_sql.postgresql.recovery.live import WalState, await_archived
 
-#: $1 is the data directory, and $2 a pattern for kinds of records. Prints the last such record before the
-#: first segment that waits for the archiver, if the server still has that WAL:
-#: ``rmgr: Transaction ... desc: COMMIT 2026-01-02 03:04:05.678901 UTC``
-_LAST_ARCHIVED = r"""
+#: $1 is the data directory, and $2 a pattern for kinds of records. Prints the first such record in the oldest
+#: segment that is `waiting` for the archiver, and the last that is `archived`, if the server still has it:
+#: ``archived rmgr: Transaction ... desc: COMMIT 2026-01-02 03:04:05.678901 UTC``
+_END_OF_ARCHIVE = r"""
 export LC_ALL=C TZ=UTC
 cd "$1/pg_wal" || exit
 waiting=$(ls archive_status | sed -n 's/^\([0-9A-F]\{24\}\)\.ready$/\1/p' | sed -n 1p)
 [ -n "$waiting" ] || exit
+pg_waldump -p . -r Transaction "$waiting" | grep -E "desc: ($2)" | sed -n '1s/^/waiting /p' | cut -c 1-300
 for segment in $(ls -r | sed -n "/^$waiting\$/,\$p" | grep -Ex '[0-9A-F]{24}' | sed -n 2,33p); do
   record=$({ pg_waldump -p . -r Transaction "$segment" || echo 'desc: COMMIT unread'; } |
     grep -E "desc: ($2)" | tail -n 1 | cut -c 1-300)
-  [ -z "$record" ] || { echo "$record"; exit; }
+  [ -z "$record" ] || { echo "archived $record"; exit; }
 done
 """
-_RECORD_TIME = re.compile(r"(\d{4}-\S+ \S+) UTC")
+_RECORD_TIME = re.compile(r"(?m)^(waiting|archived) .*? (\d{4}-\S+ \S+) UTC")
 _FAILURES = "SELECT json_build_array(coalesce(last_failed_wal, ''), failed_count) FROM pg_stat_archiver"
 
 
 @dataclass(frozen=True, slots=True)
 class ArchiveReach:
-    """No moment after `time` can be recovered; None if that is unknown. If `is_exact`, `time` itself can."""
+    """No moment after `time` can be recovered; None if that is unknown. If `is_exact`, `time` itself can.
+
+    The archiver's `last_success` is only shown: its statistics miss what it archives during a shutdown.
+    """
 
     time: datetime | None
     is_exact: bool = False
+    last_success: datetime | None = None
 
     def __str__(self) -> str:
-        if self.time is None:
-            return "the last reachable time is unknown"
-        if self.is_exact:
+        if self.time and self.is_exact:
             return f"the last reachable time is {in_utc(self.time)}"
-        return f"the last reachable time is before the archiver's last success at {in_utc(self.time)}"
+        limit = f"before {in_utc(self.time)}" if self.time else "unknown"
+        success = (
+            f" (the archiver last succeeded at {in_utc(self.last_success)})" if self.last_success else ""
+        )
+        return f"the last reachable time is {limit}{success}"
 
     def excludes(self, moment: datetime | None) -> bool:
         """Whether the archive is known to end before `moment`. None means the present."""
@@ -56,12 +63,13 @@ def read_reach(
     A replay stops at the first record after its moment that matches `stops_at`. So the archive reaches only
     to just before the last such record, which can be much older than the archiver's last success.
     """
-    argv = ["sh", "-c", _LAST_ARCHIVED, "sh", directory, stops_at]
+    argv = ["sh", "-c", _END_OF_ARCHIVE, "sh", directory, stops_at]
     output = attempt("the WAL", lambda: capture(context, place, argv).stdout.decode(errors="replace"))
-    record = _RECORD_TIME.search(output.value) if isinstance(output, Known) else None
-    if record is None:
-        return ArchiveReach(state.archived)
-    return ArchiveReach(datetime.fromisoformat(f"{record[1]}Z") - timedelta(microseconds=1), is_exact=True)
+    records = _RECORD_TIME.findall(output.value) if isinstance(output, Known) else []
+    times = {side: datetime.fromisoformat(f"{time}Z") for side, time in records}
+    if "archived" in times:
+        return ArchiveReach(times["archived"] - timedelta(microseconds=1), is_exact=True)
+    return ArchiveReach(times.get("waiting"), last_success=state.archived)
 
 
 def require_archiver(
