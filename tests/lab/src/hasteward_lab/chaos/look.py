@@ -85,6 +85,11 @@ class Look:
         copy.chmod(0o700)
         if (copy / "standby.signal").exists():
             (copy / "standby.signal").rename(copy / "recovery.signal")
+            # A diverged standby has fetched the history of a timeline that its recovery cannot reach.
+            newest = max((path.name[:8] for path in copy.glob("pg_wal/" + "[0-9A-F]" * 24)), default="")
+            for history in copy.glob("pg_wal/*.history"):
+                if history.stem > newest:
+                    history.unlink()
 
     def _ask(self, copy: Path, database: str, query: str) -> list[str]:
         # PostgreSQL refuses to run as root, which this process is in its user namespace.
