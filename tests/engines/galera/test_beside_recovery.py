@@ -12,6 +12,7 @@ from galera_kit import OTHER, Stage, U, grastate, ids, node
 from galera_recovery import JOB, MARIADB, Recovering, all_pods_deleted, job_keeps_failing, world_of
 
 from hasteward import PODS, Authority, Depth, Refused, RepairRequest, Warned, testing
+from hasteward.builtin.repair.wording import repair_sentences
 from hasteward.testing.conformance.heal import HealConformance
 from hasteward_galera.facts import shell
 
@@ -55,6 +56,7 @@ def test_a_correct_recovery_is_only_watched() -> None:
     result = world.repair(ENGINE, RepairRequest())
 
     assert (result.well, result.treated, truth.api.writes) == (True, (), [])
+    assert repair_sentences(result) == ("Recovered by the database's operator; this run only watched",)
     assert truth.rows == ALL_ROWS
 
 

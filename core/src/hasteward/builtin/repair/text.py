@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import TYPE_CHECKING
 
-from hasteward.builtin.repair.wording import NOT_HEALTHY
+from hasteward.builtin.repair.wording import NOT_HEALTHY, ONLY_WATCHED
 from hasteward.builtin.triage.text import triage
 from hasteward.cli.human import dry_run
 from hasteward.cli.paint import Paint
@@ -28,9 +28,7 @@ def repair(data: RepairData, paint: Paint) -> Iterable[str]:
         yield f"  saved first: {what}, as snapshot {saved.snapshot[:8]}"
     yield from (f"  {text}" for text in (*data.skipped, *data.waiting))
     last = data.after
-    if not data.treated and last is not None and data.before is not None and data.before.recovering:
-        yield "The database's operator has recovered the cluster. This run only watched."
-    elif not data.treated:
+    if not data.treated and ONLY_WATCHED not in data.done:
         # if the cluster is unhealthy and nothing was repaired, the report says what is wrong and what helps
         well = data.before is None or data.before.healthy
         last = last if well else last or data.before

@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 #: a member that replicates again is repaired, even if it still lags
 _SERVING = frozenset({Health.HEALTHY, Health.LAGGING})
 NOT_HEALTHY = ", but it is not healthy yet"
+ONLY_WATCHED = "Recovered by the database's operator; this run only watched"
 
 
 def repair_sentences(result: RepairResult) -> tuple[str, ...]:
@@ -30,6 +31,8 @@ def repair_sentences(result: RepairResult) -> tuple[str, ...]:
         members = result.after.assessments if result.after else ()
         serving = [member.member for member in members if member.health in _SERVING]
         lines += [treatment_line(target, serving) for target in result.treated]
+        if result.before and result.before.recovering and result.after and result.well and not result.treated:
+            lines.append(ONLY_WATCHED)
     return tuple(lines)
 
 

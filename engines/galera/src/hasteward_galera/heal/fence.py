@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 
-from hasteward import Act, EngineContext, Entry, Memo, Overtaken, Record, Warned
+from hasteward import Act, EngineContext, Entry, Memo, Overtaken, Record, Refused, Warned
 from hasteward_galera.analyse import analyse, server_of, unasked
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.objects import mapping, name_of, parse_set
@@ -117,7 +117,7 @@ class StopAll(Step):
         evidence = read_now(context, self.client.cluster)
         if analyse(evidence).outage is None:
             text = f"{self.client.cluster} accepts writes again, so no server is stopped"
-            raise self.client.refused("running", text)
+            raise Refused(text, hint=f"hasteward repair {self.client.cluster.flags}", code="heal.running")
         silent = unasked(evidence)
         return f"{listed(silent)} did not answer and may accept writes" if silent else ""
 

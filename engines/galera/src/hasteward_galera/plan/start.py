@@ -158,9 +158,12 @@ def stop_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, run
     gate = [replace(act, id="hold-gate", args=args) for act in _gate(evidence, first.name)]
     args = {"release": "keep the new pods", **_helpers(cluster, evidence, run)}
     stop = replace(stop_all(first.name), id="hold-stop", args=args)
+    notes = ["clients are not affected: no server accepts connections"]
+    if doubt := outage.recovery.reason or analysis.hazard:
+        notes.append(f"the cluster is not left to mariadb-operator: {doubt}")
     return RepairPlan(
         (Treatment(target, (*([] if evidence.cluster.suspended else [hold]), *gate, stop)),),
-        notes=("clients are not affected: no server accepts connections",),
+        notes=tuple(notes),
         harmless=True,
     )
 
