@@ -9,7 +9,7 @@ import galera_start
 import pytest
 from galera_heal import SHOP, WithADump
 from galera_kit import OTHER, Stage, U, grastate, ids, node
-from galera_recovery import JOB, MARIADB, Recovering, all_pods_deleted, job_keeps_failing, world_of
+from galera_recovery import JOB, JOB_POD, MARIADB, Recovering, all_pods_deleted, job_keeps_failing, world_of
 
 from hasteward import PODS, Authority, Depth, Refused, RepairRequest, Warned, testing
 from hasteward.builtin.repair.wording import repair_sentences
@@ -206,6 +206,16 @@ def test_without_the_right_to_delete_the_job_the_run_waits_and_prints_the_comman
     assert world.repair(ENGINE, PROMOTE).well
     assert truth.timed_out
     assert advised_commands(world) == [f"{RESTART} && kubectl delete job {JOB[2]} -n db --ignore-not-found"]
+
+
+def test_the_volumes_are_read_only_after_jobs_that_do_not_fail() -> None:
+    truth, world = job_keeps_failing()
+    truth.pass_left, truth.servers["db-2"].recovered = 12, (U, 100)
+    for container in truth.api.objects[JOB_POD]["status"]["containerStatuses"]:
+        container["restartCount"] = 0
+
+    assert world.repair(ENGINE, RepairRequest()).well
+    assert volume_reads(truth) == 3
 
 
 def test_all_helper_pods_run_before_the_first_volume_is_read() -> None:

@@ -218,3 +218,9 @@ def test_a_member_is_behind_another_that_has_gone_further_on_its_branch(
     members: tuple[MemberEvidence, ...], ahead: str
 ) -> None:
     assert member_ahead_of(seen(*members), members[0]) == ahead
+
+
+def test_the_former_history_is_named_like_any_position() -> None:
+    evidence = chose_db_0(RENUMBERED, state={"db-0": OperatorState("67a44ea9-63a8", -1)})
+
+    assert "db-0 still has its data of 67a44ea9, but" in judge(evidence).reason

@@ -9,6 +9,7 @@ from hasteward.builtin.repair.wording import NOT_HEALTHY, ONLY_WATCHED
 from hasteward.builtin.triage.text import triage
 from hasteward.cli.human import dry_run
 from hasteward.cli.paint import Paint
+from hasteward.domain.report import Remediation
 
 if TYPE_CHECKING:
     from hasteward.builtin.repair.request import RepairData
@@ -26,7 +27,10 @@ def repair(data: RepairData, paint: Paint) -> Iterable[str]:
     for saved in data.saved:
         what = f"what {saved.member} had" if saved.member else "the cluster"
         yield f"  saved first: {what}, as snapshot {saved.snapshot[:8]}"
-    yield from (f"  {text}" for text in (*data.skipped, *data.waiting))
+    # The sentence about a start has already named the members that joined.
+    started = any(target.remediation == Remediation.BOOTSTRAP for target in data.treated)
+    skipped = () if started else data.skipped
+    yield from (f"  {text}" for text in (*skipped, *data.waiting))
     last = data.after
     if not data.treated and ONLY_WATCHED not in data.done:
         # if the cluster is unhealthy and nothing was repaired, the report says what is wrong and what helps

@@ -30,7 +30,7 @@ from hasteward import (
     helper_pods,
     split_answers,
 )
-from hasteward_galera.analyse.components import server_of, servers_keep_starting
+from hasteward_galera.analyse.components import components, server_of, servers_keep_starting
 from hasteward_galera.analyse.space import hangs
 from hasteward_galera.collect.fenced_readings import FencedReadings
 from hasteward_galera.evidence import (
@@ -78,7 +78,10 @@ def _without_reading(
     context: EngineContext, evidence: Evidence, member: MemberEvidence
 ) -> MemberEvidence | None:
     """Return the member's evidence if its files need not or cannot be read; None if they are to be read."""
-    if servers_keep_starting(evidence) and server_of(member) is None and not isinstance(member.pod, Unread):
+    # After its Jobs the operator scales up, and all that was read until then would have to be read again.
+    jobs_run = any(other.job and not other.job.pod.restarts for other in evidence.members)
+    restless = servers_keep_starting(evidence) or (jobs_run and not components(evidence))
+    if restless and server_of(member) is None and not isinstance(member.pod, Unread):
         return _unreadable(member, BY_STOP)
     match member.pod, member.claim:
         case Known(pod), _ if pod.alive and not hangs(member):
