@@ -61,3 +61,29 @@ def test_the_page_counts_only_after_a_clean_shutdown_in_the_same_history() -> No
     assert with_waiting_files(LastStop(U, AT_353), answers).view == VIEW
     assert with_waiting_files(LastStop(U, None), answers).view is None
     assert with_waiting_files(LastStop(OTHER, Position(OTHER, 1)), answers).view is None
+
+
+def view_page(uuid: str, seqno: int) -> bytes:
+    """The root page of ``mysql.wsrep_cluster``, with its only row."""
+    before_row, _, _ = members_page(U, [node(0)], ["db-0"]).partition(node(0).encode())
+    return before_row + uuid.encode() + bytes(13 + 8) + (2**63 + seqno).to_bytes(8)
+
+
+@pytest.mark.parametrize(
+    ("members", "view", "alone_since"),
+    [
+        (1, view_page(U, 352), 352),
+        (2, view_page(U, 352), None),
+        (1, view_page(OTHER, 352), None),
+        (1, b"", None),
+    ],
+    ids=["alone", "together", "another history", "missing"],
+)
+def test_the_last_view_tells_since_when_a_member_ran_alone(
+    members: int, view: bytes, alone_since: int | None
+) -> None:
+    page = members_page(U, [node(0), node(1)][:members], ["db-0", "db-1"][:members])
+    output = f"@@ grastate 0\n{grastate()}\n@@ members 0\n{base64.encodebytes(page).decode()}"
+    output += f"@@ view 0\n{base64.encodebytes(view).decode()}"
+
+    assert with_waiting_files(LastStop(U, AT_353), split_answers(output)).alone_since == alone_since

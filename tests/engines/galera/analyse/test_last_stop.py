@@ -21,6 +21,7 @@ from galera_evidence import (
 )
 
 from hasteward import Authority
+from hasteward_galera.analyse.hazard import wrong_start
 from hasteward_galera.analyse.last_stop import (
     Proof,
     flagged_member,
@@ -224,3 +225,30 @@ def test_the_former_history_is_named_like_any_position() -> None:
     evidence = chose_db_0(RENUMBERED, state={"db-0": OperatorState("67a44ea9-63a8", -1)})
 
     assert "db-0 still has its data of 67a44ea9, but" in judge(evidence).reason
+
+
+@pytest.mark.parametrize(("alone_since", "proof"), [(9, Proof.PROVEN), (8, Proof.REFUTED)])
+def test_a_split_shows_although_a_killed_member_has_an_outdated_view(alone_since: int, proof: Proof) -> None:
+    assert LAST.last_stop is not None
+    first = replace(LAST, last_stop=replace(LAST.last_stop, alone_since=alone_since))
+
+    assert stopped_last(seen(first, waiting(1, 9, "ab")), first) is proof
+
+
+@pytest.mark.parametrize(
+    ("chosen", "other", "is_wrong"),
+    [
+        (waiting(0, 10, "ab"), waiting(1, 11, "b", safe=True), True),
+        (waiting(0, 10, "ac"), waiting(1, 9, "b", safe=True), True),
+        (waiting(0, 10, "ab"), waiting(1, 10, "b", safe=True), False),
+        (waiting(0, 10, "ab"), waiting(1, -1), False),
+        (waiting(0, 10, "ab"), member(1), False),
+        (member(0), waiting(1, 9), False),
+    ],
+)
+def test_a_member_that_was_chosen_without_the_flag_is_compared_too(
+    chosen: MemberEvidence, other: MemberEvidence, is_wrong: bool
+) -> None:
+    evidence = recovering(chosen, other, bootstrap_pod="db-0")
+
+    assert bool(wrong_start(evidence, judge(evidence))) is is_wrong

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from hasteward import Absent, Authority, Known, Unread
 from hasteward_galera.analyse.components import server_of, unasked
-from hasteward_galera.analyse.last_stop import Proof, flagged_member, stopped_last
+from hasteward_galera.analyse.last_stop import Proof, flagged_member, may_lack_data, stopped_last
 from hasteward_galera.analyse.verdict import Verdict
 from hasteward_galera.evidence import ClusterFacts, Evidence, MemberEvidence, OperatorState
 from hasteward_galera.facts.formatting import listed
@@ -54,8 +54,16 @@ def wrong_start(evidence: Evidence, verdict: Verdict) -> str:
         return _wrong_flag(evidence, flagged, newest)
     if not newest and len({row.uuid for row in _noted(facts).values()}) > 1:
         return _HISTORIES
+    return _wrong_seqno(evidence, verdict, newest)
+
+
+def _wrong_seqno(evidence: Evidence, verdict: Verdict, newest: tuple[str, ...]) -> str:
+    facts = evidence.cluster
     if _choice_is_behind(facts, newest):
         return f"it would start from {facts.chosen_pod}, which lacks data"
+    chosen = evidence.member(facts.chosen_pod)
+    if chosen is not None and not newest and not verdict.components and may_lack_data(evidence, chosen):
+        return f"it would start from {chosen.name}, which may lack data"
     return ""
 
 

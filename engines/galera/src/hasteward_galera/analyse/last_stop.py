@@ -68,13 +68,22 @@ def outlived(evidence: Evidence, candidate: MemberEvidence, other: MemberEvidenc
         return Proof.REFUTED
     if other_stop.position is None:
         return Proof.MISSING
-    if other_stop.view is not None and not _were_together(candidate.name, candidate_stop, other_stop):
+    if _went_on_without(candidate.name, candidate_stop, other_stop):
         return Proof.REFUTED
     if candidate_stop.position is not None:
-        return Proof.PROVEN if other_stop.position <= candidate_stop.position else Proof.REFUTED
+        return Proof.PROVEN
     # Members that were killed together also name each other, whichever had more data.
     left_before = other_stop.view is not None and _was_shut_down(other)
     return Proof.PROVEN if left_before else Proof.MISSING
+
+
+def may_lack_data(evidence: Evidence, chosen: MemberEvidence) -> bool:
+    """Tell whether the stop of another member speaks against the one that was chosen for its seqno."""
+    chosen_stop = stop_of(evidence, chosen)
+    if chosen_stop is None:
+        return False
+    other_stops = [stop_of(evidence, member) for member in members_at_stake(evidence, chosen)]
+    return any(_went_on_without(chosen.name, chosen_stop, stop) for stop in other_stops if stop is not None)
 
 
 def member_ahead_of(evidence: Evidence, member: MemberEvidence) -> str:
@@ -148,6 +157,18 @@ def _has_flag(member: MemberEvidence, facts: ClusterFacts) -> bool:
     if isinstance(member.files, Known):
         return member.files.value.grastate is not None and member.files.value.grastate.safe
     return member.last_stop is not None and member.only_waits and member.last_stop.safe
+
+
+def _went_on_without(name: str, stop: LastStop, other_stop: LastStop) -> bool:
+    """Tell whether another member continued their history without member `name`, which stopped at `stop`."""
+    if other_stop.position is None or other_stop.uuid != stop.uuid:
+        return False
+    if other_stop.view is not None and not _were_together(name, stop, other_stop):
+        return True
+    # After a kill, the other member's view can still be the one from before a split.
+    if stop.alone_since is not None and other_stop.position.seqno > stop.alone_since:
+        return True
+    return stop.position is not None and other_stop.position > stop.position
 
 
 def _were_together(name: str, stop: LastStop, other_stop: LastStop) -> bool:

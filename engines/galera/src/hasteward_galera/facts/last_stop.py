@@ -23,11 +23,13 @@ from hasteward import Answer
 from hasteward_galera.evidence import LastStop, Position, View
 from hasteward_galera.facts.galera import parse_grastate, position
 
-#: $1 data directory. The few rows of the table are all on the root page of its index, the fourth page.
+#: $1 data directory. The few rows of each table are all on the root page of its index, the fourth page.
 WAITING_FILES: Final = r"""
 echo "@@ grastate 0"; cat "$1/grastate.dat" 2>/dev/null; echo
 echo "@@ members 0"
 dd if="$1/mysql/wsrep_cluster_members.ibd" bs=16384 skip=3 count=1 2>/dev/null | base64
+echo "@@ view 0"
+dd if="$1/mysql/wsrep_cluster.ibd" bs=16384 skip=3 count=1 2>/dev/null | base64
 exit 0
 """
 
@@ -44,6 +46,8 @@ _JOINED = "WSREP: New COMPONENT: primary = yes"
 _INFIMUM, _SUPREMUM, _HEADER_BYTES, _DELETED = 99, 112, 5, 0x20
 #: node_uuid, InnoDB's transaction id and roll pointer, cluster_uuid, node_name
 _ROW = re.compile(rf"({_UUID}).{{13}}({_UUID})([ -~]{{32}})".encode(), re.DOTALL)
+#: cluster_uuid, transaction id and roll pointer, view_id, view_seqno (InnoDB inverts its sign bit)
+_VIEW_ROW = re.compile(rf"({_UUID}).{{13}}.{{8}}\x80(.{{7}})".encode(), re.DOTALL)
 
 
 def parse_last_stop(log: str) -> LastStop | None:
@@ -83,7 +87,19 @@ def with_waiting_files(stop: LastStop, answers: Mapping[str, Answer]) -> LastSto
     # Only a clean shutdown is sure to have written the page.
     if stop.position is None or view is None or view.uuid != stop.uuid:
         return replace(stop, safe=grastate.safe)
-    return replace(stop, safe=grastate.safe, view=view)
+    alone_since = None
+    if len(view.nodes) == 1 and "view" in answers:
+        alone_since = parse_view_seqno(base64.b64decode(answers["view"].text), stop.uuid)
+    return replace(stop, safe=grastate.safe, view=view, alone_since=alone_since)
+
+
+def parse_view_seqno(page: bytes, uuid: str) -> int | None:
+    """Return the seqno at which the last component was formed, from ``mysql.wsrep_cluster``, or None."""
+    try:
+        seqnos = {row[1].decode(): int.from_bytes(row[2]) for row in _rows(page, _VIEW_ROW)}
+    except ValueError:
+        return None
+    return seqnos.get(uuid)
 
 
 def parse_members_page(page: bytes) -> View | None:
@@ -91,7 +107,7 @@ def parse_members_page(page: bytes) -> View | None:
     with encryption or another page size.
     """
     try:
-        rows = list(_rows(page))
+        rows = [(row[1].decode(), row[2].decode(), row[3].decode().rstrip()) for row in _rows(page, _ROW)]
     except ValueError:
         return None
     histories = {history for _, history, _ in rows}
@@ -102,18 +118,18 @@ def parse_members_page(page: bytes) -> View | None:
     return View(histories.pop(), nodes, names)
 
 
-def _rows(page: bytes) -> Iterator[tuple[str, str, str]]:
+def _rows(page: bytes, columns: re.Pattern[bytes]) -> Iterator[re.Match[bytes]]:
     if not page.startswith(b"infimum", _INFIMUM):
         raise ValueError("not the page of an index")
     visited = set[int]()
     offset = _next_record(page, _INFIMUM)
     while offset != _SUPREMUM:
-        row = _ROW.match(page, offset)
+        row = columns.match(page, offset)
         if row is None or offset in visited:
-            raise ValueError("not a list of members")
+            raise ValueError("not a list of such rows")
         visited.add(offset)
         if not page[offset - _HEADER_BYTES] & _DELETED:
-            yield row[1].decode(), row[2].decode(), row[3].decode().rstrip()
+            yield row
         offset = _next_record(page, offset)
 
 
