@@ -10,7 +10,7 @@ from galera_kit import OTHER, ZERO, Stage, U, found, ids
 UNSAFE = "galera-operator-unsafe"
 SUSPEND = """kubectl patch mariadb db -n db --type merge -p '{"spec":{"suspend":true}}'"""
 REPAIR = "hasteward repair -e galera -c db -n db"
-SCALE = "kubectl scale statefulset db -n db --replicas=0"
+SCALE = """kubectl patch statefulset db -n db --type merge -p '{"spec":{"replicas":0}}'"""
 
 
 def chose_db_2(stage: Stage, flagged: tuple[str, int], others: tuple[str, int]) -> None:

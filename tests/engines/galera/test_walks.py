@@ -128,7 +128,7 @@ def _chooses_wrongly(lab: Lab) -> None:
 def test_a_recovery_that_has_chosen_the_wrong_member_is_stopped(name: str, tmp_path: Path) -> None:
     (walk,) = every_choice(lambda: patient(name, tmp_path, _chooses_wrongly))
 
-    assert walk.commands[1].startswith("kubectl scale statefulset db"), walk.transcript
+    assert '"replicas":0' in walk.commands[1], walk.transcript
     assert not walk.choices, walk.transcript
 
 

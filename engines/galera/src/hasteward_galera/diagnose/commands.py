@@ -35,6 +35,12 @@ def gate_of(cluster: ClusterRef, *, wanted: bool) -> str:
     return f"kubectl patch statefulset {cluster.name} -n {cluster.namespace} --type merge -p '{merge}'"
 
 
+def scale_to_zero(cluster: ClusterRef) -> str:
+    """The command that stops all members. `kubectl scale` needs a right that the repair role lacks."""
+    merge = '{"spec":{"replicas":0}}'
+    return f"kubectl patch statefulset {cluster.name} -n {cluster.namespace} --type merge -p '{merge}'"
+
+
 def redirect_primary(cluster: ClusterRef, member: str) -> str:
     """The command that points the primary Service at a member, until the operator is resumed."""
     selector = {"statefulset.kubernetes.io/pod-name": member}

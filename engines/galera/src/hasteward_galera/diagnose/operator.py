@@ -6,7 +6,7 @@ from hasteward import ClusterRef, Diagnosis, Severity
 from hasteward_galera.analyse import Analysis, Course, Work, can_halt, failed_recovery, server_of, work_of
 from hasteward_galera.analyse.components import components, servers_keep_starting
 from hasteward_galera.analyse.last_stop import Proof, flagged_member, members_at_stake, stopped_last
-from hasteward_galera.diagnose.commands import gate_of, patch_of, repair_of, watch
+from hasteward_galera.diagnose.commands import gate_of, patch_of, repair_of, scale_to_zero, watch
 from hasteward_galera.diagnose.outage import await_recovery, next_command
 from hasteward_galera.evidence import ClusterFacts, Evidence, MemberEvidence
 from hasteward_galera.resources import CONFIG, CONTAINER
@@ -47,7 +47,7 @@ def _fence_commands(cluster: ClusterRef, evidence: Evidence) -> list[str]:
         delete = f"kubectl delete pod {pods} -n {cluster.namespace} --grace-period=1 --ignore-not-found"
         return [*commands, gate_of(cluster, wanted=True), delete]
     if can_halt(evidence):
-        commands.append(f"kubectl scale statefulset {cluster.name} -n {cluster.namespace} --replicas=0")
+        commands.append(scale_to_zero(cluster))
         if not facts.bootstrap_pod:  # after its Jobs it scales up again
             commands.append(gate_of(cluster, wanted=True))
     return commands
