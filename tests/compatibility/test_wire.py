@@ -21,7 +21,7 @@ from hasteward.app.clusters import Search
 from hasteward.app.execution import Execution
 from hasteward.app.world import World
 from hasteward.builtin.operator.claims.codec import decoded, encoded
-from hasteward.builtin.operator.claims.follower import for_an_older_job
+from hasteward.builtin.operator.claims.follower import Follower, for_an_older_job
 from hasteward.builtin.prune.configured import ByHand
 from hasteward.builtin.prune.request import PruneRequest
 from hasteward.builtin.restore.request import RestoreRequest
@@ -48,6 +48,7 @@ ADDED = {
     "ByHand.after_loss_given": "only with --keep-after-loss",
     "ClusterRequest.own_paths": "only with --via, which never goes to a Job",
     "ClusterRequest.selection": "for_an_older_job removes it",
+    "ClusterRequest.selects_member": "only with --selector or --primary-only",
     "ContinuedBackup.may_shrink": "only with --may-shrink",
     "Plan.after": "the token of the result is made in the Job",
     "Plan.verb": "only wording",
@@ -164,3 +165,16 @@ def test_the_token_that_an_old_job_gives_to_every_prune_confirms_none() -> None:
 
     with pytest.raises(DependencyError, match="would confirm any prune"):
         run.perform(PruneRequest(near))
+
+
+@pytest.mark.parametrize(("selector", "is_readable"), [("app=spilo", False), ("", True)])
+def test_an_old_job_cannot_read_a_request_whose_selector_it_ignores(selector: str, is_readable: bool) -> None:
+    cluster = ClusterRequest(ClusterRef("standalone", "db", "pg"), options={"selector": selector})
+    near = RepositoryRequest("/on/a/claim", PasswordText("canary"), name="kubernetes:near", claim="near")
+    follower = Follower(Execution("restore", World(), Confirmation()), (near,))
+
+    line = encoded(cluster, follower._for_the_job)
+
+    name, fields = json.loads(line)
+    assert (fields.keys() <= RECORDS["985aa077"][name].keys()) == is_readable
+    assert decoded(line, request=True) == cluster

@@ -64,7 +64,7 @@ def test_a_run_stays_with_its_primary_and_the_next_refuses_two(
         keeper.backup()
 
 
-@pytest.mark.wide
+@pytest.mark.long
 def test_restores_from_two_machines_exclude_each_other(
     app: Postgres, standby: Postgres, keeper: Any, tmp_path: Path
 ) -> None:
@@ -82,3 +82,15 @@ def test_restores_from_two_machines_exclude_each_other(
     keeper.restore(db_host=hosts(standby, app))
 
     assert refusals == ["lock.held"]
+
+
+def test_a_shell_that_asks_for_a_writable_server_reaches_the_primary(
+    app: Postgres, keeper: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setenv("PGPASSWORD", standalone_kit.PASSWORD)
+    monkeypatch.setenv("PGTARGETSESSIONATTRS", "read-write")
+    keeper.via = HostRef()
+    keeper.options |= {"db_host": hosts(app, app), "secret_file": None}
+    context = keeper.context()
+
+    assert not find_server(context, standalone_kit.CLUSTER, choice(context.options)).in_recovery

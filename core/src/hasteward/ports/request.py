@@ -33,7 +33,8 @@ class ClusterRequest:
     in addition to its engine, namespace and name. They are added to the commands that messages suggest.
     `time_zone` is the zone of the cluster's policy, which backups record; by default this machine's.
     `own_paths` are the files that the settings name; see `EngineContext.own_paths`. `selection` has the
-    cluster's databases, if it shares its server; see `EngineContext.share`.
+    cluster's databases, if it shares its server; see `EngineContext.share`. `selects_member` is set only on
+    the way to a claim's Job, so that an image which would ignore such options cannot read the request.
     """
 
     cluster: ClusterRef
@@ -45,6 +46,7 @@ class ClusterRequest:
     time_zone: str = ""
     own_paths: tuple[str, ...] = field(default=(), compare=False)
     selection: Selection = field(default=WHOLE, compare=False)
+    selects_member: bool = field(default=False, compare=False)
 
     def command(self, *verb: str, flags: tuple[str, ...] | None = None) -> str:
         """A command line for the same cluster."""

@@ -71,6 +71,9 @@ def inherit(context: EngineContext, wanted: Choice, where: Place) -> tuple[Choic
     if where.prefix:
         _check_unused(context, wanted, where, found)
         return wanted, {}
+    if found.get("PGTARGETSESSIONATTRS") == "read-write":
+        # Our reading sessions are read-only, so libpq would reject even the primary.
+        found["PGTARGETSESSIONATTRS"] = "primary"
     given = {options[name]: found.pop(name) for name in names if name in found and _is_option(options, name)}
     unused = {name: found.pop(name) for name in dropped if name in found}
     _check_unused(context, wanted.model_copy(update=given), where, unused)

@@ -29,7 +29,7 @@ def choose_primary(roles: Roles, *, login_hint: str = "") -> str:
         raise Refused(
             f"no member answers as the primary: {_describe(roles)}",
             hint="during a failover, try again when it is over; to back up a standby, name it alone with"
-            f" --pod or --db-host\n{login_hint}",
+            f" --pod or --db-host\n{login_hint}".rstrip(),
             code="primary.none",
         )
     # One server may have several names, such as its own and a virtual address.

@@ -28,6 +28,9 @@ from hasteward.domain.errors import DependencyError, HastewardError, Interrupted
 from hasteward.domain.selection import WHOLE
 from hasteward.ports.request import Access, ClusterRequest, Confirmation, PasswordText, RepositoryRequest
 
+#: An image of 985aa077 or before ignores these options, and would then work on another server.
+_MEMBER_OPTIONS = ("selector", "primary_only")
+
 
 def for_an_older_job(run: Execution, request: Any) -> Any:
     """Return the request as earlier releases would have sent it, or None if it has no such form."""
@@ -55,6 +58,18 @@ class Follower:
 
     def perform(self, request: Any) -> Any:
         """The result of the request. Raises its error."""
+        try:
+            return self._order_in_a_known_form(request)
+        except DependencyError as error:
+            if error.code == "claim.release" and "selects_member" in error.message:
+                raise DependencyError(
+                    "the operator's image is too old for --selector and --primary-only",
+                    hint="upgrade the operator, or give --pod PRIMARY --selector '' --no-primary-only",
+                    code="claim.release",
+                ) from error
+            raise
+
+    def _order_in_a_known_form(self, request: Any) -> Any:
         try:
             return self._order(request)
         except DependencyError as error:
@@ -146,6 +161,8 @@ class Follower:
                 return replace(part, password=PasswordText(secret.value, secret.source, secret.exact))
             case ClusterRequest() if part.via is not None:
                 raise self._elsewhere(part.cluster.name, "use another repository for it")
+            case ClusterRequest() if any(part.options.get(name) for name in _MEMBER_OPTIONS):
+                return replace(part, selects_member=True)
             case PruneRequest() if self._run.confirmation.token == ANY_PRUNE:
                 raise DependencyError(
                     "this token is from an older image of the operator, and would confirm any prune",
