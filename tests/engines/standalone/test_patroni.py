@@ -56,7 +56,7 @@ def test_jobs_restore_and_undo_follow_a_switchover(nodes: list[Node]) -> None:
     assert f"standby of {second.address}:5432" in first.run("hasteward", "undo", "-c", SCOPE).stderr
     first.hasteward(*undo[1:], "--yes")
     assert second.sql("TABLE t", "app") == "2"
-    after = data_of(second, "run", "backup")["jobs"][0]["answer"]["data"]
+    after = data_of(second, "run", "backup", "--due")["jobs"][0]["answer"]["data"]
     assert after["path"] == before["path"]
 
 

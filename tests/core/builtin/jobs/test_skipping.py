@@ -19,10 +19,11 @@ def standby(cli: Any, tmp_path: Path) -> Machine:
 
     @hookimpl
     def skip_reason(cluster: ClusterRef) -> str | None:
-        if cluster.name != "box":
+        if cluster.name != "box" or cli.toy.is_down:
             raise RunFailed("the server does not answer")
-        return "box is a standby"
+        return None if cli.toy.is_promoted else "box is a standby"
 
+    cli.toy.is_promoted = cli.toy.is_down = False
     cli.toy.skip_reason = skip_reason
     return Machine(cli, tmp_path)
 
@@ -61,3 +62,23 @@ def test_status_goes_by_the_repository(standby: Machine) -> None:
 
     standby.due(days=2)
     assert reasons(standby) == ["backup.late", "verify.late"]
+
+
+def test_a_promoted_member_makes_up_for_the_backup_that_it_skipped(standby: Machine) -> None:
+    standby.configured(f"{BOX}[jobs.check]\n")
+    standby.due()
+    assert standby("run", "--due", "--output", "json").data["jobs"] == []
+
+    standby.cli.toy.is_promoted = True
+
+    assert standby.due(minutes=15) == ["backup box"]
+    assert standby.due(minutes=15) == []
+
+
+def test_a_standby_that_is_down_between_its_jobs_starts_none(standby: Machine) -> None:
+    standby.configured(BOX)
+    standby.due()
+
+    standby.cli.toy.is_down = True
+
+    assert standby.due(minutes=15) == []

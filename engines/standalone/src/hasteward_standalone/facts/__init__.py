@@ -99,7 +99,9 @@ class Choice(BaseModel):
         if self.selector:
             check_selector(self.selector)
             if self.pod or self.db_host:
-                raise ValueError("--selector excludes --pod and --db-host; to name one member, add --selector ''")
+                raise ValueError(
+                    "--selector excludes --pod and --db-host; to name one member, add --selector ''"
+                )
         if self.primary_only and self.db_type is not DbType.POSTGRES:
             raise ValueError("--primary-only is for --db-type postgres")
 

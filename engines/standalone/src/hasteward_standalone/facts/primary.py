@@ -26,10 +26,11 @@ def choose_primary(roles: Roles, *, login_hint: str = "") -> str:
         )
     primaries = [name for name, role in answers.items() if not role.in_recovery]
     if not primaries:
+        second_line = f"\n{login_hint}" if login_hint else ""
         raise Refused(
             f"no member answers as the primary: {_describe(roles)}",
             hint="during a failover, try again when it is over; to back up a standby, name it alone with"
-            f" --pod or --db-host\n{login_hint}".rstrip(),
+            f" --pod or --db-host{second_line}",
             code="primary.none",
         )
     # One server may have several names, such as its own and a virtual address.

@@ -9,13 +9,15 @@ from dataclasses import replace
 from datetime import datetime
 from functools import partial
 
+from hasteward.app.execution import Execution
 from hasteward.app.state import unwritable
 from hasteward.builtin.hosts.jobs.alarm import alarm_of, update_alarm
-from hasteward.builtin.hosts.jobs.history import KILLED, JobHistory, next_time
+from hasteward.builtin.hosts.jobs.history import KILLED, JobAttempt, JobHistory, next_time
 from hasteward.builtin.hosts.jobs.locks import JobLocks
 from hasteward.builtin.hosts.jobs.parts import host_parts, job_parts, remind, standing
 from hasteward.builtin.hosts.jobs.request import JobsRequest, Shared
 from hasteward.builtin.hosts.jobs.scope import FormerClusters
+from hasteward.builtin.hosts.jobs.skipping import has_taken_over
 from hasteward.builtin.hosts.jobs.tables import Jobs, PlannedJob
 from hasteward.builtin.hosts.jobs.text import jobs
 from hasteward.cli.command import Work
@@ -47,7 +49,7 @@ def work(inputs: Inputs) -> Work:
             update_alarm(alarm, chosen, planned)
         locks = JobLocks(run.world.host(), file.path)
         if by_schedule:
-            planned = due(planned, run.begun, dry_run=run.dry_run)
+            planned = due(planned, run.begun, dry_run=run.dry_run, run=run)
             # the hooks of this run could take away what the other one works with
             planned = [] if planned and any(map(locks.taken, file.names)) else planned
         elif chosen.flag("failed"):
@@ -80,10 +82,13 @@ def _require_any_free(inputs: Inputs, locks: JobLocks, planned: Sequence[Planned
         raise refusals[0]
 
 
-def due(planned: Sequence[PlannedJob], now: datetime, *, dry_run: bool = False) -> list[PlannedJob]:
+def due(
+    planned: Sequence[PlannedJob], now: datetime, *, dry_run: bool = False, run: Execution | None = None
+) -> list[PlannedJob]:
     """Those whose time has come. Raises DependencyError if they would stay due however often they ran.
 
     Those that were killed again take turns at the end, so that they take no other job with them.
+    With a `run` to ask the servers, a promoted member also makes up for the backups that it has skipped.
     """
     found, dying = [], []
     for entry in planned:
@@ -91,7 +96,8 @@ def due(planned: Sequence[PlannedJob], now: datetime, *, dry_run: bool = False) 
         if not dry_run:
             history.record_death(now)
         last = history.last()
-        if (time := next_time(entry.job.schedule, last, now)) and time <= now:
+        time = next_time(entry.job.schedule, last, now)
+        if time and (time <= now or _is_owed(entry, last, run)):
             if not os.access(folder := history.file.path().parent, os.W_OK):
                 raise unwritable(folder, PermissionError(0, "Permission denied"))
             if last and last.error == KILLED and last.failures > 1:
@@ -99,6 +105,13 @@ def due(planned: Sequence[PlannedJob], now: datetime, *, dry_run: bool = False) 
             else:
                 found.append(entry)
     return [*found, min(dying, key=lambda death: death[0])[1]] if dying else found
+
+
+def _is_owed(entry: PlannedJob, last: JobAttempt | None, run: Execution | None) -> bool:
+    """Around a failover every member may skip a backup, so the new primary does not wait for the next."""
+    if run is None or last is None or not last.skipped:
+        return False
+    return entry.job.command == "backup" and has_taken_over(entry.settings, run)
 
 
 def work_on(

@@ -34,6 +34,15 @@ def reason_to_skip(clusters: Sequence[Settings | Table], run: Execution) -> str 
     return "; ".join(reasons) or None
 
 
+def has_taken_over(cluster: Settings, run: Execution) -> bool:
+    """Return whether a cluster that was skipped is known to be this machine's, as after a promotion."""
+    try:
+        return not _ask_engine(Inputs(cluster, run))
+    except Exception as error:  # noqa: BLE001  a standby may be down between its jobs
+        run.recorder.detail(f"the job stays skipped: {known(error).message}")
+        return False
+
+
 def _ask_engine(inputs: Inputs) -> str | None:
     run = inputs.execution
     engine = run.plugins.engine(inputs.settings.text("engine"))

@@ -134,7 +134,7 @@ class _Service:
         busy = {key for keys, _ in self._runs.values() for key in tuple(keys)}
         self.gauges.update(self._file, self._planned, busy, now)
         free = [one for one in self._planned if one.key not in busy]
-        if chosen := self._startable(due(free, now)):
+        if chosen := self._startable(due(free, now, run=self._run)):
             self._start(chosen)
         elif not self._reminder.is_alive():
             # in a thread, because no job may wait for a repository that does not answer
