@@ -39,7 +39,7 @@ from hasteward.builtin.mount.request import MountRequest
 from hasteward.builtin.notices.command import NotifyRequest
 from hasteward.builtin.operator.policies.request import PoliciesRequest
 from hasteward.builtin.prune.request import PruneRequest
-from hasteward.builtin.repair.request import RepairRequest
+from hasteward.builtin.repair.request import RepairRequest, UnpauseRequest
 from hasteward.builtin.repositories.request import RepositoriesRequest
 from hasteward.builtin.restore.point_in_time import PointInTimeRequest
 from hasteward.builtin.restore.request import RestoreRequest
@@ -117,6 +117,7 @@ __all__ = [
     "StatusRequest",
     "TriageRequest",
     "UndoRequest",
+    "UnpauseRequest",
     "Unwanted",
     "VerifyRequest",
     "World",
