@@ -74,6 +74,8 @@ def test_for_one_namespace_it_gives_the_same_objects_with_cluster_roles_of_its_o
             name = expected["metadata"]["name"] = f"{name}-in-db"
         elif expected.get("roleRef", {}).get("kind") == "ClusterRole":
             expected["roleRef"]["name"] += "-in-db"
+        elif kind == "Deployment":
+            expected["metadata"]["annotations"] = {"clinic.hasteward.prplanit.com/role-suffix": "-in-db"}
         assert found[kind, namespace, name] == expected
 
 

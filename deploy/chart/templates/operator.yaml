@@ -51,6 +51,7 @@
     {{- include "hasteward.set" (list $container (pick $.Values "resources")) }}
     {{- $env := $container.env }}
     {{- if eq $.Values.scope "namespace" }}
+      {{- $_ := set $object.metadata "annotations" (dict "clinic.hasteward.prplanit.com/role-suffix" $suffix) }}
       {{- $own := dict "fieldRef" (dict "fieldPath" "metadata.namespace") }}
       {{- $env = append $env (dict "name" "HASTEWARD_NAMESPACE" "valueFrom" $own) }}
     {{- end }}

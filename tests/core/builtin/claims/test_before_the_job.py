@@ -18,7 +18,7 @@ from hasteward.builtin.copy.request import CopyRequest
 from hasteward.builtin.keys.request import KeyListRequest
 from hasteward.builtin.mount.request import MountRequest
 from hasteward.builtin.operator.claims.codec import decoded, encoded
-from hasteward.builtin.operator.claims.job import DEPLOYMENTS
+from hasteward.builtin.operator.claims.job import DEPLOYMENTS, ROLE_SUFFIX, WorkerJob
 from hasteward.builtin.operator.jobs import JOBS
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import DependencyError, ExitCode, HastewardError, Refused
@@ -144,3 +144,18 @@ def test_the_job_has_the_settings_of_the_operator_and_is_removed_if_it_does_not_
     assert pod["containers"][0]["resources"]["limits"]["memory"] == "2Gi"
     assert (job["spec"]["backoffLimit"], "canary" in json.dumps(job)) == (0, False)
     assert (error.code, api.list(JOBS, "ops")) == ("job.pending", [])
+
+
+@pytest.mark.parametrize("suffix", ["", "-in-db"])
+def test_a_hint_grants_the_role_of_the_installation_to_the_account_of_the_job(suffix: str) -> None:
+    api = Api("db")
+    annotations = {ROLE_SUFFIX: suffix or None}
+    api.patch(DEPLOYMENTS, "db", "hasteward-operator", {"metadata": {"annotations": annotations}})
+    run = Execution("test", World(kubernetes=lambda _: api, clock=VirtualClock), Confirmation())
+    job = WorkerJob(run, NEAR, (NEAR,))
+    with pytest.raises(DependencyError, match="nothing was done"):
+        job.start()
+
+    hint = job.with_account("--clusterrole=hasteward-recover --serviceaccount=NAMESPACE:NAME   # or a user")
+
+    assert hint == f"--clusterrole=hasteward-recover{suffix} --serviceaccount=db:hasteward-run"

@@ -56,7 +56,8 @@ def require_role(context: EngineContext, namespace: str, *verbs: str) -> None:
         raise PermissionDenied(
             f"this needs the role hasteward-recover in {namespace}, to {', '.join(missing)} Clusters",
             hint=f"kubectl create rolebinding hasteward-recover -n {namespace}"
-            " --clusterrole=hasteward-recover --serviceaccount=NAMESPACE:NAME   # or --user=NAME",
+            " --clusterrole=hasteward-recover --serviceaccount=NAMESPACE:NAME   # or --user=NAME;"
+            f" with the chart's scope=namespace, the role is hasteward-recover-in-{namespace}",
             code="recovery.forbidden",
         )
 

@@ -40,6 +40,9 @@ _KEPT_SECONDS = 24 * 3600
 _LOOK_SECONDS = 0.25
 #: how a hint names an account that it does not know
 _ANY_ACCOUNT = re.compile(r"--serviceaccount=NAMESPACE:NAME(?: +# .*)?")
+_CLUSTER_ROLE = re.compile(r"--clusterrole=hasteward-\S+")
+#: on the operator's Deployment: what the chart has appended to the names of its ClusterRoles
+ROLE_SUFFIX = f"{PREFIX}role-suffix"
 #: after this time, the user is told that the pod has not started
 _SLOW_SECONDS = 15.0
 
@@ -53,11 +56,13 @@ class WorkerJob:
         self._run, self._claimed, self._repositories = run, claimed, repositories
         self._api = run.kubernetes(claimed.access)
         self._name = f"worker-{secrets.token_hex(4)}"
-        self._namespace = self._container = self._account = ""
+        self._namespace = self._container = self._account = self._role_suffix = ""
 
     def start(self) -> PodRef:
         """Create it, and wait until its pod runs. Raises InvalidInput, DependencyError, the Api* errors."""
-        settings = self._settings()
+        operator = self._operator()
+        self._role_suffix = (operator["metadata"].get("annotations") or {}).get(ROLE_SUFFIX, "")
+        settings = _settings_of(operator)
         body = self._body(settings)
         self._namespace = settings.namespace
         self._container = body["spec"]["template"]["spec"]["containers"][0]["name"]
@@ -86,7 +91,11 @@ class WorkerJob:
                 self._api.delete(JOBS, self._namespace, self._name)
 
     def with_account(self, hint: str) -> str:
-        """Fill the Job's account into a command that grants a role: the Job lacks it, and not the user."""
+        """Fill the Job's account into a command that grants a role: the Job lacks it, and not the user.
+
+        The role gets the name that it has in the operator's installation.
+        """
+        hint = _CLUSTER_ROLE.sub(lambda role: role[0] + self._role_suffix, hint)
         return _ANY_ACCOUNT.sub(f"--serviceaccount={self._namespace}:{self._account}", hint)
 
     def unreachable(self, why: str) -> HastewardError:
@@ -147,21 +156,22 @@ class WorkerJob:
         meta = {"name": self._name, "labels": _LABELS, "annotations": {f"{PREFIX}command": self._run.command}}
         return body | {"metadata": meta}
 
-    def _settings(self) -> JobSettings:
-        """Those of the operator whose Jobs have the claim. It is usually in the namespace of the password,
-        and who has rights only there cannot search further.
+    def _operator(self) -> Json:
+        """The Deployment of the operator whose Jobs have the claim. It is usually in the namespace of the
+        password, and who has rights only there cannot search further.
         """
         password, claim = self._claimed.password, self._claimed.claim
         likely = [password.reference.partition("/")[0]] if isinstance(password, PasswordSecret) else []
-        found: dict[str, JobSettings] = {}
+        found: dict[str, Json] = {}
         for namespace in (*likely, ""):
             try:
-                operators = map(_settings_of, self._api.list(DEPLOYMENTS, namespace, labels=_OPERATOR))
+                deployments = self._api.list(DEPLOYMENTS, namespace, labels=_OPERATOR)
             except ApiForbidden:
                 if namespace:
                     continue
                 raise
-            if found := {one.namespace: one for one in operators if self._has_claim(one.namespace)}:
+            operators = {_settings_of(deployment).namespace: deployment for deployment in deployments}
+            if found := {place: operators[place] for place in operators if self._has_claim(place)}:
                 break
         if len(found) == 1:
             return next(iter(found.values()))
