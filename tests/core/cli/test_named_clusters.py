@@ -219,3 +219,9 @@ def test_the_engine_is_found_if_all_lists_were_read_and_one_has_the_cluster(
 
     assert (done.code, refusal in done.err) == (3 if refusal else 0, True)
     assert refusal or "db/box (toy): healthy" in done.out
+
+
+def test_a_mistyped_name_is_answered_with_the_clusters_of_the_namespace(cli: Any) -> None:
+    cli.toy.clusters = Known((FoundCluster(BOX),), "a list")
+
+    assert "'bxo' in namespace db, which has box" in cli("triage", "-c", "bxo", "-n", "db").err

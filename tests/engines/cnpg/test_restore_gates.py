@@ -100,8 +100,8 @@ def subscription(_: LocalKubernetes, server: Server) -> None:
 @pytest.mark.parametrize(
     ("prepare", "words", "hint"),
     [
-        (fence, "instances are fenced (pg-2)", "kubectl describe clusters.postgresql.cnpg.io pg"),
-        (fence_all, "instances are fenced (*)", "kubectl describe"),
+        (fence, "instances are fenced (pg-2)", "hasteward triage -e cnpg -c pg"),
+        (fence_all, "instances are fenced (*)", "hasteward triage"),
         (fence_garbled, "is not JSON", "kubectl describe"),
         (hibernate, "hibernated", "kubectl describe"),
         (switchover, "a switchover is in progress", "kubectl describe"),

@@ -281,6 +281,8 @@ def _engine(inputs: Inputs) -> str:
         why = f"{off[0]} is switched off, and may have a cluster {where}"
     else:
         why = f"no engine lists a cluster {where}"
+        if names := sorted({listed.cluster.name for _, listed in found}):
+            why += f", which has {', '.join(names)}"
     raise InvalidInput(
         f"--engine is required: {why}",
         hint=f"give {ENGINE.ways}; installed: {', '.join(sorted(run.plugins.engines)) or 'none'}",

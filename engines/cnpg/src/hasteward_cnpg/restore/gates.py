@@ -40,7 +40,7 @@ def _check_switches(cluster: ClusterRef, facts: ClusterFacts) -> None:
         raise Refused(
             f"instances are fenced ({names or facts.fence_note}), and a fenced member may"
             " have data that the primary lacks",
-            hint=describe,
+            hint=f"hasteward triage {cluster.flags}",
             code="restore.fenced",
         )
     if facts.hibernated:
