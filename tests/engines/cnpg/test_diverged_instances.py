@@ -16,9 +16,10 @@ from hasteward import (
     testing,
 )
 from hasteward.pipelines.repair.advice import advised
+from hasteward.pipelines.repair.unpause import unpause
 from hasteward.testing.faults import Killed
 from hasteward.testing.streams import Loss, StreamFault
-from hasteward_cnpg.resources import CLUSTERS, FENCED_INSTANCES, VOLUME_STATUS
+from hasteward_cnpg.resources import CLUSTERS, FENCED_INSTANCES, RECONCILIATION, VOLUME_STATUS
 
 WITHOUT_COMMITS = "stray, fenced by the operator"
 WITH_COMMITS = "diverged, fenced by the operator"
@@ -42,6 +43,49 @@ def test_triage_names_the_operators_fence_and_a_plain_repair_replaces_a_replica_
 
     assert deleted_claims(world) == ["pg-3"]
     assert truth.annotations(world.kubernetes) == {FENCED_INSTANCES: '["pg-9"]'}
+
+
+@pytest.mark.parametrize("escrow", [True, False])
+def test_a_replica_without_commits_is_captured_as_part_of_the_escrow(*, escrow: bool) -> None:
+    _, world = make(WITHOUT_COMMITS)
+
+    assert world.repair(ENGINE, RepairRequest(escrow=escrow)).well
+
+    assert any(snapshot.path.endswith("3-pgdata.tar") for snapshot in world.repository.listed) is escrow
+
+
+def test_the_escrow_does_not_give_up_commits_that_turn_up_after_the_plan() -> None:
+    truth, world = make(WITHOUT_COMMITS)
+
+    def commit(_call: str) -> None:
+        if RECONCILIATION in truth.annotations(world.kubernetes):
+            truth.volumes["pg-3"]["pgdata"] = PAST_THE_FORK_WITH_COMMITS
+
+    world.on_call = commit
+    with pytest.raises(Refused) as caught:
+        world.repair(ENGINE, RepairRequest())
+
+    assert (caught.value.code, deleted_claims(world)) == ("heal.holds_more", [])
+
+
+def test_the_pause_can_be_ended_once_the_claims_are_deleted() -> None:
+    truth, world = make(WITHOUT_COMMITS)
+    calls_while_dead: list[str] = []
+
+    def kill(call: str) -> None:
+        if calls_while_dead or (call == "delete pods" and deleted_claims(world)):
+            calls_while_dead.append(call)
+            raise Killed
+
+    world.on_call = kill
+    with pytest.raises(Killed):
+        repair(world)
+    world.next_run()
+
+    assert unpause(ENGINE, world.context(), world.cluster).unpaused
+    assert RECONCILIATION not in truth.annotations(world.kubernetes)
+    world.next_run()
+    assert (repair(world).well, deleted_claims(world)) == (True, ["pg-3"])
 
 
 def test_commits_of_its_own_need_a_decision_and_are_captured() -> None:

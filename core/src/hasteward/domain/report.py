@@ -113,6 +113,7 @@ class Assessment:
     for the given `reason`. `branch` is the data that only this member has, None if it is proven to have none.
     `blank` is set if it is proven to have no files, so that there is nothing to capture. `behind` names a
     member that is known to have all its data and more; then its promotion is never suggested.
+    `capture` asks for its files as part of the escrow, even if it has no commits of its own.
     """
 
     member: str
@@ -127,6 +128,7 @@ class Assessment:
     branch: Branch | None = None
     blank: bool = False
     behind: str = ""
+    capture: bool = False
 
 
 @dataclass(frozen=True, slots=True)

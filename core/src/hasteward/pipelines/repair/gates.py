@@ -352,6 +352,7 @@ def _target(
     overwritten = remediation.overwrites
     own = member.branch is not None and not member.branch.empty and overwritten
     discarded = own and request.discard_branch == member.ordinal
+    escrowed = member.capture and overwritten and request.escrow and not member.blank
     gives_up = ""
     if own:
         fate = "NOT captured (--discard-branch)" if discarded else "captured first"
@@ -361,7 +362,7 @@ def _target(
         ordinal=-1 if member.ordinal is None else member.ordinal,
         remediation=remediation,
         reason=member.reason or ("--force was given" if request.force else "it was named with -i"),
-        capture=own and not discarded,
+        capture=(own or escrowed) and not discarded,
         gives_up=gives_up,
     )
 

@@ -17,7 +17,7 @@ from hasteward import (
 from hasteward_cnpg.analyse.authority import Standing, Verdict, cluster_of, needs_comparison, reference_of
 from hasteward_cnpg.analyse.grace import recovery_reason, source_disconnected
 from hasteward_cnpg.analyse.promotion import better_candidate
-from hasteward_cnpg.analyse.remedy import PATIENCE_SECONDS
+from hasteward_cnpg.analyse.remedy import PATIENCE_SECONDS, is_lost
 from hasteward_cnpg.analyse.remedy import remediation as remedy
 from hasteward_cnpg.evidence import (
     IN_USE,
@@ -72,6 +72,7 @@ def assess(
     if health is not Health.HEALTHY and member.last_error:
         more = (*more, f"its log: {member.last_error}")
     found = remedy(member, health, standing, cluster, reference, patience=patience)
+    has_files = standing is not Standing.NOTHING and not is_lost(member.claim)
     return Assessment(
         member=member.name,
         role=_role(member),
@@ -85,6 +86,8 @@ def assess(
         branch=verdict.branches.get(member.name),
         blank=isinstance(member.position, Absent),
         behind=better_candidate(evidence, verdict, member),
+        # its PVCs get deleted, and WAL without a commit can still have a prepared transaction
+        capture=cluster is not None and member.name in cluster.diverged and has_files,
     )
 
 

@@ -195,8 +195,8 @@ class Verify(_VolumeStep):
             context.reporter.emit(
                 Warned("heal.branch_gone", f"{text}; the operator rewinds a former primary")
             )
-        agreed = record.target.capture or bool(record.target.gives_up)
-        blind = record.target.capture and illegible
+        agreed = bool(record.target.gives_up)  # a capture for the escrow is no consent to a loss
+        blind = agreed and record.target.capture and illegible
         if may_be_overwritten(
             standing, agreed=agreed, empty=act.args["empty"] == "yes", captured_blind=blind
         ):

@@ -4,15 +4,18 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from hasteward import EngineContext, Record, StepHandler
+from hasteward import ActState, EngineContext, Record, StepHandler
 from hasteward_cnpg.plan.acts import Kind
 
 
 def can_unpause(record: Record) -> bool:
-    """Whether a replica is overwritten in place. A promotion and a relief need their pause to the end."""
-    return record.target.remediation.overwrites and any(
-        entry.act.kind == Kind.ADOPT for entry in record.entries
-    )
+    """Whether a replica is overwritten in place, or all its PVCs are deleted.
+
+    A promotion and a relief need their pause to the end.
+    """
+    in_place = any(entry.act.kind == Kind.ADOPT for entry in record.entries)
+    deleted = any(entry.act.kind == Kind.REPLACE and entry.state is ActState.DONE for entry in record.entries)
+    return record.target.remediation.overwrites and (in_place or deleted)
 
 
 def unpause(context: EngineContext, record: Record, handlers: Mapping[str, StepHandler]) -> None:
