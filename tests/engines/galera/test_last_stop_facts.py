@@ -70,20 +70,20 @@ def view_page(uuid: str, seqno: int) -> bytes:
 
 
 @pytest.mark.parametrize(
-    ("members", "view", "alone_since"),
+    ("members", "view", "view_since"),
     [
         (1, view_page(U, 352), 352),
-        (2, view_page(U, 352), None),
+        (2, view_page(U, 352), 352),
         (1, view_page(OTHER, 352), None),
         (1, b"", None),
     ],
     ids=["alone", "together", "another history", "missing"],
 )
-def test_the_last_view_tells_since_when_a_member_ran_alone(
-    members: int, view: bytes, alone_since: int | None
+def test_the_last_view_tells_when_its_component_was_formed(
+    members: int, view: bytes, view_since: int | None
 ) -> None:
     page = members_page(U, [node(0), node(1)][:members], ["db-0", "db-1"][:members])
     output = f"@@ grastate 0\n{grastate()}\n@@ members 0\n{base64.encodebytes(page).decode()}"
     output += f"@@ view 0\n{base64.encodebytes(view).decode()}"
 
-    assert with_waiting_files(LastStop(U, AT_353), split_answers(output)).alone_since == alone_since
+    assert with_waiting_files(LastStop(U, AT_353), split_answers(output)).view_since == view_since

@@ -74,8 +74,8 @@ class LastStop:
     safe: bool = False
     view: View | None = None
     joined: bool = False
-    #: the seqno at which it became the only member of its component; None if it did not, or if unknown
-    alone_since: int | None = None
+    #: the seqno at which the component of `view` was formed, if known
+    view_since: int | None = None
 
 
 @dataclass(frozen=True, slots=True)

@@ -42,6 +42,11 @@ KILLED = replace(stopped(1, 9, "ab"), files=files(nodes="ab"))
 ENDED = pod(running=False, ready=False)
 
 
+def in_view_since(waiter: MemberEvidence, seqno: int) -> MemberEvidence:
+    assert waiter.last_stop is not None
+    return replace(waiter, last_stop=replace(waiter.last_stop, view_since=seqno))
+
+
 def chose_db_0(*members: MemberEvidence, **facts: Any) -> Evidence:
     """The operator has read every grastate.dat after the restart, and found the flag on db-0."""
     state = {other.name: OperatorState("U", -1, safe=other.name == "db-0") for other in members}
@@ -227,10 +232,9 @@ def test_the_former_history_is_named_like_any_position() -> None:
     assert "db-0 still has its data of 67a44ea9, but" in judge(evidence).reason
 
 
-@pytest.mark.parametrize(("alone_since", "proof"), [(9, Proof.PROVEN), (8, Proof.REFUTED)])
-def test_a_split_shows_although_a_killed_member_has_an_outdated_view(alone_since: int, proof: Proof) -> None:
-    assert LAST.last_stop is not None
-    first = replace(LAST, last_stop=replace(LAST.last_stop, alone_since=alone_since))
+@pytest.mark.parametrize(("view_since", "proof"), [(9, Proof.PROVEN), (8, Proof.REFUTED)])
+def test_a_split_shows_although_a_killed_member_has_an_outdated_view(view_since: int, proof: Proof) -> None:
+    first = in_view_since(LAST, view_since)
 
     assert stopped_last(seen(first, waiting(1, 9, "ab")), first) is proof
 
@@ -252,3 +256,11 @@ def test_a_member_that_was_chosen_without_the_flag_is_compared_too(
     evidence = recovering(chosen, other, bootstrap_pod="db-0")
 
     assert bool(wrong_start(evidence, judge(evidence))) is is_wrong
+
+
+@pytest.mark.parametrize(("seqno", "proof"), [(4, Proof.PROVEN), (7, Proof.REFUTED)])
+def test_a_member_that_counted_on_after_the_others_gave_it_up_has_split(seqno: int, proof: Proof) -> None:
+    witness = in_view_since(waiting(1, 9, "ab"), 5)
+    cut_off = in_view_since(waiting(2, seqno, "abc"), 3)
+
+    assert stopped_last(seen(LAST, witness, cut_off), LAST) is proof

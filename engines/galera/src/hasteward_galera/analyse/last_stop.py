@@ -68,7 +68,7 @@ def outlived(evidence: Evidence, candidate: MemberEvidence, other: MemberEvidenc
         return Proof.REFUTED
     if other_stop.position is None:
         return Proof.MISSING
-    if _went_on_without(candidate.name, candidate_stop, other_stop):
+    if _went_on_without(candidate.name, candidate_stop, other_stop) or _missed_a_view(evidence, other_stop):
         return Proof.REFUTED
     if candidate_stop.position is not None:
         return Proof.PROVEN
@@ -166,9 +166,26 @@ def _went_on_without(name: str, stop: LastStop, other_stop: LastStop) -> bool:
     if other_stop.view is not None and not _were_together(name, stop, other_stop):
         return True
     # After a kill, the other member's view can still be the one from before a split.
-    if stop.alone_since is not None and other_stop.position.seqno > stop.alone_since:
+    ran_alone = stop.view is not None and len(stop.view.nodes) == 1
+    if ran_alone and stop.view_since is not None and other_stop.position.seqno > stop.view_since:
         return True
     return stop.position is not None and other_stop.position > stop.position
+
+
+def _missed_a_view(evidence: Evidence, stop: LastStop) -> bool:
+    """Tell whether a member counted past the forming of a component that it has no record of.
+
+    Then it ran beside that component, or it was killed and its view is outdated.
+    """
+    if stop.view_since is None or stop.position is None:
+        return False
+    for member in evidence.members:
+        witness = member.last_stop
+        if witness is None or witness.view_since is None or witness.uuid != stop.uuid:
+            continue
+        if stop.view_since < witness.view_since < stop.position.seqno:
+            return True
+    return False
 
 
 def _were_together(name: str, stop: LastStop, other_stop: LastStop) -> bool:

@@ -87,10 +87,10 @@ def with_waiting_files(stop: LastStop, answers: Mapping[str, Answer]) -> LastSto
     # Only a clean shutdown is sure to have written the page.
     if stop.position is None or view is None or view.uuid != stop.uuid:
         return replace(stop, safe=grastate.safe)
-    alone_since = None
-    if len(view.nodes) == 1 and "view" in answers:
-        alone_since = parse_view_seqno(base64.b64decode(answers["view"].text), stop.uuid)
-    return replace(stop, safe=grastate.safe, view=view, alone_since=alone_since)
+    view_since = None
+    if "view" in answers:
+        view_since = parse_view_seqno(base64.b64decode(answers["view"].text), stop.uuid)
+    return replace(stop, safe=grastate.safe, view=view, view_since=view_since)
 
 
 def parse_view_seqno(page: bytes, uuid: str) -> int | None:
