@@ -208,3 +208,9 @@ def test_the_promotion_of_a_member_that_is_known_to_be_behind_is_not_suggested()
     report = replace(DEAD, assessments=(*others, replace(last, behind="box-1")))
 
     assert [choice.request.promote for choice in refusal(report, RepairRequest()).choices] == [1]
+
+
+def test_a_promotion_also_captures_the_files_that_the_engine_asks_for() -> None:
+    report = replace(DEAD, assessments=tuple(replace(member, capture=True) for member in DEAD.assessments))
+
+    assert refusal(report, RepairRequest()).choices[0].target.captures == ("box-3", "box-2")

@@ -33,6 +33,7 @@ def decide_promotion(report: TriageReport, request: RepairRequest, ordinal: int)
         if closed is not None:
             return closed
     lost = "; ".join(holdings(one) for one in others)
+    escrowed = _escrowed(report, member, others) if request.escrow else []
     target = Target(
         member=member.member,
         ordinal=ordinal,
@@ -40,7 +41,7 @@ def decide_promotion(report: TriageReport, request: RepairRequest, ordinal: int)
         reason=f"its data was chosen with --promote {ordinal}",
         capture=has_branch(member),
         gives_up=f"{lost}; captured first" if lost else "",
-        captures=tuple(one.member for one in others),
+        captures=tuple(other.member for other in (*others, *escrowed)),
     )
     return Decision((target,))
 
@@ -67,9 +68,15 @@ def decide_blind_promotion(report: TriageReport, member: Assessment) -> Decision
         reason=f"its data was chosen with --promote {member.ordinal}",
         capture=has_branch(member) or not legible,
         gives_up=f"{lost}; captured first" if lost else "",
-        captures=tuple(one.member for one in others),
+        captures=tuple(other.member for other in (*others, *_escrowed(report, member, others))),
     )
     return Decision((target,))
+
+
+def _escrowed(report: TriageReport, member: Assessment, captured: list[Assessment]) -> list[Assessment]:
+    """Return the other members whose files the engine wants saved although they have no branch."""
+    wanted = [other for other in report.assessments if other.capture and not other.blank]
+    return [other for other in wanted if other is not member and other not in captured]
 
 
 def _branches(report: TriageReport, member: Assessment) -> list[Assessment]:
