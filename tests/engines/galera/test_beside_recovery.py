@@ -5,6 +5,7 @@ from __future__ import annotations
 import contextlib
 from typing import Any
 
+import galera_heal
 import galera_start
 import pytest
 from galera_heal import SHOP, WithADump
@@ -79,6 +80,20 @@ def test_a_watched_recovery_that_gets_stuck_is_taken_over() -> None:
     assert world.approval.plans[0].steps[0].text == "watch the operator's recovery"
     assert [target.member for target in result.treated] == ["db-1"]
     assert (result.well, truth.rows, truth.timed_out) == (True, ALL_ROWS, False)
+
+
+def test_a_bootstrapped_member_that_cannot_rejoin_the_others_is_not_left_to_the_next_pass() -> None:
+    truth, world = galera_heal.make("refuses to bootstrap")
+    status = truth.api.objects[MARIADB]["status"]
+    status["galeraRecovery"] = all_pods_deleted(flagged="db-2").recovery
+    next(row for row in status["conditions"] if row["type"] == "GaleraReady")["status"] = "False"
+
+    first = world.triage(ENGINE).diagnoses[0]
+    result = world.repair(ENGINE, RepairRequest())
+
+    assert (first.id, first.remedy) == ("galera-operator-stuck", REPAIR)
+    assert [(target.member, target.remediation) for target in result.treated] == [("db-2", "restart")]
+    assert result.well
 
 
 def test_without_evidence_the_fence_comes_first_and_an_agreed_choice_starts_at_once() -> None:

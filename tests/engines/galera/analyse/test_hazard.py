@@ -175,3 +175,10 @@ def test_the_log_of_a_waiting_server_shows_its_flag() -> None:
 @pytest.mark.parametrize("unknown", [OperatorState(ZERO, 0), OperatorState("V", -1)])
 def test_a_placeholder_is_no_other_history(unknown: OperatorState) -> None:
     assert hazard(recovering(*UNREAD, recovered=APART | {"db-1": unknown})) == ""
+
+
+def test_members_that_serve_are_not_stopped_for_a_bootstrapped_member_that_cannot_rejoin() -> None:
+    stranded, facts = member(0, stale_bootstrap=True), {"state": FLAGGED, "bootstrap_pod": "db-0"}
+
+    assert hazard(recovering(stranded, serving(1, 12, "B"), **facts)) == ""
+    assert hazard(recovering(stranded, serving(1, 12, "B"), member(2), **facts)) == MAY_LACK

@@ -41,7 +41,8 @@ def work_of(evidence: Evidence) -> Work | None:
     if facts.latched:
         # it restarts every member that is not Synced; failures before the bootstrap stay in its message
         fresh = facts.bootstrap_seconds < _BOOTSTRAP_SECONDS and _NOT_RESTARTED not in failed_recovery(facts)
-        return Work.RECOVERING if fresh and components(evidence) else None
+        goes_well = fresh and components(evidence) and not stranded_member(evidence)
+        return Work.RECOVERING if goes_well else None
     if any(_is_stuck(member) for member in evidence.members):
         return None
     if facts.creating:
@@ -50,6 +51,17 @@ def work_of(evidence: Evidence) -> Work | None:
     pending = "Updated" in facts.conditions and facts.conditions["Updated"].status == "False"
     one_by_one = len(unready) == 1 or (pending and not unready)
     return Work.UPDATING if facts.updating and one_by_one else None
+
+
+def stranded_member(evidence: Evidence) -> str:
+    """Return the member that the operator has bootstrapped, if it was restarted after others had joined it.
+
+    With its bootstrap file it cannot rejoin, and the operator's next pass would make it a second cluster.
+    """
+    first, serving = evidence.member(evidence.cluster.chosen_pod), components(evidence)
+    if first is None or not first.stale_bootstrap or not serving:
+        return ""
+    return "" if any(first.name in component.names for component in serving) else first.name
 
 
 def failed_recovery(facts: ClusterFacts) -> str:

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 from hasteward import Absent, Authority, Known, Unread
 from hasteward_galera.analyse.components import server_of, unasked
+from hasteward_galera.analyse.grace import stranded_member
 from hasteward_galera.analyse.last_stop import Proof, flagged_member, may_lack_data, stopped_last
 from hasteward_galera.analyse.verdict import Verdict
 from hasteward_galera.evidence import ClusterFacts, Evidence, MemberEvidence, OperatorState
@@ -29,8 +30,9 @@ def hazard_of(evidence: Evidence, verdict: Verdict, *, down: bool) -> str:
         return ""
     if facts.latched:
         # once the chosen member serves, the others keep their data until they join it
+        stranded = stranded_member(evidence)
         at_stake = facts.bootstrap_pod and not all(
-            one.holds_nothing_else for one in verdict.standings.values()
+            standing.holds_nothing_else for name, standing in verdict.standings.items() if name != stranded
         )
         return wrong_start(evidence, verdict) if down or at_stake else ""
     if not down or not facts.recovery_enabled or unasked(evidence):

@@ -5,6 +5,7 @@ from __future__ import annotations
 from hasteward import ClusterRef, Diagnosis, Severity
 from hasteward_galera.analyse import Analysis, Course, Work, can_halt, failed_recovery, server_of, work_of
 from hasteward_galera.analyse.components import components, servers_keep_starting
+from hasteward_galera.analyse.grace import stranded_member
 from hasteward_galera.analyse.last_stop import Proof, flagged_member, members_at_stake, stopped_last
 from hasteward_galera.diagnose.commands import gate_of, patch_of, repair_of, scale_to_zero, watch
 from hasteward_galera.diagnose.outage import await_recovery, next_command
@@ -60,6 +61,10 @@ def about_operator(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) 
         summary = "the operator needs no help; repair watches, and takes over if it gets stuck"
         words = (analysis.recovering,)
         found = [Diagnosis("galera-operator-recovery", Severity.WARNING, summary, words, repair_of(cluster))]
+    elif stranded := stranded_member(evidence):
+        summary = f"the operator's recovery is stuck: its next attempt would make {stranded} a second cluster"
+        words = (f"{stranded} was restarted with 1-bootstrap.cnf after others had joined it",)
+        found = [Diagnosis("galera-operator-stuck", Severity.CRITICAL, summary, words, repair_of(cluster))]
     elif not analysis.hazard:
         found = [_at_work(cluster, evidence, work)] if work else _recovery(cluster, evidence, analysis)
     return [*found, *_settings(cluster, evidence, analysis)]
