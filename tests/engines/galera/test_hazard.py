@@ -72,6 +72,18 @@ def test_members_that_have_not_joined_the_wrong_one_yet_can_still_be_saved(stage
     assert "galera-operator-recovery" not in ids(report)
 
 
+def test_a_doubtful_recovery_that_is_stuck_needs_only_a_repair(stage: Stage) -> None:
+    stage.world.kill(100, 102, 90)
+    chose_db_2(stage, (U, 90), (U, -1))
+    stage.world.servers[
+        "db-2"
+    ].log = "[ERROR] WSREP: It may not be safe to bootstrap the cluster from this node"
+
+    assert found(stage.triage(), UNSAFE).remedy == REPAIR
+    stage.world.servers["db-0"].scheduled = False
+    assert found(stage.triage(), UNSAFE).remedy.splitlines() == [SUSPEND, SCALE]
+
+
 def test_a_serving_member_is_not_stopped_for_a_mere_lack_of_evidence(stage: Stage) -> None:
     stage.world.stop("db-0")
     stage.world.among("db-1", "db-2")

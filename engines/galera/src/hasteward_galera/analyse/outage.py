@@ -116,12 +116,12 @@ def _begins_soon(evidence: Evidence, verdict: Verdict) -> bool:
     ready = facts.conditions.get("Ready")
     if ready is None or ready.status != "False" or ready.seconds > _LATCH_SECONDS:
         return False
-    if not facts.recovery_enabled or _pending(evidence):
+    if not facts.recovery_enabled or pending_members(evidence):
         return False
     return flagged_member(evidence) is not None and not _unsafe(evidence, verdict)
 
 
-def _pending(evidence: Evidence) -> list[str]:
+def pending_members(evidence: Evidence) -> list[str]:
     """Return the members whose pods get no node."""
     return [
         member.name
@@ -136,7 +136,7 @@ def _stuck(evidence: Evidence) -> str:
         return "its recovery is disabled (spec.galera.recovery)"
     if why := _failure(evidence):
         return why
-    if pending := _pending(evidence):
+    if pending := pending_members(evidence):
         return f"it waits for {listed(pending)}, whose pod cannot be scheduled"
     seconds = facts.conditions["GaleraReady"].seconds
     if seconds > _STATE_SECONDS and reads_states(evidence):

@@ -7,6 +7,7 @@ from hasteward_galera.analyse import Analysis, Course, Work, can_halt, failed_re
 from hasteward_galera.analyse.components import components, servers_keep_starting
 from hasteward_galera.analyse.grace import stranded_member
 from hasteward_galera.analyse.last_stop import Proof, flagged_member, members_at_stake, stopped_last
+from hasteward_galera.analyse.outage import pending_members
 from hasteward_galera.diagnose.commands import gate_of, patch_of, repair_of, scale_to_zero, watch
 from hasteward_galera.diagnose.outage import await_recovery, next_command
 from hasteward_galera.evidence import ClusterFacts, Evidence, MemberEvidence
@@ -30,17 +31,28 @@ def about_hazard(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) ->
     if facts.latched:
         when = "it has begun, and goes on when suspended: only a member that is stopped keeps its data"
     summary = f"stop the operator's recovery before anything else, or data may be lost: {analysis.hazard}"
-    remedy = "\n".join(_fence_commands(cluster, evidence))
+    remedy = "\n".join(_fence_commands(cluster, evidence, analysis))
     return [Diagnosis("galera-operator-unsafe", Severity.CRITICAL, summary, (when,), remedy)]
 
 
-def _fence_commands(cluster: ClusterRef, evidence: Evidence) -> list[str]:
+def _repair_is_in_time(evidence: Evidence, analysis: Analysis) -> bool:
+    """Tell whether a repair sets its own fence before the operator can start a member."""
+    if analysis.outage is None or not can_halt(evidence):
+        return False
+    if not evidence.cluster.latched:
+        return servers_keep_starting(evidence)  # then a repair reads no volume before it suspends
+    # A stuck recovery waits for minutes, unless it waits for a pod that may get its node at any moment.
+    return analysis.outage.recovery.course is Course.STUCK and not pending_members(evidence)
+
+
+def _fence_commands(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[str]:
     """Return the commands that keep the operator's recovery from overwriting a member."""
     facts = evidence.cluster
     commands = [] if facts.suspended else [patch_of(cluster, '{"spec":{"suspend":true}}')]
+    if _repair_is_in_time(evidence, analysis):
+        return [repair_of(cluster)]
     if not facts.latched:
-        # Beside servers that keep starting, the suspension is the first thing that a repair does.
-        return [repair_of(cluster)] if servers_keep_starting(evidence) and can_halt(evidence) else commands
+        return commands
     first = flagged_member(evidence)
     if first is not None and components(evidence) and stopped_last(evidence, first) is Proof.MISSING:
         # Nothing speaks against the member that serves, so it goes on serving.
