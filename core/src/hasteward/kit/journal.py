@@ -22,6 +22,7 @@ the last run that has taken the journal over.
 
 from __future__ import annotations
 
+import contextlib
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
@@ -31,7 +32,7 @@ from typing import Any
 from pydantic import TypeAdapter
 
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import InvalidInput, Refused
+from hasteward.domain.errors import DependencyError, InvalidInput, Refused
 from hasteward.domain.repair import ActState, Entry, Record
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import CONFIG_MAPS, ApiConflict, ApiNotFound, Json, Kubernetes
@@ -161,7 +162,9 @@ class StoredJournal:
         """Record that this run works on the journal, so that observers do not report it as interrupted."""
         metadata = self._body["metadata"]
         annotations = (metadata.get("annotations") or {}) | {_RESUMED_BY: self._context.run.id}
-        self._write(self._body | {"metadata": metadata | {"annotations": annotations}})
+        # A lost note must not keep an undo from lifting its fences.
+        with contextlib.suppress(DependencyError):
+            self._write(self._body | {"metadata": metadata | {"annotations": annotations}})
 
     def set(self, records: tuple[Record, ...], *, held: str = "") -> None:
         """Replace the records. Raises Refused if another process has changed the journal."""

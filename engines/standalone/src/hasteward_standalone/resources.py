@@ -220,7 +220,7 @@ OPTIONS = (
     ),
     OptionSpec(
         "into",
-        "Restore the files into this directory, instead of where they were.",
+        "Restore into this directory instead.",
         metavar="DIR",
         in_file=False,
         in_environment=False,
