@@ -102,7 +102,7 @@ def subscription(_: LocalKubernetes, server: Server) -> None:
     [
         (fence, "instances are fenced (pg-2)", "hasteward triage -e cnpg -c pg"),
         (fence_all, "instances are fenced (*)", "hasteward triage"),
-        (fence_garbled, "is not JSON", "kubectl describe"),
+        (fence_garbled, "is not JSON", "hasteward triage"),
         (hibernate, "hibernated", "kubectl describe"),
         (switchover, "a switchover is in progress", "kubectl describe"),
         (down, "it may have commits that the primary lacks", "hasteward triage -e cnpg -c pg -n db"),

@@ -39,7 +39,7 @@ def offered(api: LocalKubernetes) -> str:
 
 
 def test_the_last_restore_is_taken_back(restored: LocalKubernetes, small: Server) -> None:
-    assert offered(restored) == "hasteward undo -e cnpg -c pg -n db"
+    assert offered(restored) == "hasteward discard hasteward_old_20260821T090221Z_app -e cnpg -c pg -n db"
     result = back(restored)
     assert f"hasteward discard {result.kept[0]} " in offered(restored), "there is nothing left to undo"
 

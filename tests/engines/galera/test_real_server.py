@@ -88,7 +88,8 @@ def test_a_real_server_reports_its_position_and_its_component(shop: Node, stewar
     details = report.assessments[0].details
     assert (details["uuid"], details["seqno"], details["provenance"]) == (*before, "live")
     assert shop.committed() == before
-    assert report.diagnoses == ()
+    # The shop has an event, and this server's event_scheduler is off.
+    assert [finding.id for finding in report.diagnoses] == ["galera-events-idle"]
 
 
 @pytest.mark.long
