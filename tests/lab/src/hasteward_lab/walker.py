@@ -26,6 +26,7 @@ _LINE = re.compile(r"\s*(next|hint): (.*)")
 _LOOKS = re.compile(r"kubectl (get|describe|logs|top|auth|cnpg status)\b")
 #: healthy, not healthy, refused; with any other status the command did not run as printed
 _RAN = {0, 20, 21}
+_REFUSED = 21
 _PAUSE_SECONDS = 2.0
 
 
@@ -98,6 +99,8 @@ class Walk:
     choices: int = 0
     commands: list[str] = field(default_factory=list)
     transcript: list[str] = field(default_factory=list)
+    #: the last command was refused until a person decides, so waiting would not help
+    _asked_for_force: bool = False
     _met: set[tuple[str, str]] = field(default_factory=set)
 
     def run(self, *, after: str = "", said: str = "") -> None:
@@ -150,6 +153,7 @@ class Walk:
         return shlex.join(self.patient.where)
 
     def _shell(self, command: str) -> str:
+        self._asked_for_force = False
         for pattern, act in self.patient.by_hand.items():
             if re.search(pattern, command):
                 self.transcript.append(f"$ {command}   (by hand)")
@@ -159,6 +163,7 @@ class Walk:
         self.transcript.append(f"$ {command}\n{done.stdout}[exit status {done.returncode}]")
         if done.returncode not in _RAN:
             raise self._dead(f"it does not run as printed: {command}")
+        self._asked_for_force = done.returncode == _REFUSED and "only you can decide" in done.stdout
         return done.stdout
 
     def _report(self) -> dict[str, Any]:
@@ -170,6 +175,8 @@ class Walk:
 
     def _recovers(self, report: Mapping[str, Any]) -> bool:
         """Whether the last command is still taking effect: every unhealthy member only needs time."""
+        if self._asked_for_force:
+            return False
         unwell = [one for one in report["members"] if one["health"] != "healthy"]
         waits = bool(unwell) and all(one["remediation"] == "wait" for one in unwell)
         return bool(self.commands) and waits and not re.match("hasteward triage .*--deep", self.commands[-1])
