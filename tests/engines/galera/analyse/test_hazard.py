@@ -104,6 +104,7 @@ def test_what_an_earlier_recovery_has_noted_does_not_count() -> None:
     clean = FLAGGED | {"db-1": OperatorState("U", 8)}
 
     assert hazard(seen(*READ, state=FLAGGED)) == ""
+    assert hazard(seen(waiting(0, -1), waiting(1, -1), recovered=APART)) == ""
     assert hazard(seen(*STALE_FLAG, bootstrap_pod="db-1")) == LACKS
     assert hazard(seen(STALE_FLAG[0], member(1), state=clean)) == MAY_LACK
 

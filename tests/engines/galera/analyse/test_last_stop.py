@@ -26,6 +26,7 @@ from hasteward_galera.analyse.last_stop import (
     Proof,
     flagged_member,
     former_history,
+    may_lack_data,
     member_ahead_of,
     members_at_stake,
     stop_of,
@@ -117,6 +118,7 @@ def test_the_flag_of_the_chosen_member_counts_whichever_number_it_has() -> None:
     [
         (RENUMBERED, waiting(1, 9), True),
         (RENUMBERED, member(1), True),
+        (serving(0, 1, "AB", "V"), serving(1, 9, primary=False), True),
         (RENUMBERED, serving(1, 9, primary=False), True),
         (RENUMBERED, replace(waiting(1, 9, joined=True), pod=ENDED), True),
         (RENUMBERED, replace(waiting(1, 9, joined=True), pod=pod()), True),
@@ -258,9 +260,16 @@ def test_a_member_that_was_chosen_without_the_flag_is_compared_too(
     assert bool(wrong_start(evidence, judge(evidence))) is is_wrong
 
 
-@pytest.mark.parametrize(("seqno", "proof"), [(4, Proof.PROVEN), (7, Proof.REFUTED)])
+@pytest.mark.parametrize(("seqno", "proof"), [(5, Proof.PROVEN), (6, Proof.REFUTED)])
 def test_a_member_that_counted_on_after_the_others_gave_it_up_has_split(seqno: int, proof: Proof) -> None:
     witness = in_view_since(waiting(1, 9, "ab"), 5)
     cut_off = in_view_since(waiting(2, seqno, "abc"), 3)
 
     assert stopped_last(seen(LAST, witness, cut_off), LAST) is proof
+
+
+def test_a_chosen_member_that_has_not_started_is_judged_by_its_files() -> None:
+    first = stopped(0, 10, "")
+
+    assert stop_of(chose_db_0(first), first) == LastStop("U", Position("U", 10))
+    assert not may_lack_data(chose_db_0(first, waiting(1, 9, "ab")), first)
