@@ -325,6 +325,7 @@ def test_a_container_whose_variable_is_not_the_password_of_its_root_is_saved(tmp
         server.stop()
 
 
+@pytest.mark.long
 @mysql_kit.needs_mysql
 def test_mysql_is_saved_and_restored_over_tls_by_its_own_programs(tmp_path: Path) -> None:
     port, ca, server = free_port(), make_certificate(tmp_path, "server"), mysql_kit.MySQL(tmp_path)

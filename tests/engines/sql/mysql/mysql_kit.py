@@ -1,4 +1,4 @@
-"""A real MySQL for the tests (`tools/fetch-mysql .tools/mysql` puts one there).
+"""A real MySQL for the tests (`tools/setup` puts 8.4 into `.tools/mysql`).
 
 HASTEWARD_MYSQL names the folder with the programs of another one.
 """
@@ -16,9 +16,7 @@ from local_servers import of_users
 
 TOOLS = Path(__file__).parents[4] / ".tools" / "mysql"
 PROGRAMS = Path(os.environ.get("HASTEWARD_MYSQL") or TOOLS / "bin")
-needs_mysql = pytest.mark.skipif(
-    not (PROGRAMS / "mysqld").exists(), reason="no MySQL: tools/fetch-mysql .tools/mysql"
-)
+needs_mysql = pytest.mark.skipif(not (PROGRAMS / "mysqld").exists(), reason="no MySQL: run tools/setup")
 
 
 class MySQL:
@@ -39,20 +37,19 @@ class MySQL:
         return ("env", f"HOME={self.folder}", f"PATH={self.path}:/usr/bin:/bin")
 
     def start(self, *options: str) -> None:
-        root = TOOLS / "root" / "usr"
+        """Start the server with these options of mysqld. The first start creates its data directory."""
         words = [str(PROGRAMS / "mysqld"), "--no-defaults", f"--datadir={self.folder / 'data'}"]
-        if PROGRAMS.is_relative_to(TOOLS):
-            words += [
-                f"--lc-messages-dir={root}/share/mysql",
-                f"--character-sets-dir={root}/share/mysql/charsets",
-                f"--plugin-dir={root}/lib/mysql/plugin",
-            ]
+        words += [f"--tmpdir={self.folder}", "--innodb-flush-method=nosync", "--innodb-doublewrite=OFF"]
+        words += ["--character-set-server=utf8mb4", "--collation-server=utf8mb4_0900_ai_ci"]  # as Oracle's
         words += [f"--user={'root' if os.getuid() == 0 else os.environ['USER']}", "--secure-file-priv=NULL"]
         with (self.folder / "log").open("wb") as log:
-            subprocess.run([*words, "--initialize-insecure"], stdout=log, stderr=log, check=True, timeout=200)
+            if not (self.folder / "data").exists():
+                initialize = [*words, "--initialize-insecure"]
+                subprocess.run(initialize, stdout=log, stderr=log, check=True, timeout=200)
+            self.socket.unlink(missing_ok=True)
             more = [
                 "--skip-networking",
-                "--mysqlx=OFF",
+                "--loose-mysqlx=OFF",
                 f"--socket={self.socket}",
                 "--innodb-flush-log-at-trx-commit=0",
                 "--sync-binlog=0",

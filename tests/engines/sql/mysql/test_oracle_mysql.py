@@ -1,4 +1,4 @@
-"""The same round trip on a real MySQL (`tools/fetch-mysql .tools/mysql` puts one there)."""
+"""The same round trip on a real MySQL."""
 
 from __future__ import annotations
 
