@@ -122,6 +122,9 @@ if TYPE_CHECKING:
     from hasteward.ports.context import RestoreSource as RestoreSource
     from hasteward.ports.context import SectionBytes as SectionBytes
     from hasteward.ports.tree import TreeSource as TreeSource
+    from hasteward.domain.skipped import MAY_SKIP as MAY_SKIP
+    from hasteward.domain.skipped import OBJECT_FAILED as OBJECT_FAILED
+    from hasteward.domain.skipped import SkippedObject as SkippedObject
     from hasteward.ports.context import RestoreOutcome as RestoreOutcome
     from hasteward.kit.workers import Workers as Workers
     from hasteward.kit.workers import Piece as Piece

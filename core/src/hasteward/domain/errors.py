@@ -25,6 +25,7 @@ contain a secret.
 from __future__ import annotations
 
 from enum import IntEnum
+from typing import Self
 
 
 class ExitCode(IntEnum):
@@ -68,6 +69,7 @@ class HastewardError(Exception):
     exit_code: ExitCode = ExitCode.FAILED
     code: str = "run.failed"
     retryable: bool = False
+    is_forcible: bool = False
 
     def __init__(self, message: str, *, hint: str = "", code: str = "") -> None:
         super().__init__(message)
@@ -78,6 +80,15 @@ class HastewardError(Exception):
 
     def __str__(self) -> str:
         return self.message  # callers may have added to it
+
+    def forcible(self) -> Self:
+        """Mark an error of a restore that ``--force`` gets past. Core adds that command to the hint."""
+        self.is_forcible = True
+        return self
+
+    def add_hint(self, line: str) -> None:
+        """Append a line to the hint."""
+        self.hint = f"{self.hint}\n{line}".lstrip()
 
 
 class RunFailed(HastewardError):

@@ -6,6 +6,7 @@ repairs go on meanwhile.
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
@@ -16,12 +17,13 @@ from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.contents import holds
 from hasteward.domain.errors import HastewardError, Refused, Untried
-from hasteward.domain.events import Planned, StepDone
+from hasteward.domain.events import Planned, StepDone, Warned
 from hasteward.domain.history import own_backups
 from hasteward.domain.identity import to_tag
 from hasteward.domain.moment import shown
 from hasteward.domain.plan import Plan, Reversal, Step, outdated
 from hasteward.domain.selection import Selection
+from hasteward.domain.skipped import MAY_SKIP
 from hasteward.domain.snapshot import SnapshotEntry, SnapshotType, data_path
 from hasteward.pipelines import elsewhere
 from hasteward.pipelines.backup import SnapshotSink, save, tags_of
@@ -30,7 +32,7 @@ from hasteward.pipelines.dropped import dated
 from hasteward.pipelines.extract import wanted_snapshot
 from hasteward.pipelines.manifests import manifest_of
 from hasteward.pipelines.owner import identifiers
-from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore
+from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore, skip_marker
 from hasteward.pipelines.sections import StoredSections
 from hasteward.plugins import Engine
 from hasteward.ports.context import DumpOptions, DumpProof, EngineContext, RestoreOutcome
@@ -156,6 +158,10 @@ def _plan(history: ClusterHistory, plan: Plan, options: RecoveryOptions, expires
             steps.append(Step("drop the data that was replaced", Reversal.FORWARD_ONLY))
         if not wanted.databases:
             notes.append("a database that was created after this moment stays as it is")
+            notes.append("a database that was dropped after this moment comes back")
+        if wanted.may_skip and MAY_SKIP not in plan.notes:
+            notes.append(MAY_SKIP)
+        plan = replace(plan, about=(*plan.about, *skip_marker(wanted)))
     moment = f"at {shown(time)}" if time else f"just before {before}"
     work = (time and time.timestamp(), before, wanted, options.selection, options.keep)
     return replace(
@@ -192,6 +198,10 @@ def _restore(history: ClusterHistory, request: RestoreParameters, confirmed: Pla
     def approve(plan: Plan) -> bool:
         if plan.gives_up and plan.after != confirmed.after:
             raise outdated("another restore or undo has run")
+        for subject in confirmed.replaced:
+            if subject not in plan.replaced:
+                text = f"{subject} is not replaced: it had no data at that moment, or has none now"
+                context.reporter.emit(Warned("recovery.not_replaced", text))
         if not set(plan.replaced) <= set(confirmed.replaced):
             return context.approve(plan)
         context.reporter.emit(Planned(plan))
@@ -201,9 +211,9 @@ def _restore(history: ClusterHistory, request: RestoreParameters, confirmed: Pla
         confirming = replace(context, approve=approve)
         return restore(history.engine, confirming, history.cluster, history.repository, request)
     except HastewardError as error:
-        _add_hint(
-            error, f"to go on without a new recovery: {request.command} --snapshot {request.snapshot[:8]}"
-        )
+        if not error.is_forcible:  # such an error has its command already
+            command = request.command + (" --force" if request.options.explicit_force else "")
+            error.add_hint(f"to go on without a new recovery: {command} --snapshot {request.snapshot[:8]}")
         raise
 
 
@@ -211,12 +221,25 @@ def _restore(history: ClusterHistory, request: RestoreParameters, confirmed: Pla
 def _naming_a_backup(history: ClusterHistory, options: RecoveryOptions, command: str) -> Iterator[None]:
     try:
         yield
-    except (Refused, Untried) as error:
-        if error.code.startswith(_RESTORE_GATES):
+    except HastewardError as error:
+        if error.is_forcible:
+            error.add_hint(f"to go on anyway: {command} {_target_flags(options)} --force")
+        if not isinstance(error, Refused | Untried) or error.code.startswith(_RESTORE_GATES):
             raise
         with suppress(HastewardError):  # the refusal matters more
             _add_nearest(error, history, options, command)
         raise
+
+
+def _target_flags(options: RecoveryOptions) -> str:
+    """The flags that ask for the same moment again, also after "10 minutes ago"."""
+    target = options.target
+    flags = ["--at", target.time.isoformat()] if target.time else ["--before", target.before]
+    if options.keep:
+        flags.append("--keep-server")
+    if options.scratch.programs:
+        flags += ["--programs", options.scratch.programs]
+    return shlex.join(flags)
 
 
 def _add_nearest(
@@ -229,15 +252,15 @@ def _add_nearest(
     holding = [backup for backup in snapshots if all(map(Selection.of(backup.selection).holds, databases))]
     if not holding:
         error.message += "; this cluster has no backup to restore instead"
-        _add_hint(error, "`get backups` also lists those from before it was upgraded or created again")
+        error.add_hint("`get backups` also lists those from before it was upgraded or created again")
         return
     earlier = [
         backup for backup in holding if (backup.time <= time if time else backup.id in history.earlier)
     ]
     if not (earlier or time):
         error.message += f"; the newest backup is {dated(holding[0])}"
-        _add_hint(
-            error, f"no backup is known to precede {options.target.before}; `get backups` lists their times"
+        error.add_hint(
+            f"no backup is known to precede {options.target.before}; `get backups` lists their times"
         )
         return
     candidates = earlier or holding[::-1]
@@ -245,7 +268,7 @@ def _add_nearest(
         if _may_restore(history, entries[backup.id], options):
             error.message += f"; the nearest backup is {dated(backup)}"
             error.message += "" if earlier else ", which is after that moment"
-            _add_hint(error, f"to restore that backup: {command} --snapshot {backup.short_id}")
+            error.add_hint(f"to restore that backup: {command} --snapshot {backup.short_id}")
             return
     error.message += f"; the nearest backup, {dated(candidates[0])}, lacks that database or table"
 
@@ -256,7 +279,3 @@ def _may_restore(history: ClusterHistory, entry: SnapshotEntry, options: Recover
         return True
     manifest = manifest_of(history.repository, entry)
     return holds(manifest, options.restore.databases, options.restore.table) is not False
-
-
-def _add_hint(error: HastewardError, line: str) -> None:
-    error.hint = f"{error.hint}\n{line}".lstrip()

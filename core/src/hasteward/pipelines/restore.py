@@ -11,7 +11,7 @@ from itertools import pairwise
 
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.errors import InvalidInput, Refused
+from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.events import Event, StepDone, Warned
 from hasteward.domain.gaps import SHRUNK, BackupGap
 from hasteward.domain.history import by_series
@@ -20,6 +20,7 @@ from hasteward.domain.manifest import Manifest
 from hasteward.domain.plan import Plan
 from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.shrink import has_collapsed
+from hasteward.domain.skipped import OBJECT_FAILED
 from hasteward.domain.snapshot import SnapshotEntry, entries, manifest_path
 from hasteward.domain.units import duration, size, some_of
 from hasteward.pipelines import elsewhere
@@ -115,12 +116,8 @@ def restore(
                 outcome = spec.restore(
                     context=leased, cluster=cluster, source=source, options=request.options
                 )
-            except InvalidInput as error:
-                if error.code == "restore.no_such_table":
-                    database = shlex.join(request.options.databases)
-                    error.hint += f"\nhasteward ls --snapshot {entry.snapshot.short_id} --database {database}"
-                elif error.code == "restore.no_such_file":
-                    error.hint += _earlier_backup(repository, entry, request.command)
+            except HastewardError as error:
+                run.add_next_command(error, entry)
                 raise
     seconds = round(context.clock.monotonic() - begun, 3)
     return RestoreResult(entry.snapshot.id, outcome, seconds, outcome.planned_only, entry.manifest_id)
@@ -308,12 +305,29 @@ class _Restore:
             notes.append(f"expected duration: {expected}, estimated from hasteward verify")
         # the identifiers tell the cluster from a successor of the same name
         identifiers = describe(self.identity.identifiers) if self.identity else ""
-        about = (str(self.cluster), identifiers, entry.snapshot.id, repr(options))
+        about = (str(self.cluster), identifiers, entry.snapshot.id, repr(options), *skip_marker(options))
         return replace(plan, gives_up=(*plan.gives_up, *lost), notes=(*notes, *self.older), about=about)
+
+    def add_next_command(self, error: HastewardError, entry: SnapshotEntry) -> None:
+        """Complete the hint of an engine, which does not know the user's command."""
+        command, short_id = self.request.command, entry.snapshot.short_id
+        if error.code == "restore.no_such_table":
+            database = shlex.join(self.request.options.databases)
+            error.hint += f"\nhasteward ls --snapshot {short_id} --database {database}"
+        elif error.code == "restore.no_such_file":
+            error.hint += _earlier_backup(self.repository, entry, command)
+        elif error.is_forcible:
+            purpose = "to go on without it" if error.code == OBJECT_FAILED else "to go on anyway"
+            error.add_hint(f"{purpose}: {command} --snapshot {short_id} --force")
 
     def record_origin(self, chosen: SnapshotEntry) -> None:
         if self.owner and self.request.lineage and not self.request.options.only_adds:
             self.owner.record_origin(chosen.snapshot, self.request.lineage)
+
+
+def skip_marker(options: RestoreOptions) -> tuple[str, ...]:
+    """For `Plan.about`: the token of an exact restore must not confirm one that skips objects."""
+    return ("skip-broken",) if options.skip_broken else ()
 
 
 def _gap_note(gap: BackupGap) -> str:

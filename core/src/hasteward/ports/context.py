@@ -17,6 +17,7 @@ from hasteward.domain.repair import Record
 from hasteward.domain.report import TriageReport
 from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.share import ServerShare
+from hasteward.domain.skipped import SkippedObject
 from hasteward.ports.host import Host, HostRef, NoHost
 from hasteward.ports.kubernetes import Kubernetes
 
@@ -268,6 +269,9 @@ class RestoreOptions:
     table back under its own name, with all that belongs to it (see `EngineInfo.dropped_tables`). None of
     these replaces anything: the engine MUST refuse a name that exists. `from_cluster` is set if the data is
     another cluster's; the target then MUST keep its passwords, and what its operator manages.
+
+    `force_is_inherited` means that `force` comes from the environment or a configuration file. `skip_broken`
+    gives `may_skip` and overrides no gate.
     """
 
     instance: int | None = None
@@ -278,6 +282,22 @@ class RestoreOptions:
     rename: str = ""
     table: str = ""
     from_cluster: ClusterRef | None = None
+    # not in the repr, from which the tokens of plans are made
+    force_is_inherited: bool = field(default=False, repr=False)
+    skip_broken: bool = field(default=False, repr=False)
+
+    @property
+    def explicit_force(self) -> bool:
+        """Whether `force` was given for this very run. To skip an object, ask `may_skip` instead."""
+        return self.force and not self.force_is_inherited
+
+    @property
+    def may_skip(self) -> bool:
+        """Whether to go on without the indexes, constraints and views that cannot be created.
+
+        The plan then MUST have the note `MAY_SKIP`. Rows, triggers and row security MUST NOT be skipped.
+        """
+        return self.skip_broken or self.explicit_force
 
     @property
     def original_is_gone(self) -> bool:
@@ -326,6 +346,7 @@ class RestoreOutcome:
     `switched_off` names what a copy does not run, each with the statement that switches it on.
     `untriaged` is set for a cluster that has `FoundCluster.untriaged`, so that no triage is suggested.
     `in_place` is set if an existing database was filled, so that no undo is suggested.
+    `skipped` is what `RestoreOptions.may_skip` has left out; the run then exits with status 5.
     """
 
     restored: tuple[str, ...] = ()
@@ -335,6 +356,7 @@ class RestoreOutcome:
     switched_off: tuple[str, ...] = ()
     untriaged: bool = False
     in_place: bool = False
+    skipped: tuple[SkippedObject, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

@@ -74,6 +74,12 @@ AS_SUPERUSER = per_run(
     Kind.BOOLEAN,
     "Load the dump with superuser rights. Only safe if you trust everybody who could write to the source.",
 )
+SKIP_BROKEN = per_run(
+    "skip_broken",
+    Kind.BOOLEAN,
+    "Go on without the indexes, constraints and views that cannot be created, and list them. No safety check"
+    " is overridden.",
+)
 PARALLEL = lasting(
     "restore_sessions",
     Kind.INTEGER,
@@ -107,6 +113,7 @@ _REPEATED = (
     AS,
     KEEP_OLD,
     AS_SUPERUSER,
+    SKIP_BROKEN,
     PARALLEL,
 )
 
@@ -145,6 +152,8 @@ def _work(inputs: Inputs) -> Work:
         rename=rename,
         table=table,
         from_cluster=ClusterRef.parse(source, cluster.cluster.engine) if source else None,
+        force_is_inherited=settings.flag("force") and not inputs.typed("force"),
+        skip_broken=settings.flag(SKIP_BROKEN.name),
     )
     again = inputs.flags(*(one.name for one in _REPEATED), *([DATABASE.name] if options.databases else []))
     # the selection in this cluster's table says nothing about the backups of another
@@ -179,6 +188,7 @@ COMMAND = Command(
         AS,
         KEEP_OLD,
         AS_SUPERUSER,
+        SKIP_BROKEN,
         PARALLEL,
         SCRATCH_STORAGE_CLASS,
         SCRATCH_SETTING,
@@ -191,13 +201,18 @@ COMMAND = Command(
         *CLUSTER,
         *REPOSITORY,
     ),
-    exit_codes={**WORK_CODES, ExitCode.UNPROVEN: "the stored data does not match its checksums"},
+    exit_codes={
+        **WORK_CODES,
+        ExitCode.PARTIAL: "all rows are restored, but an index, constraint or view was skipped",
+        ExitCode.UNPROVEN: "the stored data does not match its checksums",
+    },
     notes={
         "cluster": "The cluster to restore into. Its name is that of its custom resource, or of a"
         " [clusters.NAME] in the configuration file.",
         "snapshot": "An id, `latest`, or `latest-verified` (the newest verified one).",
         "programs": "With --at or --before: the directory of the scratch server's programs, where it runs.",
         "dry_run": "Check and print the plan, but change nothing.",
+        "force": "Override the safety checks that allow it. As a flag, it includes --skip-broken.",
         "instance": "Restore the diverged snapshot of this member. Captured files are converted to a dump"
         " first, in a temporary scratch server.",
         "table": f"{TABLE.help} Without --as, a dropped table comes back with its keys, indexes, triggers"

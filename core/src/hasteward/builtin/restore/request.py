@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import os
-from dataclasses import dataclass, field
+from dataclasses import asdict, dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, ClassVar
 
@@ -11,10 +11,14 @@ from hasteward.adapters.lineage import StoredLineage
 from hasteward.adapters.restic.known import default_state_file
 from hasteward.app import rights
 from hasteward.app.document import Result, stamp
+from hasteward.app.report import error_data
 from hasteward.app.results import ClusterData, PlanData
 from hasteward.builtin.restore.owned import owned_by
 from hasteward.domain.capability import Capability
+from hasteward.domain.errors import ExitCode, RunFailed
 from hasteward.domain.selection import WHOLE, Selection
+from hasteward.domain.skipped import OBJECTS_SKIPPED
+from hasteward.domain.units import some_of
 from hasteward.pipelines.extract import choose, is_capture
 from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore
 from hasteward.ports.context import RestoreOptions
@@ -54,6 +58,22 @@ class PointInTimeData(Result):
 
 
 @dataclass(frozen=True, slots=True)
+class SkippedObjectData(Result):
+    """An index, constraint or view that could not be created. Run `sql` in `database` to create it."""
+
+    database: str
+    kind: str
+    name: str
+    reason: str
+    sql: str
+
+    @property
+    def title(self) -> str:
+        """The object as messages name it."""
+        return f"{self.kind} {self.name} in {self.database}"
+
+
+@dataclass(frozen=True, slots=True)
 class RestoreData(Result):
     """What was restored, where the replaced data is kept, and what was checked.
 
@@ -62,6 +82,7 @@ class RestoreData(Result):
     triages other clusters, but not this one. `manifest` is the id of the snapshot's manifest.
     `take_over` is the command that restores a copy again with nothing switched off, if its original is gone.
     `recovery` is null unless a point in time was asked for; `snapshot` is then empty if none was saved.
+    `skipped` lists the objects that the restore went on without.
     """
 
     cluster: ClusterData
@@ -78,17 +99,38 @@ class RestoreData(Result):
     manifest: str = ""
     take_over: str = ""
     recovery: PointInTimeData | None = None
+    skipped: tuple[SkippedObjectData, ...] = ()
+
+    @property
+    def status(self) -> ExitCode:
+        """PARTIAL if an object was skipped."""
+        return ExitCode.PARTIAL if self.skipped else ExitCode.OK
+
+    @property
+    def errors_within(self) -> tuple[ErrorData, ...]:
+        """Why the status is PARTIAL."""
+        if not self.skipped:
+            return ()
+        titles = some_of([skipped.title for skipped in self.skipped])
+        error = RunFailed(
+            f"all rows are restored, but without {titles}",
+            hint="remove the cause, then run the SQL that is listed for each skipped object",
+            code=OBJECTS_SKIPPED,
+        )
+        return (error_data(error),)
 
     def summarize(self) -> dict[str, Any]:
         """The facts for the operator."""
         if self.dry_run and self.plan:
             return {"snapshot": self.snapshot, "manifest": self.manifest, **self.plan.summarize()}
+        skipped = [f"{item.title}: {item.reason}\n{item.sql}" for item in self.skipped]
         return {
             "snapshot": self.snapshot,
             "restored": self.restored,
             "kept": self.kept,
             "seconds": self.seconds,
             "undo": self.undo,
+            **({"skipped": skipped} if skipped else {}),
             **(self.recovery.summarize() if self.recovery else {}),
         }
 
@@ -154,6 +196,7 @@ class RestoreRequest:
             untriaged=result.outcome.untriaged,
             manifest=result.manifest,
             take_over=take_over if held_back else "",
+            skipped=tuple(SkippedObjectData(**asdict(skipped)) for skipped in result.outcome.skipped),
         )
 
     def _allowed_to_extract(self, run: Execution, engine: Engine, repository: Repository) -> None:

@@ -33,6 +33,10 @@ def restore(data: RestoreData, paint: Paint, *, looks: bool = True) -> Iterable[
     yield from (f"  kept:     {text}" for text in data.kept)
     yield from (f"  checked:  {text}" for text in data.checks)
     yield from (f"  off:      {text}" for text in data.switched_off)
+    for skipped in data.skipped:
+        yield f"  skipped:  {skipped.title}: {skipped.reason}"
+        # not indented, which would change a string of several lines
+        yield from skipped.sql.splitlines()
     if data.take_over:
         yield f"This is a copy. If the original is gone for good, take its place: {data.take_over}"
     if data.undo:

@@ -26,6 +26,7 @@ from hasteward.builtin.operator.claims.older_prune import ANY_PRUNE, with_one_po
 from hasteward.builtin.prune.request import PruneRequest
 from hasteward.domain.errors import DependencyError, HastewardError, Interrupted, InvalidInput, Unproven
 from hasteward.domain.selection import WHOLE
+from hasteward.ports.context import RestoreOptions
 from hasteward.ports.request import Access, ClusterRequest, Confirmation, PasswordText, RepositoryRequest
 
 #: An image of 985aa077 or before ignores these options, and would then work on another server.
@@ -36,6 +37,11 @@ def for_an_older_job(run: Execution, request: Any) -> Any:
     """Return the request as earlier releases would have sent it, or None if it has no such form."""
     if getattr(request, "by_hand", None):
         return with_one_policy(run, request, request.by_hand)
+    options = getattr(request, "options", None)
+    if isinstance(options, RestoreOptions) and options.force_is_inherited:
+        # There, force enables only what an inherited force enables here.
+        request = replace(request, options=replace(options, force_is_inherited=False))
+        return for_an_older_job(run, request) or request
     cluster = getattr(request, "cluster", None)
     # By identity, as in the codec: a selection that only equals the default is sent too.
     if isinstance(cluster, ClusterRequest) and cluster.selection is not WHOLE:

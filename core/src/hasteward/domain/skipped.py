@@ -1,0 +1,30 @@
+"""Objects that a restore goes on without, so that one bad object does not cost the database."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+#: the code of the error that names the first object which cannot be created
+OBJECT_FAILED = "restore.object_failed"
+#: the code of a restore that is live without some objects
+OBJECTS_SKIPPED = "restore.objects_skipped"
+#: the note in the plan of a restore with `RestoreOptions.may_skip`
+MAY_SKIP = (
+    "indexes, constraints and views that cannot be created are skipped and listed with their SQL;"
+    " the exit status is then 5"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class SkippedObject:
+    """An index, constraint or view that could not be created in `database`.
+
+    `reason` is the server's error, and MUST NOT hold a row's values. `sql` creates the object once the cause
+    is removed.
+    """
+
+    database: str
+    kind: str
+    name: str
+    reason: str
+    sql: str
