@@ -60,8 +60,6 @@ ADDED = {
     "RepositoryRequest.needed": "only with --manifest",
     "RestoreOptions.force_is_inherited": "for_an_older_job removes it",
     "RestoreOptions.skip_broken": "only with --skip-broken",
-    "TakeoverOptions.force_is_inherited": "for_an_older_job removes it",
-    "TakeoverOptions.skip_broken": "only with --skip-broken",
     "SnapshotFilter.required": "set in the Job",
     "SnapshotFilter.table": "set in the Job",
     "SnapshotTags.pin": "only in results",

@@ -12,7 +12,7 @@ from hasteward.adapters.restic.known import default_state_file
 from hasteward.app import rights
 from hasteward.app.document import Result, stamp
 from hasteward.app.report import error_data
-from hasteward.app.results import ClusterData, PlanData
+from hasteward.app.results import ClusterData, ErrorData, PlanData
 from hasteward.builtin.restore.owned import owned_by
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode, RunFailed
