@@ -66,6 +66,7 @@ from hasteward_sql.mysql.server_lock import require_idle
 from hasteward_sql.mysql.state import kept_name
 from hasteward_sql.mysql.swap import Names
 from hasteward_sql.mysql.tablespaces import missing_tablespaces
+from hasteward_sql.revived_accounts import revival_note
 
 
 @dataclass(frozen=True, slots=True)
@@ -152,7 +153,7 @@ def prepare(
         )
     # a remote server holds a password of the other cluster
     unneeded = options.table or (
-        options.is_copy and options.databases and all(map(self_contained, entries.values()))
+        _takes_only_needs(manifest, options) and all(map(self_contained, entries.values()))
     )
     servers = missing_servers(context, server, () if unneeded else catalog_of(manifest).get("servers", ()))
     tablespaces = missing_tablespaces(context, server, catalog_of(manifest).get("tablespaces", ()))
@@ -189,7 +190,36 @@ def preview(
     replaced = [item.live for item in items if not (item.names.fresh or item.table)]
     _check_replaceable(context, server, replaced)
     plan = _plan(context, cluster, server, source, items=items, options=options)
-    return replace(plan, after=survey.restores.last)
+    notes = [
+        f"the restore will also {step.text}"
+        for step in leftover_steps(survey, [item.names.live for item in items])
+    ]
+    if options.table and not options.rename:
+        notes.append("the table comes back with its foreign keys, triggers, sequences and grants")
+    if not options.only_adds and server.sees_accounts:
+        expected = _dropped_accounts(context, server, source.manifest, options.databases)
+        notes.append(revival_note("accounts", options.databases, expected))
+    if not options.table:
+        notes.append("remote servers and tablespaces that were dropped after this moment may come back")
+    return replace(plan, notes=tuple(notes), after=survey.restores.last)
+
+
+def _dropped_accounts(
+    context: EngineContext, server: Server, manifest: Manifest, schemas: Sequence[str]
+) -> list[str]:
+    """The accounts of a backup that the server lacks; with `schemas`, only those with rights on these."""
+    rights = catalog_of(manifest).get("rights", {})
+    missing, _ = compare(context, server, rights, stale=[])
+    needed = needed_accounts(rights, schemas, ()) if schemas else rights
+    return [name for name in missing if name in needed]
+
+
+def _takes_only_needs(manifest: Manifest, options: RestoreOptions) -> bool:
+    """Whether to create only the accounts and remote servers that the named schemas need.
+
+    A recovery goes into the same server, so any other that is missing was dropped on purpose.
+    """
+    return bool(options.databases) and (options.is_copy or "recovered" in manifest.catalog)
 
 
 def _check_replaceable(context: EngineContext, server: Server, replaced: Sequence[Schema]) -> None:
@@ -275,7 +305,7 @@ def _accounts(
         return (), (), twins
     missing = tuple(name for name in missing if split(name) not in twins)
     # the oldest manifests have no grants to tell by
-    if missing and options.is_copy and options.databases and "rights" in catalog:
+    if missing and _takes_only_needs(source.manifest, options) and "rights" in catalog:
         needed = needed_accounts(rights, options.databases, _definers(source, options.databases))
         missing = tuple(name for name in missing if name in needed)
     if missing and not may_create(context, server):

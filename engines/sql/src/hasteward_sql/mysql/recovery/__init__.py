@@ -106,7 +106,9 @@ def recover(
         notes.append(
             f"the log has whole seconds: commits from {utc(int(target.time.timestamp()))} on are left out"
         )
-    plan = replace(plan, title=f"recover {cluster} from its binary logs", steps=steps, notes=tuple(notes))
+    plan = replace(
+        plan, title=f"recover {cluster} from its binary logs", steps=steps, notes=(*notes, *plan.notes)
+    )
     return PlannedRecovery(plan, partial(_recovered, cluster, logs, base, route, options))
 
 

@@ -10,17 +10,18 @@ from dataclasses import replace
 from hasteward import EngineContext, HastewardError, Plan, RecoveryOptions, RestoreOptions, Selection, some_of
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.collect.lock import require_free
-from hasteward_sql.postgresql.facts.marks import has_our_name
 from hasteward_sql.postgresql.facts.quoting import literal
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES
 from hasteward_sql.postgresql.recovery.recovered import unlogged_by_database
 from hasteward_sql.postgresql.restore import gates, kept_name
 from hasteward_sql.postgresql.restore.history import restores_of, with_free_job
 from hasteward_sql.postgresql.restore.plan import Live, Replacement, gives_up
+from hasteward_sql.postgresql.restore.selection import needed_roles, user_databases
 from hasteward_sql.postgresql.restore.survey import survey
 from hasteward_sql.postgresql.restore.table import no_database, table_taken
 from hasteward_sql.postgresql.restore.target import Destination, LiveDatabase, Survey
 from hasteward_sql.postgresql.restore.unlogged import check_unlogged, unlogged_notes
+from hasteward_sql.revived_accounts import revival_note
 
 _TAKEN = """
 SELECT to_json(array(SELECT name FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace,
@@ -52,6 +53,7 @@ def with_restore(
         raise gates.name_taken(f"{texts.whole} has a database {options.rename} already")
     absent = [name for name in options.databases if name not in found.databases]
     notes += [_absent_database_note(name, found, asked) for name in absent]
+    notes += _server_notes(found, options, asked)
     job, replaced = with_free_job(context, found).run.job, []
     if options.only_adds:
         databases = [live for live in found.databases.values() if live.name == options.rename]
@@ -63,6 +65,25 @@ def with_restore(
         item = Replacement(live.name, kept_name(job, number, live.name), now)
         replaced.append(gives_up(item, now, keep_old=options.keep_old))
     return replace(plan, gives_up=tuple(replaced), notes=tuple(notes), after=restores_of(found).last)
+
+
+def _server_notes(server: Survey, options: RestoreOptions, asked: RecoveryOptions) -> list[str]:
+    """What the restore does, or does not do, beside the databases that the plan names."""
+    if options.table:
+        return []
+    expected = None
+    with suppress(HastewardError):  # the recovery needs no backup
+        if backup := next(iter(asked.backups()), None):
+            needed = needed_roles(backup.manifest.catalog, options.databases)
+            expected = [role for role in needed if role not in server.roles]
+    notes = [revival_note("roles", options.databases, expected)]
+    if not options.databases:
+        notes.append("settings for all roles that were removed after this moment come back")
+        if user_databases(server):
+            notes.append(
+                "the database postgres is only restored if it is empty now, or with --database postgres"
+            )
+    return notes
 
 
 def _absent_database_note(name: str, server: Survey, asked: RecoveryOptions) -> str:
@@ -86,12 +107,7 @@ def _absent_database_note(name: str, server: Survey, asked: RecoveryOptions) -> 
 
 
 def _selected(found: Survey, selection: Selection) -> list[LiveDatabase]:
-    of_users = [
-        name
-        for name, live in found.databases.items()
-        if name not in {"template0", *BUILTIN_DATABASES} and not has_our_name(name, live.comment)
-    ]
-    names = selection.databases or of_users or BUILTIN_DATABASES[:1]
+    names = selection.databases or user_databases(found) or BUILTIN_DATABASES[:1]
     return [live for name, live in found.databases.items() if name in names and selection.holds(name)]
 
 

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Any
 
 from hasteward import EngineContext, Manifest, RestoreOptions
 from hasteward_sql.postgresql.collect.catalog import read_counts
 from hasteward_sql.postgresql.collect.client import Login
+from hasteward_sql.postgresql.facts.marks import has_our_name
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES, FORMAT
 from hasteward_sql.postgresql.restore.target import Survey
 
@@ -37,6 +38,9 @@ def select_databases(
     live = found.databases.get(_POSTGRES)
     if others and live and not live.owned:
         return options
+    if "recovered" in manifest.catalog and not user_databases(found):
+        # the plan that was confirmed before the recovery has named it, as the server's only database
+        return replace(options, databases=(*others, _POSTGRES))
     if (
         others
         and live
@@ -47,15 +51,33 @@ def select_databases(
     return replace(options, databases=(*others, _POSTGRES))
 
 
+def user_databases(server: Survey) -> list[str]:
+    """The live databases that are neither built in nor ours."""
+    return [
+        name
+        for name, live in server.databases.items()
+        if name not in {"template0", *BUILTIN_DATABASES} and not has_our_name(name, live.comment)
+    ]
+
+
 def select_roles(catalog: Mapping[str, Any], options: RestoreOptions) -> list[str]:
-    """All roles of the snapshot. For a copy of named databases of another cluster only the roles that those
-    refer to, their members, and the groups of both; unless an older version did not list them.
+    """All roles of the snapshot, or only those that the named databases need.
+
+    The latter holds for a copy from another cluster, and after a recovery: that goes into the same server, so
+    any other role that is missing was dropped on purpose.
+    """
+    is_narrowed = (options.from_cluster and options.is_copy) or "recovered" in catalog
+    return needed_roles(catalog, options.databases if is_narrowed else ())
+
+
+def needed_roles(catalog: Mapping[str, Any], databases: Sequence[str]) -> list[str]:
+    """The roles that `databases` refer to, their members, and the groups of both.
+
+    All roles if no database is named, or if the manifest does not list the roles of each.
     """
     roles = {str(role["name"]): role for role in catalog.get("roles", [])}
-    entries = [catalog["databases"][name] for name in options.databases]
-    if not (
-        options.from_cluster and options.is_copy and entries and all("roles" in entry for entry in entries)
-    ):
+    entries = [catalog["databases"].get(name, {}) for name in databases]
+    if not (entries and all("roles" in entry for entry in entries)):
         return list(roles)
     needed = set()
     for entry in entries:
