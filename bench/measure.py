@@ -27,8 +27,9 @@ try:
 finally:
     used = resource.getrusage(resource.RUSAGE_SELF)
     peak = int(open("/proc/self/status").read().split("VmHWM:")[1].split()[0])
+    child = resource.getrusage(resource.RUSAGE_CHILDREN).ru_maxrss
     with open(os.environ["BENCH_NOTE"], "w") as note:
-        json.dump({"cpu": used.ru_utime + used.ru_stime, "kib": peak}, note)
+        json.dump({"cpu": used.ru_utime + used.ru_stime, "kib": peak, "child_kib": child}, note)
 sys.exit(status)
 """
 
@@ -41,6 +42,8 @@ class Taken:
     cpu: float
     mib: float
     data: Mapping[str, Any]
+    #: the memory of the largest program that it ran, which is usually restic
+    child_mib: float = 0
 
 
 def run(argv: Sequence[str], **environment: str) -> float:
@@ -76,7 +79,9 @@ def hasteward(*argv: str, **environment: str) -> Taken:
         if done.returncode and (argv[0], done.returncode) != ("triage", 20):
             sys.exit(f"hasteward {' '.join(argv)}: exit status {done.returncode}\n{done.stderr}")
         noted = json.load(note)
-    return Taken(wall, noted["cpu"], noted["kib"] / 1024, json.loads(done.stdout)["data"])
+    return Taken(
+        wall, noted["cpu"], noted["kib"] / 1024, json.loads(done.stdout)["data"], noted["child_kib"] / 1024
+    )
 
 
 def median_of(rounds: int, once: Callable[[], float]) -> float:
