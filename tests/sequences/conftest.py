@@ -9,6 +9,7 @@ from pathlib import Path
 import postgres_kit
 import pytest
 import standalone_kit
+from binlog_kit import LOGGING
 from local_servers import free_port
 
 from .targets import Directory, MariaDB, PostgreSQL, Target
@@ -28,10 +29,19 @@ def postgres() -> Iterator[Target]:
 
 @pytest.fixture(scope="package")
 def mariadb() -> Iterator[Target]:
+    yield from _mariadb()
+
+
+@pytest.fixture
+def logged_mariadb() -> Iterator[Target]:
+    yield from _mariadb(*LOGGING)
+
+
+def _mariadb(*more_options: str) -> Iterator[Target]:
     port = free_port()
     options = ("--skip-networking=0", "--bind-address=127.0.0.1", f"--port={port}", "--debug-no-sync")
     with tempfile.TemporaryDirectory(prefix="hsm-", dir="/tmp") as folder:
-        server = standalone_kit.MariaDB(Path(folder), options=options)
+        server = standalone_kit.MariaDB(Path(folder), options=(*options, *more_options))
         try:
             server.start()
             yield MariaDB(server, port)

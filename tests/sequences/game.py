@@ -242,13 +242,17 @@ class Game:
         if (into := attempt.command.after("--into")) and attempt.run.status == 0:
             backup = self.model.backups.get(attempt.run.data["snapshot"])
             if backup and attempt.confirmed and not attempt.beside:
-                require_content(self.model, backup, backup.made_by.command, Directory(Path(into)).read())
+                require_content(
+                    self.model, backup.versions, backup.made_by.command, Directory(Path(into)).read()
+                )
 
     def _proven(self, repository: str) -> list[dict[str, Any]]:
         listed = self.ask("get", "backups", "--backups-path", f"{self.folder}/{repository}", "--output=json")
         answer = json.loads(listed.stdout)
         assert answer["success"], answer["errors"]
-        return [entry for entry in answer["data"]["backups"] if entry["proven"]]
+        return [
+            entry for entry in answer["data"]["backups"] if entry["proven"] and entry["type"] != "recovered"
+        ]
 
     def restore_every_backup(self) -> None:
         """The second half of rule 4, for the backups that no move has restored, and for the copies."""
@@ -266,4 +270,4 @@ class Game:
             text = f"restore --snapshot {name[:8]} --backups-path {self.folder / repository} --yes"
             attempt = self.play(replace(backup.made_by.command, text=text))
             assert attempt.run.status == 0, f"rule 4: backup {name[:8]} does not restore"
-            require_content(self.model, backup, attempt.command, attempt.after)
+            require_content(self.model, backup.versions, attempt.command, attempt.after)

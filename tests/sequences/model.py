@@ -187,6 +187,8 @@ class Model:
     acknowledged: set[str] = field(default_factory=set)
     attempts: list[Attempt] = field(default_factory=list)
     backups: dict[str, Backup] = field(default_factory=dict)
+    #: the state at each time that may be given to ``--at``
+    moments: dict[str, State] = field(default_factory=dict)
     origins: dict[Row, Origin] = field(default_factory=dict)
     #: the rows that a program has written to a file after that was set aside
     written_late: set[Row] = field(default_factory=set)
@@ -365,6 +367,9 @@ def undo_gives_the_state_before(model: Model, undo: Attempt) -> None:
             counts = later.command.verb == "restore" and (later.changed or later.run.status == 0)
             assert not counts or later.beside is undo, f"rule 3: the last restore was {later.run.id}"
     wrong = live(undone.before ^ undo.after) - undone.unsure - (undo.unsure if undo.disturbed else set())
+    for past in unfinished:
+        if past.command.verb == "undo" and past.changed:  # others have gone on after its swap
+            wrong -= past.unsure
     # a restore leaves alone the databases that its backup lacks, and so does its undo
     touched = {row.database for row in undone.changed}
     places = {place for place in undone.places if database_of(place) in touched}
@@ -400,9 +405,9 @@ def retained_backups_stay(model: Model, attempt: Attempt, snapshots: set[str]) -
             assert rank > keep or not backup.sound, f"rule 4: {name[:8]} was among the last {keep} backups"
 
 
-def require_content(model: Model, backup: Backup, command: Command, state: State) -> None:
-    """The places that `command` has restored are as they were when the backup was made."""
-    versions, places = backup.versions, set(command.scope)
+def require_content(model: Model, versions: list[set[Row]], command: Command, state: State) -> None:
+    """The places that `command` has restored are as in one of the `versions` that were saved."""
+    places = set(command.scope)
     if command.source:
         database, _, table = command.scope[0].partition("/")
         versions = [
@@ -423,7 +428,7 @@ def a_restore_gives_what_was_saved(model: Model, attempt: Attempt) -> None:
     if not (backup and attempt.swaps and attempt.run.status == 0) or attempt.disturbed or attempt.beside:
         return
     assert backup.made_by.command.cluster == attempt.command.cluster, "rule 4: a backup of another cluster"
-    require_content(model, backup, attempt.command, attempt.after)
+    require_content(model, backup.versions, attempt.command, attempt.after)
     backup.restored |= attempt.command.scope == backup.made_by.command.scope
     if not attempt.command.after("--snapshot"):
         held = {row for row in backup.versions[0] if not row.table}
@@ -431,6 +436,18 @@ def a_restore_gives_what_was_saved(model: Model, attempt: Attempt) -> None:
             later = model.attempts.index(other.made_by) > model.attempts.index(backup.made_by)
             complete = other.made_by.run.status == 0 and all(held <= rows for rows in other.versions)
             assert not (later and complete and other.time != backup.time), "rule 4: not the latest backup"
+
+
+def a_recovery_gives_the_moment_as_planned(model: Model, attempt: Attempt) -> None:
+    at = attempt.command.after("--at")
+    if not (at and attempt.run.status == 0) or attempt.disturbed or attempt.beside:
+        return
+    require_content(model, [live(model.moments[at])], attempt.command, attempt.after)
+    plans = [line["plan"] for line in attempt.run.lines if "plan" in line]
+    confirmed, carried_out = (
+        {text.partition(" (")[0] for text in plan["givesUp"]} for plan in (plans[0], plans[-1])
+    )
+    assert carried_out == confirmed, "rule 2: the restore after the recovery has another plan"
 
 
 def a_token_dies_with_the_next_restore(model: Model, attempt: Attempt) -> None:
@@ -460,6 +477,7 @@ RULES_AT_THE_END = (
     undo_gives_the_state_before,
     undo_finds_the_last_restore,
     a_restore_gives_what_was_saved,
+    a_recovery_gives_the_moment_as_planned,
     a_token_dies_with_the_next_restore,
     an_error_has_a_cause,
 )

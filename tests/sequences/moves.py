@@ -343,6 +343,7 @@ def next_command(game: Game, pick: Pick) -> Command:
 
 #: about how many commands a run starts; a pause beyond its last one does not happen
 _COMMANDS = {"backup": 30, "verify": 80, "discard": 8, "prune": 5, "copy": 7}
+_RECOVERY_COMMANDS = 180
 COMMANDS = {
     "postgres": _COMMANDS | {"restore": 24, "undo": 11},
     "mariadb": _COMMANDS | {"restore": 36, "undo": 36},
@@ -350,10 +351,10 @@ COMMANDS = {
 }
 
 
-def our_move(game: Game, pick: Pick) -> None:
+def our_move(game: Game, pick: Pick, choose: Callable[[Game, Pick], Command] = next_command) -> None:
     """A command: left alone, killed, or with a move of the world or a second command in its middle."""
-    command, way = next_command(game, pick), pick([0, 0, 0, 1])
-    places = range(COMMANDS[game.target.kind][command.verb])
+    command, way = choose(game, pick), pick([0, 0, 0, 1])
+    places = range(COMMANDS[game.target.kind][command.verb] + _RECOVERY_COMMANDS * ("--at" in command.text))
     at = max(pick(places), pick(places))  # more happens towards the end
 
     def second() -> None:
@@ -389,13 +390,13 @@ def opening(game: Game) -> None:
     write(game)
 
 
-def turn(game: Game, pick: Pick) -> None:
+def turn(game: Game, pick: Pick, choose: Callable[[Game, Pick], Command] = next_command) -> None:
     """The world moves, and then we do."""
     for _ in range(pick([0, 0, 1, 1, 2])):
         world_move(game, pick)
     if pick([True, True, False]):
         write(game)
-    our_move(game, pick)
+    our_move(game, pick, choose)
 
 
 def ending(game: Game) -> None:

@@ -15,7 +15,7 @@ import sweeps
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, rule, run_state_machine_as_test
 
-from . import moves, nights
+from . import moments, moves, nights
 from .game import Game
 from .targets import Target
 
@@ -107,6 +107,21 @@ def test_in_seeded_nights_green_means_protected(target: Target, seed: int, folde
     statuses = walk_by_night(target, folder, seed)
 
     assert min(statuses.count(0), statuses.count(20)) >= 3, "this seed says little about the rule"
+
+
+@pytest.mark.long
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize("is_new", [False, True])
+def test_a_sequence_with_recoveries_does_no_harm(logged_mariadb: Target, folder: Path, is_new: bool) -> None:
+    seed = sweeps.SEED if is_new else 1
+    print(f"# SEED={seed}")
+    game = Game(logged_mariadb, folder)
+    with game.troubles:
+        moves.opening(game)
+        play_turns(partial(moments.turn, game), f"moments {seed}", SEEDED_TURNS)
+
+    statuses = [attempt.run.status for attempt in game.model.attempts if attempt.command.after("--at")]
+    assert is_new or statuses.count(0) >= 3, "this seed says little about recoveries"
 
 
 @pytest.mark.long
