@@ -121,6 +121,11 @@ spec:
                   type: string
                   maxLength: 600
                   pattern: ^([^\x00-\x1f\x7f]+)?$
+                skipBroken:
+                  description: Go on without the indexes, constraints and views that cannot be created, and list
+                    them. No safety check is overridden.
+                  type: boolean
+                  default: false
                 undo:
                   description: 'Undo a restore instead: the one with this status.run, or the latest.'
                   type: string
@@ -244,6 +249,12 @@ spec:
                     type: string
                 kept:
                   description: Where the replaced data is.
+                  type: array
+                  items:
+                    type: string
+                skipped:
+                  description: What skipBroken has left out, each with its reason and SQL. If an ellipsis shortens
+                    the list, the log of the Job has all of it.
                   type: array
                   items:
                     type: string

@@ -31,6 +31,7 @@ from hasteward.domain.errors import DependencyError, HastewardError
 from hasteward.domain.events import Event
 from hasteward.domain.retention_policy import ConfiguredRetention, Policy
 from hasteward.domain.selection import Selection
+from hasteward.ports.context import RestoreOptions
 from hasteward.ports.request import Access, ClusterRequest, Confirmation, PasswordText, RepositoryRequest
 
 ROOT = Path(__file__).parents[2]
@@ -159,6 +160,16 @@ def test_an_old_job_gets_a_restore_without_the_selection_of_its_cluster(selectio
     name, fields = json.loads(encoded(sent.cluster))
     assert fields.keys() <= RELEASED[name].keys()
     assert for_an_older_job(run, sent) is None
+
+
+def test_an_old_job_gets_a_force_from_the_environment() -> None:
+    near = RepositoryRequest("/on/a/claim", PasswordText("canary"), name="kubernetes:near", claim="near")
+    options = RestoreOptions(force=True, force_is_inherited=True)
+    request = RestoreRequest(ClusterRequest(ClusterRef("cnpg", "db", "pg")), near, options=options)
+
+    sent = for_an_older_job(Execution("restore", World(), Confirmation()), request)
+
+    assert json.loads(encoded(sent.options))[1] == {"force": True}
 
 
 def test_the_token_that_an_old_job_gives_to_every_prune_confirms_none() -> None:

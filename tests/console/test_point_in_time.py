@@ -100,6 +100,22 @@ def test_a_relative_time_stays_that_of_the_plan(console: Console, wiki: LoggedSi
     assert in_utc["at"] == plan["at"]
 
 
+def test_a_restore_can_go_on_without_a_constraint_that_fails(console: Console, wiki: LoggedSite) -> None:
+    wiki.sql(
+        "CREATE DATABASE c; CREATE TABLE c.t (n INT, CONSTRAINT positive CHECK (n > 0));"
+        " SET check_constraint_checks = 0; INSERT INTO c.t VALUES (-1)"
+    )
+    at = moment()
+    wiki.sql("DROP DATABASE c")
+    assert 'name="skipBroken"' in console.page("/restore/time?source=wiki")
+
+    run = console.carry_out(console.plan("restore", cluster="wiki", at=at, database=["c"], skipBroken=True))
+
+    page = console.page(f"/runs/{run['run']['id']}")
+    shown = ("Objects skipped", "ADD CONSTRAINT `positive`", "Undo this restore")
+    assert (wiki.numbers("c.t"), [text for text in shown if text not in page]) == ("-1", [])
+
+
 @pytest.mark.long
 def test_a_table_comes_back_from_before_its_drop(console: Console, wiki: LoggedSite) -> None:
     wiki.sql("CREATE TABLE b.gone SELECT 7 n; DROP TABLE b.gone")

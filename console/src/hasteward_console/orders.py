@@ -19,7 +19,7 @@ _SOURCES = ("snapshot", "from_cluster", "at", "zone", "before")
 ACTS: dict[str, tuple[str, ...]] = {
     "backup": ("cluster", "repository"),
     "verify": ("cluster", "repository", "snapshot"),
-    "restore": ("cluster", "repository", *_SOURCES, "database", "table", "as", "entry"),
+    "restore": ("cluster", "repository", *_SOURCES, "database", "table", "as", "entry", "skip_broken"),
     "undo": ("cluster", "run"),
     "repair": ("cluster", "repository"),
     "accept": ("cluster", "repository", "gap"),
@@ -104,6 +104,8 @@ class Declarations:
             text: Any = Annotated[str, StringConstraints(pattern=_FORMS.get(name, _TEXT), max_length=longest)]
             if name == "offset":
                 text = Annotated[int, Field(ge=0, lt=2**31)]
+            if name in settings and settings[name].kind is hw.Kind.BOOLEAN:
+                text = bool
             if name in settings and settings[name].kind is hw.Kind.LIST:
                 text = Annotated[list[text], Field(max_length=100)]
             described = _OWN.get(name) or settings[name].help

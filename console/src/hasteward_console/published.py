@@ -16,6 +16,7 @@ from datetime import UTC, date, datetime
 from typing import Any
 
 from pydantic import TypeAdapter
+from pydantic.alias_generators import to_camel
 
 import hasteward as hw
 from hasteward_console import overview, verdict
@@ -209,12 +210,12 @@ def _address(run: str) -> tuple[hw.Resource, str, str]:
 
 def _body(run: str, order: Order, asked_by: str) -> hw.Json:
     cluster, (kind, namespace, name) = order.cluster, run.split(".", 2)
-    fields = {"from_cluster": "fromCluster", "database": "databases", "run": "undo"}
+    fields = {"database": "databases", "run": "undo"}
     spec: hw.Json = {"cluster": cluster.name, "engine": cluster.engine}
     spec |= {"repository": order.repository.removeprefix(_SCHEME)} if order.repository else {}
     spec |= {"undo": "latest"} if order.command == "undo" else {}
     spec |= {"confirm": _WAIT} if kind == "restore" else {}
-    spec |= {fields.get(key, key): value for key, value in order.values.items()}
+    spec |= {fields.get(key, to_camel(key)): value for key, value in order.values.items()}
     about = {"name": name, "namespace": namespace, "annotations": {_ASKED_BY: asked_by}}
     return {"apiVersion": f"{_GROUP}/{_VERSION}", "kind": _KINDS[kind], "metadata": about, "spec": spec}
 
@@ -267,6 +268,9 @@ def _lines(record: hw.RunRecord, body: hw.Json) -> list[hw.Json]:
     message = status.get("message", "")
     errors = [{"code": "console.failed", "message": message, "hint": ""}] if record.state == "failed" else []
     data = {name: status[name] for name in ("snapshot", "size", "restored", "kept") if name in status}
+    if "skipped" in status:
+        data["skipped"] = status["skipped"]
+        errors.append({"code": "restore.objects_skipped", "message": message, "hint": ""})
     if "lastCommit" in status:
         data["recovery"] = {key: status.get(key) for key in ("lastCommit", "lastCommitPosition", "expires")}
     data["undo"] = record.state == "done" and bool(status.get("run"))

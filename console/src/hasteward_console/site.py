@@ -136,11 +136,12 @@ class Site(ABC):
         """The command for an act."""
         words = self.words(order.command, order.cluster, order.repository)
         for name, value in order.values.items():
-            words += (
-                (value,)
-                if name in {"run", "name"}
-                else flag(name, *(value if isinstance(value, list) else [value]))
-            )
+            if name in {"run", "name"}:
+                words += (value,)
+            elif value is True:
+                words += ("--" + name.replace("_", "-"),)
+            elif value is not False:
+                words += flag(name, *(value if isinstance(value, list) else [value]))
         return words
 
     def hint(self, text: str, cluster: Cluster) -> str:

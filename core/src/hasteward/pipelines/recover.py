@@ -234,7 +234,7 @@ def _naming_a_backup(history: ClusterHistory, options: RecoveryOptions, command:
 def _target_flags(options: RecoveryOptions) -> str:
     """The flags that ask for the same moment again, also after "10 minutes ago"."""
     target = options.target
-    flags = ["--at", target.time.isoformat()] if target.time else ["--before", target.before]
+    flags = ["--at", shown(target.time)] if target.time else ["--before", target.before]
     if options.keep:
         flags.append("--keep-server")
     if options.scratch.programs:

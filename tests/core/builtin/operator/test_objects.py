@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from broken_index import INDEX, break_index
 from fast_operator import NAMESPACE, START, FastOperator, Fate
 
 from hasteward.app.document import stamp
@@ -339,6 +340,21 @@ def test_an_edit_makes_a_new_plan_and_one_that_comes_with_the_old_token_does_not
     site.edit("back", snapshot=site.snapshot, confirm=second["token"])
 
     assert (reason(site.state("back")), site.swaps) == (("Failed", "PlanChanged"), 0)
+
+
+def test_a_bad_object_names_the_field_that_goes_on_without_it(site: Site) -> None:
+    break_index(site.toy.toy)
+    site.done(RESTORES, "exact")
+    failed = site.confirm("exact")
+    assert f"`snapshot: {site.snapshot[:8]}` and `skipBroken: true`. No live data" in failed["message"]
+
+    site.done(RESTORES, "partial", skipBroken=True)
+    partial = site.confirm("partial")
+
+    assert (reason(partial), site.servers.live) == (("Succeeded", "ObjectsSkipped"), GOOD)
+    assert partial["skipped"] == [f"index by_name in box: {INDEX.reason}\n{INDEX.sql}"]
+    assert not site.toy.toy.given[-1].force
+    assert site.api.get(JOBS, NAMESPACE, partial["job"]), "its log has what the status may have shortened"
 
 
 def test_a_failed_plan_can_be_corrected(site: Site) -> None:

@@ -9,9 +9,10 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
+from broken_index import break_index
 from toy_cli import CLUSTER, STORE, Cli, Done
 
-from hasteward import RecoveryWindow, Refused, Restores, RunFailed, hookimpl
+from hasteward import MAY_SKIP, RecoveryWindow, Refused, Restores, RunFailed, hookimpl
 from hasteward.builtin.copy.rules import lacking
 from hasteward.builtin.prune.rules import decide
 from hasteward.domain.kept import KeptData, KeptKind, Unwanted
@@ -111,6 +112,45 @@ def test_a_token_does_not_cover_what_appears_during_the_recovery(cli: Cli) -> No
     assert (done.code, cli.machine.servers.live) == (21, live)
     assert cli(*last_suggested(done.err), "--yes").code == 0
     assert cli.machine.servers.live == OLD
+
+
+def test_what_the_plan_gave_up_and_the_restore_leaves_alone_is_named(cli: Cli) -> None:
+    cli.toy.gives_up = ("database box (1 MiB)", "database younger (1 MiB)")
+    during_recovery(cli, lambda: setattr(cli.toy, "gives_up", ("database box (2 MiB)",)))
+
+    done = restore(cli, *AT, "--yes")
+
+    assert "database younger is not replaced" in done.err
+    assert "database box is not replaced" not in done.err
+
+
+def test_a_bad_object_costs_no_second_recovery(cli: Cli) -> None:
+    break_index(cli.toy)
+    assert MAY_SKIP in restore(cli, *AT, "--force", "--dry-run", *JSON).data["plan"]["notes"]
+
+    failed = restore(cli, *AT, "--yes")
+    cli.toy.log = {}
+
+    assert cli(*last_suggested(failed.err), "--yes").code == 5
+    assert cli.machine.servers.live == OLD
+
+
+@pytest.mark.parametrize(
+    "words", [AT, ("--before", "2", "--keep-server", "--database", "box", "--programs", "/usr/bin")]
+)
+def test_a_recovery_that_needs_force_prints_its_command(cli: Cli, words: tuple[str, ...]) -> None:
+    asked = []
+
+    @hookimpl
+    def recover(options: Any) -> Any:
+        asked.append((options.target, options.keep, options.scratch, options.restore.explicit_force))
+        raise Refused("a table is in doubt").forcible()
+
+    cli.toy.recover = recover
+
+    cli(*last_suggested(restore(cli, *words).err))
+
+    assert asked[1] == (*asked[0][:3], True)
 
 
 def test_a_restore_during_the_recovery_is_not_overwritten(cli: Cli) -> None:

@@ -114,14 +114,16 @@ def files(*folders: Path) -> dict[Path, tuple[int, str]]:
 
 @pytest.mark.parametrize("bare", [16], indirect=True)
 def test_a_confirmed_plan_brings_back_the_moment_and_undo_the_present(site: Site) -> None:
-    moment = site.commit()
-    site.commit("DROP TABLE orders; CREATE TABLE orders AS SELECT 9 AS id")
+    moment = site.commit("CREATE ROLE reader; GRANT SELECT ON orders TO reader; CREATE ROLE former")
+    site.commit("DROP TABLE orders; CREATE TABLE orders AS SELECT 9 AS id; DROP ROLE reader, former")
     unchanged = "SELECT pg_snapshot_xmax(pg_current_snapshot())"
     before = site.db.psql(unchanged)
     plan = site.tool.json(*site.argv(moment, "--dry-run"))["plan"]
     assert site.db.psql(unchanged) == before
     site.tool.said(*site.argv(moment, "--confirm", plan["token"]))
     assert (site.orders(), site.scratch()) == ("1,2", [])
+    assert "roles that were dropped after this moment come back" in str(plan["notes"])
+    assert site.db.psql("SELECT rolname FROM pg_roles WHERE rolname IN ('reader', 'former')") == "reader"
     site.tool.said("undo", *site.where, "--yes")
     assert site.orders() == "9"
 

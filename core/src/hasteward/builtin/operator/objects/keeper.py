@@ -128,10 +128,10 @@ class Objects:
 
     def _keep_tasks(self, key: ObjectKey, body: Json | None) -> Tasks:
         """Remove the ended tasks that the object needs no more; returns its others. The last task of a failed
-        object stays, for its log.
+        object stays for its log, and so does that of a restore which has skipped objects.
         """
         uid, status = (body["metadata"]["uid"], body.get("status") or {}) if body else ("", {})
-        needed = bool(body) and status.get("phase") != Phase.SUCCEEDED
+        needed = bool(body) and (status.get("phase") != Phase.SUCCEEDED or "skipped" in status)
         own = {}
         for task, outcome in self._tasks.pop(key, {}).items():
             _, owner, *generation = task.owner.split("/")

@@ -14,7 +14,7 @@ from pydantic import ConfigDict, Field, model_validator
 from pydantic.alias_generators import to_camel
 
 from hasteward.builtin.operator.policies.models import Conditions, Name, Part
-from hasteward.builtin.restore.command import AS, AT, BEFORE, FROM_CLUSTER
+from hasteward.builtin.restore.command import AS, AT, BEFORE, FROM_CLUSTER, SKIP_BROKEN
 from hasteward.cli.shared import SNAPSHOT, TABLE
 from hasteward.config.setting import Setting
 from hasteward.domain.option import Value
@@ -96,6 +96,7 @@ class DatabaseRestoreSpec(Spec):
     )
     table: str = _setting(TABLE, f"{_TEXT}+")
     rename: str = _setting(AS, f"{_TEXT}+")
+    skip_broken: bool = Field(default=False, description=SKIP_BROKEN.help)
     undo: str = Field(
         "",
         pattern="^([0-9a-f]{16}|latest)?$",
@@ -132,7 +133,9 @@ class DatabaseRestoreSpec(Spec):
         if self.undo:
             return {"undo": self.undo}
         texts = {SNAPSHOT: self.snapshot, FROM_CLUSTER: self.from_cluster, TABLE: self.table, AS: self.rename}
-        given = {setting.name: text for setting, text in texts.items() if text}
+        given: dict[str, Value] = {setting.name: text for setting, text in texts.items() if text}
+        if self.skip_broken:
+            given[SKIP_BROKEN.name] = True
         return {"database": self.databases, AT.name: self.at, BEFORE.name: self.before, **given}
 
 
@@ -188,6 +191,11 @@ class DatabaseRestoreStatus(Status):
     run: str | None = Field(None, description="The id of the run, written before it changes any live data.")
     restored: tuple[str, ...] = Field((), description="What is live now.")
     kept: tuple[str, ...] = Field((), description="Where the replaced data is.")
+    skipped: tuple[str, ...] = Field(
+        (),
+        description="What skipBroken has left out, each with its reason and SQL. If an ellipsis shortens the"
+        " list, the log of the Job has all of it.",
+    )
     last_commit: datetime | None = Field(None, description="The newest transaction in the recovered data.")
     last_commit_position: str | None = Field(None, description="Its position in the database's logs.")
     expires: datetime | None = Field(None, description="From when a prune removes the recovered snapshot.")

@@ -26,6 +26,7 @@ from hasteward.builtin.operator.policies.objects import read
 from hasteward.builtin.operator.statuses import condition
 from hasteward.domain.errors import ExitCode, InvalidInput
 from hasteward.domain.gaps import SAVED_WITH_GAP, SHRUNK
+from hasteward.domain.skipped import OBJECT_FAILED, OBJECTS_SKIPPED
 from hasteward.domain.units import some_of
 from hasteward.ports.kubernetes import Json, Resource
 from hasteward.scheduling.tasks import Outcome, Task, TaskKind
@@ -36,10 +37,10 @@ _FINAL = (Phase.SUCCEEDED, Phase.FAILED)
 #: the fields of the status that a plan sets
 _PLANNED = ("plan", "token", "snapshot", "repository", "job")
 #: the facts of a run that are fields of the status
-_REPORTED = ("size", "restored", "kept", "lastCommit", "lastCommitPosition", "expires")
+_REPORTED = ("size", "restored", "kept", "skipped", "lastCommit", "lastCommitPosition", "expires")
 _MAX_MESSAGE = 2000
 _ID_LENGTH = 64
-_GAP_REASONS = {SHRUNK: "Shrunk", "backup.incomplete": "Incomplete"}
+_PARTIAL_REASONS = {SHRUNK: "Shrunk", "backup.incomplete": "Incomplete", OBJECTS_SKIPPED: "ObjectsSkipped"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -190,15 +191,16 @@ def _started(body: Json, runs: Tasks) -> ObjectState:
     times = {"startTime": outcome.begun, "completionTime": outcome.ended}
     fields |= {name: stamp(time.replace(microsecond=0)) for name, time in times.items()}
     code, text = ("", result_of(task, outcome)) if outcome.succeeded else failure_of(task, outcome)
-    if outcome.succeeded or code in SAVED_WITH_GAP:
+    if outcome.succeeded or code in {*SAVED_WITH_GAP, OBJECTS_SKIPPED}:
         fields |= {name: value for name in _REPORTED if (value := outcome.facts.get(name))}
         if gaps := gaps_of(outcome.facts):
             fields["gaps"] = [{"id": gap.id, "code": gap.code, "message": gap.text} for gap in gaps]
             text += "" if code else f", with a gap: {gaps[0].text}"
-        reason = _GAP_REASONS.get(code, "Gap") if code or gaps else "Succeeded"
+        reason = _PARTIAL_REASONS.get(code, "Gap") if code or gaps else "Succeeded"
         return ObjectState(Phase.SUCCEEDED, reason, text, fields)
     why = _failure(task, outcome)
-    if run := (body.get("status") or {}).get("run"):
+    run = (body.get("status") or {}).get("run")
+    if run and code != OBJECT_FAILED:
         why += (
             f". Run {run} had begun to change the cluster, so the new data may be live. It is not repeated."
             f" A DatabaseRestore with `undo: {run}` shows what can be undone"
@@ -223,6 +225,11 @@ def _hints(outcome: Outcome) -> Iterator[str]:
     for line in outcome.hint.splitlines():
         if other := re.fullmatch(r"(to .*?): hasteward restore .* --snapshot (\w+)", line):
             yield f"{other[1]}: a DatabaseRestore with `snapshot: {other[2]}`"
+        elif forced := re.fullmatch(r"(to .*?): hasteward restore .* --snapshot (\w+) --force", line):
+            if outcome.error == OBJECT_FAILED:
+                yield f"{forced[1]}: a DatabaseRestore with `snapshot: {forced[2]}` and `skipBroken: true`"
+            else:
+                yield f"on the command line: {line}"
         elif of_recovery and re.search(r"(^| )--\w", line) and "kubectl" not in line:
             yield f"on the command line: {line}"
         elif vetoed or of_recovery:
