@@ -204,3 +204,14 @@ def test_killed_among_its_sessions_it_leaves_no_half_and_the_next_run_cleans_up(
     keeper.restore(keep_old=False)
 
     assert_as_it_was(shop)
+
+
+def test_a_stall_timeout_that_grows_with_the_work_stays_within_what_can_be_waited_for(
+    shop: Any, keeper: Any, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Each byte counts as 256 MiB, as if the database had many terabytes."""
+    monkeypatch.setattr("hasteward_sql.postgresql.restore.database._PATIENCE", 1)
+
+    keeper.restore("second", "shop", keep_old=False)
+
+    assert_as_it_was(shop)

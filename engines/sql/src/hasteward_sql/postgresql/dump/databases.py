@@ -277,9 +277,10 @@ class DatabaseWriter:
     def _finish(self, row: Row, dumped: _Dumped) -> dict[str, Any]:
         """Write the sections after the content, and return the manifest entry."""
         source, name, catalog = self._source, str(row["datname"]), dumped.catalog
-        if source.in_recovery:
-            self._sequences(name)
         ownership, counts = parse_ownership(catalog), catalog["counts"]
+        if source.in_recovery:
+            # The counts leave out the sequences of extensions.
+            self._sequences(name, may_exist=bool(counts["sequences"] or ownership.extensions))
         owners = parse_owners(dumped.before["owners"]) if dumped.before else ownership.owners
         if _PUBLIC not in ownership.owners:
             # a dropped "public" exists again in a new database and must not stay with the loading role
@@ -342,12 +343,12 @@ class DatabaseWriter:
             self._warn(code, text)
         return [table for table, _ in left_out]
 
-    def _sequences(self, name: str) -> None:
+    def _sequences(self, name: str, *, may_exist: bool) -> None:
         """Sequence values are read after the content, so none is behind a value that the content uses."""
         try:
             if self._source.primary is None:
                 raise RunFailed("the primary is unknown")
-            positions = read_positions(self._context, self._source.primary, name)
+            positions = read_positions(self._context, self._source.primary, name) if may_exist else []
         except HastewardError as error:
             text = f"sequences of database {name} are those of the replica, up to 32 values ahead"
             self._warn("dump.sequences", f"{text} ({error.message})")

@@ -48,7 +48,7 @@ from hasteward_sql.postgresql.restore.gates import (
 from hasteward_sql.postgresql.restore.history import restores_of, with_free_job
 from hasteward_sql.postgresql.restore.in_place import fill
 from hasteward_sql.postgresql.restore.kept_writes import record_writes
-from hasteward_sql.postgresql.restore.load import Loader
+from hasteward_sql.postgresql.restore.load import Loader, sessions_for
 from hasteward_sql.postgresql.restore.owner import owned_only, within_rights
 from hasteward_sql.postgresql.restore.plan import Live, Replacement, RestoreFacts, fill_plan, restore_plan
 from hasteward_sql.postgresql.restore.selection import expected_counts, select_databases, select_roles
@@ -186,7 +186,7 @@ def prepare(
         as_superuser=options.as_superuser,
         analyse=not found.autovacuum,
         source_major=source_major(manifest),
-        sessions=found.sessions,
+        sessions=sessions_for(items, found.sessions),
         plan=Plan("", ()),
     )
     if not destination.login.superuser:

@@ -64,6 +64,8 @@ from hasteward_sql.postgresql.restore.target import Item, Target
 _LOCKABLE = 20_000
 #: a session is silent while it builds an index, so its stall timeout counts once more for so much work
 _PATIENCE = 256 * 1024 * 1024
+#: poll(2) cannot wait longer than 24 days
+_MOST_PATIENCE_SECONDS = 7 * 24 * 3600
 _OF_AIDS = re.compile(f"(?:CREATE|ALTER) EVENT TRIGGER {AIDS_TRIGGER}".encode())
 _NO_WAIT = "SET synchronous_commit = off;\n"
 _NO_FINDINGS = {"checked": 0, "views": 0}
@@ -71,7 +73,8 @@ _NO_FINDINGS = {"checked": 0, "views": 0}
 
 def patient(context: EngineContext, work: int) -> EngineContext:
     """`context` for a session with so much `work`."""
-    stall = context.tuning.stall_seconds * (1 + work // _PATIENCE)
+    usual = context.tuning.stall_seconds
+    stall = usual + min(usual * (work // _PATIENCE), _MOST_PATIENCE_SECONDS)
     return replace(context, tuning=replace(context.tuning, stall_seconds=stall))
 
 
@@ -150,13 +153,23 @@ class DatabaseLoader:
         exposed = self.item.loaded_as != self.item.new_name and not self._destination.disposable
         return require_loading(self._context.run.id) if exposed else ""
 
+    @property
+    def _size(self) -> int:
+        """The bytes that one silent statement may work through, such as a CHECK or the refresh of a view."""
+        return max(self.item.section.length, int(self.item.entry.get("bytes") or 0))
+
+    @property
+    def _patient(self) -> EngineContext:
+        return patient(self._context, self._size)
+
     def _script(
         self, script: str, what: str, *, database: str = "", settings: Sequence[str] = SETTINGS
     ) -> str:
         """Run a script as superuser."""
         script = f"{self.guard}\n{script}" if database else script
         login = self._destination.login
-        return run_as_superuser(self._context, login, script, what, database=database, settings=settings)
+        context = self._patient if database else self._context
+        return run_as_superuser(context, login, script, what, database=database, settings=settings)
 
     def _load_script(self, script: str, what: str) -> None:
         """Run a script as the loading role, with the settings of the application."""
@@ -165,7 +178,7 @@ class DatabaseLoader:
             self._script(script, what, database=database, settings=LOAD_SETTINGS)
             return
         run_script(
-            self._context, self._load_login, script, what=what, database=database, settings=LOAD_SETTINGS
+            self._patient, self._load_login, script, what=what, database=database, settings=LOAD_SETTINGS
         )
 
     def _alone(self, *others: DatabaseLoader) -> contextlib.AbstractContextManager[object]:
@@ -176,19 +189,46 @@ class DatabaseLoader:
 
     def create(self, *, rows: bool = True) -> None:
         """Create the empty database and its loading role. Without `rows`, only definitions will be loaded."""
+        self.create_with((), rows=rows)
+
+    def create_with(self, others: Sequence[DatabaseLoader], *, rows: bool = True) -> None:
+        """Create this database and the `others` in one stream, as superuser."""
+        batch = (self, *others)
+        script = f"SET search_path = pg_catalog;\n{_NO_WAIT}"
+        # All are created before psql leaves its home, where no setting of a restored database applies.
+        script += "".join(loader.creation_script() for loader in batch)
+        script += "".join(loader.preparation_script(rows=rows) for loader in batch)
+        for loader in batch:
+            loader.begun = True
+        what = f"creating {self.name} and its extensions"
+        if others:
+            what = f"creating {', '.join(loader.name for loader in batch)} and their extensions"
+        with self._alone(*others):
+            self._script(script, what, settings=LOAD_SETTINGS)
+        for loader in batch:
+            loader.choose_login()
+
+    def creation_script(self) -> str:
+        """Return the script that creates the loading role and the database."""
         item, role, destination, run = self.item, self.role, self._destination, self._context.run.id
+        script = role.create(run) if role else ""
+        script += create_database(item, run, destination.server.major, role.name if role else None)
+        return script + prepare_database(destination.login, item)
+
+    def preparation_script(self, *, rows: bool) -> str:
+        """Return the script that enters the new database, and installs its extensions and our triggers."""
+        item, role, destination = self.item, self.role, self._destination
         if role is None:
             aids = ["BEGIN;", *install(item, destination.login.user, privileged=True, rows=rows), "COMMIT;"]
         else:
             aids = role.prepare(
                 item, self._tablespaces, rows=rows, disable_file_fdw=disables_file_fdw(destination, item)
             )
-        script = f"SET search_path = pg_catalog;\n{_NO_WAIT}" + (role.create(run) if role else "")
-        script += create_database(item, run, destination.server.major, role.name if role else None)
-        script += prepare_database(destination.login, item) + inside(destination.login, item.loaded_as, aids)
-        self.begun = True
-        with self._alone():
-            self._script(script, f"creating {item.name} and its extensions", settings=LOAD_SETTINGS)
+        return inside(destination.login, item.loaded_as, aids)
+
+    def choose_login(self) -> None:
+        """Find the host through which the loading role gets into the new database."""
+        item, role, destination = self.item, self.role, self._destination
         if role is not None:
             with self._shared.lock if self._shared.host is None else contextlib.nullcontext():
                 if self._shared.host is None:
@@ -209,9 +249,11 @@ class DatabaseLoader:
         argv = replay_command(*asked, skipped=stream.skipped, whole=whole, first=self.guard)
         reports = [self._report.encode()] if self._target.leave_out else []
         algorithm = Algorithm(item.section.algorithm) if stream.known else self._load_login.algorithm
+        # Only rows have no work. The estimate for statements lacks, for example, keys of partitioned tables.
+        work = max(stream.work, self._size) if stream.work else 0
         try:
             output = feed_section(
-                patient(context, stream.work),
+                patient(context, work),
                 replace(self._load_login, algorithm=algorithm),
                 argv,
                 chain(stream.chunks, reports),

@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+from functools import partial
+from itertools import takewhile
+
 from hasteward import (
     EngineContext,
     Piece,
@@ -27,11 +31,11 @@ from hasteward_sql.postgresql.restore.owner_load import OwnedDatabase, role_scri
 from hasteward_sql.postgresql.restore.replay import replay_command
 from hasteward_sql.postgresql.restore.role import LoadRole, drop_role
 from hasteward_sql.postgresql.restore.swap import run_as_superuser
-from hasteward_sql.postgresql.restore.target import Item, Target
+from hasteward_sql.postgresql.restore.target import Item, Sessions, Target
 
 #: creating and finishing a database take about as long as loading so many bytes of rows
 _DATABASE_WORK = 16 * 1024 * 1024
-#: so many small databases are finished by one stream
+#: so many small databases are created, and finished, by one stream
 _BATCH = 8
 
 
@@ -43,6 +47,19 @@ def _spans(item: Item) -> list[Span]:
 def item_work(item: Item) -> int:
     """The work of loading its content, as `facts.spans` counts it."""
     return work_of(_spans(item)) or item.section.length
+
+
+def _is_small(item: Item) -> bool:
+    """Whether the content takes less time than the database itself. A view may be of any size."""
+    views = (item.entry["counts"] or {}).get("materialized_views")
+    return views == 0 and item_work(item) < _DATABASE_WORK
+
+
+def sessions_for(items: Sequence[Item], usual: Sessions) -> Sessions:
+    """Choose the sessions that load `items`."""
+    if usual.for_small and len(items) > _BATCH and all(map(_is_small, items)):
+        return usual.for_small
+    return usual
 
 
 def _finish(workers: Workers, batch: dict[DatabaseLoader, Piece]) -> None:
@@ -69,6 +86,7 @@ class Loader:
         self._roles: list[str] = []
         self._role_states: dict[str, str] = {}
         self._databases: list[DatabaseLoader] = []
+        self._creations: dict[DatabaseLoader, Piece] = {}
         self.checks: list[str] = []
         self.switched_off: list[str] = []
 
@@ -131,18 +149,35 @@ class Loader:
         self, workers: Workers, database: DatabaseLoader, section: Section, stored: SectionBytes
     ) -> Piece:
         """Start to create a database and to load its content; returns the last piece of that."""
-        created, item = workers.start(database.create), database.item
+        created, item = self._creation(workers, database), database.item
         # one session that was not asked for still goes by stages, which tell the progress
         if self._context.tuning.parallel != 1 and (spans := _spans(item)):
             return StagedLoad(workers, database, stored, created).start(spans)
         return load_whole(workers, database, section, stored, after=created, work=item_work(item))
 
+    def _creation(self, workers: Workers, database: DatabaseLoader) -> Piece:
+        """Return the piece that creates `database`. Of many small databases, it creates the next ones too.
+
+        The first database is created alone, so that a rejected login leaves no other one behind.
+        """
+        if database in self._creations:
+            return self._creations[database]
+        if self._creations and len(self._databases) > _BATCH and self._is_quick(database.item):
+            waiting = [loader for loader in self._databases if loader not in self._creations]
+            waiting.sort(key=lambda loader: loader.item.section.offset)
+            batch = list(takewhile(lambda loader: self._is_quick(loader.item), waiting[:_BATCH]))
+            first = next(iter(self._creations.values()))
+            piece = workers.start(partial(database.create_with, batch[1:]), after=[first])
+        else:
+            batch, piece = [database], workers.start(database.create)
+        self._creations.update(dict.fromkeys(batch, piece))
+        return piece
+
     def _is_quick(self, item: Item) -> bool:
         """Whether it is finished together with others. To go from one to the next takes two connections,
         which only a superuser is sure to get.
         """
-        views = (item.entry["counts"] or {}).get("materialized_views")
-        return self._destination.login.superuser and views == 0 and item_work(item) < _DATABASE_WORK
+        return self._destination.login.superuser and _is_small(item)
 
     def _one_role(self, section: Section, stored: SectionBytes) -> None:
         context, login, dumped = self._context, self._destination.login, b"".join(map(bytes, stored))

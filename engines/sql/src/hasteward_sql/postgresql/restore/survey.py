@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping
+from dataclasses import replace
 from typing import Any
 
 from hasteward import Captured, EngineContext, HastewardError
@@ -98,6 +99,8 @@ _SQL = _SQL.replace("$bytes", BYTES_OF_D).replace("$endable", ENDABLE).replace("
 _SQL = _SQL.replace("$holders", HOLDERS).replace("$load_role", LOAD_ROLE_PREFIX)
 
 
+#: the memory in which a small database sorts an index
+_SMALL_SORT_BYTES = 16 * 1024 * 1024
 #: parameters that every version has but pg_settings omits
 _UNLISTED = frozenset({"role", "session_authorization", "seed"})
 
@@ -166,7 +169,13 @@ def _sessions(
     if busy and count > 1:
         # each session would bring helpers, and take the cores that were left for the others
         settings.append("max_parallel_maintenance_workers=0")
-    return Sessions(count, tuple(settings))
+    if machine.cores and not busy:
+        # With small databases, one session is always waiting for its program to start.
+        machine = replace(machine, cores=machine.cores + 1)
+    small_sort = min(sort, _SMALL_SORT_BYTES)
+    small_count = sessions(asked, machine, connections=connections, busy=busy, sort_bytes=small_sort)
+    for_small = Sessions(small_count, (f"maintenance_work_mem={small_sort // 1024}",))
+    return Sessions(count, tuple(settings), for_small)
 
 
 def _database(row: Mapping[str, Any], committed: str | None) -> LiveDatabase:

@@ -122,10 +122,14 @@ class LiveDatabase:
 
 @dataclass(frozen=True, slots=True)
 class Sessions:
-    """How many sessions load side by side, and the `settings` that each has of its own."""
+    """How many sessions load side by side, and the `settings` that each has of its own.
+
+    `for_small` are the sessions for many small databases, which need less memory and processor time each.
+    """
 
     count: int = 1
     settings: tuple[str, ...] = ()
+    for_small: Sessions | None = None
 
 
 @dataclass(frozen=True, slots=True)
