@@ -64,6 +64,5 @@ def check_window(
     # rounded inwards, so that both times can be given to --at
     earliest = datetime.fromtimestamp(math.ceil(window.earliest.timestamp()), UTC)
     latest = max(earliest, window.latest.astimezone(UTC).replace(microsecond=0))
-    return Check(
-        "recovery", f"point-in-time recovery from {shown(earliest)} to {shown(latest)}, by {window.source}"
-    )
+    text = f"point-in-time recovery from {shown(earliest)} to {shown(latest)}, by {window.source}"
+    return Check("recovery", "; ".join([text, *window.notes]))

@@ -7,7 +7,7 @@ repairs go on meanwhile.
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
@@ -24,7 +24,7 @@ from hasteward.domain.moment import shown
 from hasteward.domain.plan import Plan, Reversal, Step, outdated
 from hasteward.domain.selection import Selection
 from hasteward.domain.skipped import MAY_SKIP
-from hasteward.domain.snapshot import SnapshotEntry, SnapshotType, data_path
+from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotType, data_path
 from hasteward.pipelines import elsewhere
 from hasteward.pipelines.backup import SnapshotSink, save, tags_of
 from hasteward.pipelines.catalog import backups
@@ -65,8 +65,9 @@ class ClusterHistory:
     context: EngineContext
     cluster: ClusterRef
     repository: Repository
-    #: the backups that the engine has found to precede the change of ``--before``
+    #: the backups that the engine has found to precede the target, and to follow it
     earlier: set[str] = field(default_factory=set)
+    later: set[str] = field(default_factory=set)
 
     @cached_property
     def identity(self) -> str:
@@ -82,8 +83,24 @@ class ClusterHistory:
 
     def bases(self, until: datetime | None = None) -> Iterator[StoredSections]:
         """Implements `RecoveryOptions.backups`."""
-        for entry in self.backups:
-            if not entry.snapshot.incomplete and (until is None or entry.snapshot.time <= until):
+        yield from self._sources(
+            entry for entry in self.backups if until is None or entry.snapshot.time <= until
+        )
+
+    def later_bases(self, after: datetime | None) -> Iterator[StoredSections]:
+        """Implements `RecoveryOptions.later_backups`."""
+        yield from self._sources(
+            entry for entry in reversed(self.backups) if after and entry.snapshot.time > after
+        )
+
+    def precedes(self, backup: Snapshot, time: datetime | None) -> bool:
+        """Whether the backup is from before the target. The engine's word counts more than its date."""
+        is_dated_before = time is not None and backup.time <= time
+        return backup.id in self.earlier or (is_dated_before and backup.id not in self.later)
+
+    def _sources(self, entries: Iterable[SnapshotEntry]) -> Iterator[StoredSections]:
+        for entry in entries:
+            if not entry.snapshot.incomplete:
                 manifest = partial(manifest_of, self.repository, entry)
                 yield StoredSections(self.context, self.repository, entry.snapshot, manifest)
 
@@ -131,6 +148,8 @@ def _completed(
         target=replace(asked.target, time=time),
         backups=partial(history.bases, time),
         flag_earlier=history.earlier.add,
+        later_backups=partial(history.later_bases, time),
+        flag_later=history.later.add,
     )
     if asked.keep and not request.options.databases:
         return options
@@ -254,9 +273,7 @@ def _add_nearest(
         error.message += "; this cluster has no backup to restore instead"
         error.add_hint("`get backups` also lists those from before it was upgraded or created again")
         return
-    earlier = [
-        backup for backup in holding if (backup.time <= time if time else backup.id in history.earlier)
-    ]
+    earlier = [backup for backup in holding if history.precedes(backup, time)]
     if not (earlier or time):
         error.message += f"; the newest backup is {dated(holding[0])}"
         error.add_hint(

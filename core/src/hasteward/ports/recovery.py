@@ -33,6 +33,9 @@ class RecoveryOptions:
     cluster's proven backups up to the target, newest first, for logs that are replayed onto a dump; each
     manifest costs a read of the repository. `force` is ``--force``, also if no restore follows.
     `flag_earlier` takes the id of a backup that precedes `target.before`, so that a refusal can suggest it.
+
+    Backups are dated by the clock of the machine that made them. An engine that knows better finds those
+    dated after `target.time` in `later_backups`, oldest first, and tells `flag_earlier` and `flag_later`.
     """
 
     target: RecoveryTarget = field(default_factory=RecoveryTarget)
@@ -43,6 +46,8 @@ class RecoveryOptions:
     backups: Callable[[], Iterable[RestoreSource]] = field(default=tuple, compare=False)
     force: bool = False
     flag_earlier: Callable[[str], None] = field(default=lambda _: None, compare=False)
+    later_backups: Callable[[], Iterable[RestoreSource]] = field(default=tuple, compare=False)
+    flag_later: Callable[[str], None] = field(default=lambda _: None, compare=False)
 
 
 @dataclass(frozen=True, slots=True)
@@ -91,11 +96,12 @@ class PlannedRecovery:
 
 @dataclass(frozen=True, slots=True)
 class RecoveryWindow:
-    """The moments that the logs in `source` allow a recovery to."""
+    """The moments that the logs in `source` allow a recovery to. `notes` name what may not be exact."""
 
     source: str
     earliest: datetime
     latest: datetime
+    notes: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)

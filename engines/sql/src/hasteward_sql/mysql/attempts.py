@@ -12,12 +12,20 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace
 
 from hasteward import EngineContext, RunFailed, SectionWriter, Unproven, Warned, some_of
-from hasteward_sql.mysql.binlog import OPTION, Log, NoPosition, position, read_log
+from hasteward_sql.mysql.binlog import (
+    OPTION,
+    Log,
+    NoPosition,
+    position,
+    read_clock,
+    read_log,
+    without_snapshot,
+)
 from hasteward_sql.mysql.catalog import MARK, Crossing, Schema, is_ours
 from hasteward_sql.mysql.changes import Stamps, altered_tables, changed, read_stamps
 from hasteward_sql.mysql.client import Server, one_line
-from hasteward_sql.mysql.manifest import BinlogPosition, SpansEntry
-from hasteward_sql.mysql.sections import Opening, Stream, write_opening
+from hasteward_sql.mysql.manifest import BinlogPosition, Catalog, SpansEntry
+from hasteward_sql.mysql.sections import Opening, Stream, dumped_accounts, write_opening
 from hasteward_sql.mysql.source import Source, read_source, why_separately
 from hasteward_sql.mysql.split import Dumped
 
@@ -72,12 +80,16 @@ class Attempts:
     saved: dict[str, Saved] = field(default_factory=dict)
     one_moment: bool = False
     binlog: BinlogPosition | NoPosition = field(default=NoPosition("the schemas are of different moments"))
+    #: the log after the dump, if `binlog` holds only for the tables that were not changed until then
+    _log_end: Log | None = None
+    _started: int | None = None
     _broken: Counter[str] = field(default_factory=Counter)
     _left_out: list[str] = field(default_factory=list)
     _flagged: set[str] = field(default_factory=set)
 
     def run(self) -> None:
         """Write all sections but the grants."""
+        self._started = read_clock(self.context, self.server)
         for _ in range(_TOGETHER):
             if reason := why_separately(self.server, self.source):
                 break
@@ -95,9 +107,55 @@ class Attempts:
             except _ChangedError as error:
                 self._restart(error)
 
+    def record_position(self, catalog: Catalog) -> str:
+        """Add what a recovery needs to `catalog`. Returns what holds, in words."""
+        finished = read_clock(self.context, self.server)
+        if self._started is not None and finished is not None:
+            catalog["server_time"] = {"started": self._started, "finished": finished}
+        if isinstance(self.binlog, NoPosition):
+            catalog["no_position"] = self.binlog.reason
+            return f"no position in the binary log: {self.binlog.reason}"
+        text = f"position in the binary log: {self.binlog['file']}:{self.binlog['offset']}"
+        end = self._log_end
+        if end is None:
+            catalog["binlog"] = self.binlog
+            return text
+        catalog["conditional_binlog"] = {
+            "position": self.binlog,
+            "end_file": end.file,
+            "end_offset": end.offset,
+        }
+        if (end.file, end.offset) == (self.binlog["file"], self.binlog["offset"]):
+            return f"{text}; nothing was written during the dump, so it holds for all tables"
+        if tables := self._without_snapshot():
+            return f"{text}; it holds for {some_of(tables)} unless written during the dump; see `doctor`"
+        return f"{text}; DDL ran during the dump, and `doctor` checks whether it has changed a table"
+
+    def _without_snapshot(self) -> list[str]:
+        return [
+            f"{name}.{table}"
+            for name, saved in self.saved.items()
+            for table in without_snapshot(saved.schema.tables, saved.schema.sequences)
+            if table not in saved.empty
+        ]
+
+    def _find_position(self, before: Log, remarks: bytes) -> BinlogPosition | NoPosition:
+        context, server = self.context, self.server
+        after = read_log(context, server)
+        if isinstance(after, NoPosition):
+            return after
+        if (
+            after.may_have_other_accounts(before)
+            and dumped_accounts(context, server) != self.opening.accounts
+        ):
+            return NoPosition("accounts were changed during the dump")
+        if after.ran_since(before) or self._without_snapshot():
+            self._log_end = after
+        return position(before, after, remarks)
+
     def _together(self) -> None:
         context, server, source = self.context, self.server, self.source
-        log = read_log(context, server, source.without_snapshot)
+        log = read_log(context, server, source.schemas.values())
         self._open()
         stream = self._stream(source.uses.in_order(source.schemas), [OPTION] if isinstance(log, Log) else [])
         after = read_stamps(context, server)
@@ -110,7 +168,7 @@ class Attempts:
             raise _ChangedError(busy, some_of([f"{name} ({some_of(changes[name])})" for name in busy]))
         self.saved = {name: self._saved(name, dumped) for name, dumped in stream.dumped.items()}
         self.one_moment, remarks = True, bytes(stream.splitter.remarks)
-        self.binlog = position(log, read_log(context, server), remarks) if isinstance(log, Log) else log
+        self.binlog = self._find_position(log, remarks) if isinstance(log, Log) else log
 
     def _separately(self) -> None:
         """Busy schemas come first: a broken dump that is too large to take back costs all before it."""

@@ -7,10 +7,11 @@ dump program would stop all writes to find it.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
 from hasteward import EngineContext, some_of
+from hasteward_sql.mysql.catalog import Schema
 from hasteward_sql.mysql.client import Flavour, Server
 from hasteward_sql.mysql.manifest import BinlogPosition
 from hasteward_sql.mysql.settings import LOGGED
@@ -19,12 +20,28 @@ from hasteward_sql.mysql.settings import LOGGED
 OPTION = "--master-data=2"
 _OFFSET = re.compile(rb"^-- CHANGE MASTER TO MASTER_LOG_FILE='(.+)', MASTER_LOG_POS=(\d+);$", re.MULTILINE)
 _GTID = re.compile(rb"^-- SET GLOBAL gtid_slave_pos='([\d,-]*)';$", re.MULTILINE)
-#: Statements that the log and the dump may have on different sides of the position. Their counters also show
-#: a table that was created and dropped again, which no comparison does.
+#: The counters of statements that the log and the dump may have on different sides of the position. They also
+#: show a table that was created and dropped again, which no comparison does.
 _UNORDERED = "Com_(create_(?!temporary)|alter_|rename_|drop_(index|user|role|server)|grant|revoke|xa_prepare)"
+#: Of those, the statements that end the position, and those that end it only if the accounts have changed.
+_UNPROVABLE = re.compile(r"Com_((drop|rename)_(user|role)|\w+_server|revoke|xa_prepare)")
+_OF_ACCOUNTS = re.compile(r"Com_((create|alter)_(user|role)|grant)")
+#: The rows of other storage engines may lie on another server, to which a replay would write.
+_LOCAL_ENGINES = {
+    "INNODB",
+    "MYISAM",
+    "ARIA",
+    "MEMORY",
+    "CSV",
+    "ARCHIVE",
+    "BLACKHOLE",
+    "MRG_MYISAM",
+    "ROCKSDB",
+    "MROONGA",
+}
 _STATE = (
     f"SHOW GLOBAL STATUS WHERE Variable_name REGEXP '^({_UNORDERED}|Slaves_running)';"
-    " SHOW STATUS LIKE 'Binlog_snapshot_file';"
+    " SHOW STATUS LIKE 'Binlog_snapshot_%';"
     " SHOW GLOBAL VARIABLES WHERE Variable_name IN ('server_id', 'hostname', 'log_slave_updates');"
     " DO BINLOG_GTID_POS('', 4); XA RECOVER"
 )
@@ -32,11 +49,21 @@ _STATE = (
 
 @dataclass(frozen=True, slots=True)
 class Log:
-    """Whose binary log it is, and how many of the `_UNORDERED` statements that server has run."""
+    """Whose binary log it is, where it ends, and the counters of the `_UNORDERED` statements."""
 
     server_id: int
     hostname: str
-    statements: int
+    counters: Mapping[str, str]
+    file: str
+    offset: int
+
+    def ran_since(self, before: Log) -> list[str]:
+        """The counters that have moved."""
+        return [name for name, count in self.counters.items() if before.counters.get(name) != count]
+
+    def may_have_other_accounts(self, before: Log) -> bool:
+        """Whether GRANT or the like has run."""
+        return any(map(_OF_ACCOUNTS.match, self.ran_since(before)))
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,14 +73,36 @@ class NoPosition:
     reason: str
 
 
-def read_log(context: EngineContext, server: Server, unsafe: Sequence[str] = ()) -> Log | NoPosition:
-    """Whether the dump can be given `OPTION`. `unsafe` are its tables whose rows have no snapshot."""
+def without_snapshot(engines: Mapping[str, str], sequences: Collection[str]) -> list[str]:
+    """The tables whose rows a transaction reads as they are now. The log has a sequence's whole state."""
+    tables = [table for table, engine in engines.items() if engine not in {"InnoDB", "BLACKHOLE"}]
+    return [table for table in tables if table not in sequences]
+
+
+def read_clock(context: EngineContext, server: Server) -> int | None:
+    """The time by which the server dates its log; None if it writes no log."""
+    if server.found.get(LOGGED) != "ON":
+        return None
+    return int(server.lines(context, "SELECT UNIX_TIMESTAMP()")[0])
+
+
+def _remote_tables(schemas: Iterable[Schema]) -> list[str]:
+    return [
+        f"{schema.name}.{table} ({engine})"
+        for schema in schemas
+        for table, engine in schema.tables.items()
+        if engine.upper() not in _LOCAL_ENGINES
+    ]
+
+
+def read_log(context: EngineContext, server: Server, schemas: Iterable[Schema] = ()) -> Log | NoPosition:
+    """Whether a dump of these `schemas` can be given `OPTION`."""
     if server.found.get(LOGGED) != "ON":
         return NoPosition("the server writes none")
     if server.flavour is not Flavour.MARIADB or b"MariaDB" not in server.dumper_help:
         return NoPosition(f"{server.dumper} would lock the server to find it")
-    if unsafe:
-        return NoPosition(f"only InnoDB has a snapshot, and other engines hold {some_of(unsafe)}")
+    if remote := _remote_tables(schemas):
+        return NoPosition(f"a replay might write outside of its server, through {some_of(remote)}")
     answer = server.attempt(context, _STATE)
     rows = [line.split("\t") for line in answer.stdout.decode(errors="replace").splitlines()]
     state = {row[0]: row[-1] for row in rows}
@@ -69,8 +118,13 @@ def read_log(context: EngineContext, server: Server, unsafe: Sequence[str] = ())
     }
     if reason := next((reason for reason, found in obstacles.items() if found), ""):
         return NoPosition(reason)
-    statements = sum(int(count) for name, count in state.items() if name.startswith("Com_"))
-    return Log(int(state["server_id"]), state["hostname"], statements)
+    return Log(
+        server_id=int(state["server_id"]),
+        hostname=state["hostname"],
+        counters={name: count for name, count in state.items() if name.startswith("Com_")},
+        file=state["Binlog_snapshot_file"],
+        offset=int(state["Binlog_snapshot_position"]),
+    )
 
 
 def position(before: Log, after: Log | NoPosition, remarks: bytes) -> BinlogPosition | NoPosition:
@@ -78,8 +132,10 @@ def position(before: Log, after: Log | NoPosition, remarks: bytes) -> BinlogPosi
     offset, gtid = _OFFSET.search(remarks), _GTID.search(remarks)
     if isinstance(after, NoPosition):
         return after
-    if after != before:
-        return NoPosition("DDL, a change of accounts or XA PREPARE ran during the dump")
+    if (after.server_id, after.hostname) != (before.server_id, before.hostname):
+        return NoPosition("another server answered after the dump")
+    if any(map(_UNPROVABLE.match, after.ran_since(before))):
+        return NoPosition("a change of accounts or XA PREPARE ran during the dump")
     if offset is None or gtid is None:
         return NoPosition("the dump program did not report it")
     return {

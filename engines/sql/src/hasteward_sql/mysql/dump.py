@@ -25,7 +25,6 @@ from hasteward_sql import SIZED
 from hasteward_sql.formatting import counted, human
 from hasteward_sql.mysql.accounts import untouched
 from hasteward_sql.mysql.attempts import Attempts, Flag, Saved
-from hasteward_sql.mysql.binlog import NoPosition
 from hasteward_sql.mysql.catalog import MARK, Schema
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.dumper import check_program, ignored, rounded_columns
@@ -82,13 +81,8 @@ def _write(context: EngineContext, server: Server, sink: DumpSink, source: Sourc
     _warn(context, server, done.source, done.saved.values())
     catalog = _catalog(context, server, done)
     _name_rounded(context, server, [saved.schema for saved in done.saved.values()], catalog)
-    if isinstance(done.binlog, NoPosition):
-        text = f"no position in the binary log: {done.binlog.reason}"
-    else:
-        catalog["binlog"] = done.binlog
-        text = f"position in the binary log: {done.binlog['file']}:{done.binlog['offset']}"
     if server.found.get(LOGGED) == "ON":
-        context.reporter.emit(StepDone("dump", text))
+        context.reporter.emit(StepDone("dump", done.record_position(catalog)))
     return DumpProof(server.where, server.version, writer.sections, dict(catalog))
 
 

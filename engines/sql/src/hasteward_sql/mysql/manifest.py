@@ -70,6 +70,32 @@ class BinlogPosition(TypedDict):
     hostname: str
 
 
+class ConditionalPosition(TypedDict):
+    """A position that need not hold for the tables that the log changes between it and the dump's end.
+
+    It has its own key, so that a release that does not check this sees no position.
+    """
+
+    position: BinlogPosition
+    end_file: str
+    end_offset: int
+
+
+class ServerTime(TypedDict):
+    """When a dump ran by the clock of the server, in whole seconds since 1970."""
+
+    started: int
+    finished: int
+
+
+class DoubtEntry(TypedDict):
+    """A table that a recovery may have given other rows than it had."""
+
+    schema: str
+    table: str
+    reason: str
+
+
 class Catalog(TypedDict):
     """What `dump` records."""
 
@@ -92,6 +118,13 @@ class Catalog(TypedDict):
     #: whether the InnoDB rows of all schemas were read in one transaction
     one_moment: NotRequired[bool]
     binlog: NotRequired[BinlogPosition]
+    #: in place of `binlog`, if some tables have no snapshot or DDL ran during the dump
+    conditional_binlog: NotRequired[ConditionalPosition]
+    #: why a server with a binary log has given neither
+    no_position: NotRequired[str]
+    server_time: NotRequired[ServerTime]
+    #: only in a recovered snapshot
+    doubts: NotRequired[list[DoubtEntry]]
     #: by schema, whether each event was enabled in the cluster; the dumped member may not show that
     events: NotRequired[dict[str, dict[str, bool]]]
     #: by schema, the highest next value of each sequence among the Galera members; see `sequences`
@@ -101,6 +134,18 @@ class Catalog(TypedDict):
 def may_have_events(entry: SchemaEntry) -> bool:
     """False only if they were counted."""
     return bool((entry.get("counts") or {}).get("events", 1))
+
+
+def has_position(catalog: Catalog) -> bool:
+    """Whether `position_of` can be asked."""
+    return "binlog" in catalog or "conditional_binlog" in catalog
+
+
+def position_of(catalog: Catalog) -> BinlogPosition:
+    """Where a replay onto this dump begins."""
+    if "conditional_binlog" in catalog:
+        return catalog["conditional_binlog"]["position"]
+    return catalog["binlog"]
 
 
 def catalog_of(manifest: Manifest) -> Catalog:

@@ -33,6 +33,7 @@ from hasteward_sql.mysql.catalog import (
     read_schemas,
 )
 from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.doubted import check_doubts
 from hasteward_sql.mysql.dropped import warn_of_incoming
 from hasteward_sql.mysql.events import idle_scheduler
 from hasteward_sql.mysql.fresh import check_empty, make_live, publish
@@ -44,6 +45,7 @@ from hasteward_sql.mysql.group import Group
 from hasteward_sql.mysql.kept_use import record_baselines
 from hasteward_sql.mysql.leftovers import drop_ours, survey_again
 from hasteward_sql.mysql.load import Item, Loading, load, remove_loaded
+from hasteward_sql.mysql.manifest import catalog_of
 from hasteward_sql.mysql.placeholders import placeholder_sequences
 from hasteward_sql.mysql.quoting import identifier
 from hasteward_sql.mysql.reconcile import reconciled
@@ -74,8 +76,9 @@ def restore(
     """
     source, differences = reconciled(source, options.databases)
     server = replace(server, peers=tuple(replicas))
+    doubts = [] if server.scratch else check_doubts(catalog_of(source.manifest).get("doubts", ()), options)
     target = prepare(context, cluster, server, source, options, grouped=group is not None)
-    if not context.approve(replace(target.plan, notes=(*differences, *target.plan.notes))):
+    if not context.approve(replace(target.plan, notes=(*doubts, *differences, *target.plan.notes))):
         return RestoreOutcome(planned_only=True)
     with locked(context, server) as held:
         end_orphans(held, server.place)
@@ -89,6 +92,8 @@ def restore(
             target = replace(target, accounts=tuple(name for name in target.accounts if name not in there))
         recorder = Recorder(held, server, survey, restored)
         outcome = _Restore(held, server, source, options, target, recorder).run(group)
+    for doubt in doubts:
+        context.reporter.emit(Warned("recovery.doubt", doubt))
     return replace(outcome, checks=(*checks, *outcome.checks))
 
 

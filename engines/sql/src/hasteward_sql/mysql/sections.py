@@ -70,15 +70,21 @@ def write_opening(context: EngineContext, server: Server, writer: SectionWriter)
     """The header comes at once, so that the repository opens while the server is still being queried."""
     writer.text("header", "", _HEADER)
     end_orphans(context, server.place)
-    accounts = _accounts(context, server)
-    public = read_public(context, server)
-    accounts += [Account(PUBLIC, None, "-- everybody", tuple(public))] if public else []
+    accounts = dumped_accounts(context, server)
     for account in accounts:
         writer.text("account", account.name, f"{account.create};\n".encode())
     servers = read_servers(context, server)
     for name, create in servers.items():
         writer.text("server", name, create.encode())
     return Opening(accounts, list(servers))
+
+
+def dumped_accounts(context: EngineContext, server: Server) -> list[Account]:
+    """The accounts as a dump would have them now."""
+    accounts = _accounts(context, server)
+    if public := read_public(context, server):
+        accounts.append(Account(PUBLIC, None, "-- everybody", tuple(public)))
+    return accounts
 
 
 def write_grants(writer: SectionWriter, accounts: Iterable[Account]) -> None:

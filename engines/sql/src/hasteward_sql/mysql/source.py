@@ -43,16 +43,6 @@ class Source:
         """The selected schemas that a restore has not finished."""
         return [kept.live for kept in incomplete(self.marks) if self.selection.holds(kept.live)]
 
-    @property
-    def without_snapshot(self) -> list[str]:
-        """The tables whose rows a transaction reads as they are now."""
-        return [
-            f"{name}.{table}"
-            for name, schema in self.schemas.items()
-            for table, engine in schema.tables.items()
-            if engine != "InnoDB" and table not in self.empty.get(name, ())
-        ]
-
     def has_history(self, name: str) -> bool:
         """Whether the schema has system-versioned tables whose history can be dumped."""
         return bool(self.schemas[name].versioned) and name not in self.without_history

@@ -1,7 +1,7 @@
 """Point-in-time recovery of MariaDB: a whole dump, then all that the live server has logged since.
 
 The plan reads the logs once, to prove them and to find the last transaction. Nothing is filtered, because a
-statement can change any schema, and no error is skipped.
+statement can change any schema, and no error is skipped, except on the tables that are named as in doubt.
 """
 
 from __future__ import annotations
@@ -9,10 +9,11 @@ from __future__ import annotations
 import re
 from collections.abc import Generator, Iterator
 from contextlib import closing, contextmanager, suppress
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime
 from functools import partial
-from itertools import chain, islice
+from itertools import islice
+from typing import NamedTuple
 
 from hasteward import (
     ClusterRef,
@@ -39,12 +40,16 @@ from hasteward import (
 from hasteward_sql.formatting import counted, human
 from hasteward_sql.mysql.catalog import is_ours
 from hasteward_sql.mysql.client import Flavour, Server
+from hasteward_sql.mysql.doubted import check_doubts, describe_doubt, restored_doubts
 from hasteward_sql.mysql.gates import variables
-from hasteward_sql.mysql.manifest import catalog_of
+from hasteward_sql.mysql.manifest import DoubtEntry, catalog_of, position_of
+from hasteward_sql.mysql.recovery.access import ObjectName
 from hasteward_sql.mysql.recovery.accidents import changes
-from hasteward_sql.mysql.recovery.bases import earliest, usable_dumps
+from hasteward_sql.mysql.recovery.bases import dump_time, earliest, usable_dumps
 from hasteward_sql.mysql.recovery.log_events import LogEvent
 from hasteward_sql.mysql.recovery.logs import BinaryLogs, find_logs
+from hasteward_sql.mysql.recovery.memory_tables import empty_after_restart
+from hasteward_sql.mysql.recovery.overlap import ReplayStart, read_start
 from hasteward_sql.mysql.recovery.replay import replay, store
 from hasteward_sql.mysql.recovery.route import ReplayRoute, find_route, no_such_change, utc
 from hasteward_sql.mysql.recovery.server import RecoveredMariadb, check_settled, load_base, start_like
@@ -65,9 +70,22 @@ def window(
         return None
     logs = find_logs(context, server)
     _check_format(logs, force=False)
-    *_, oldest = islice(usable_dumps(logs, options), _WINDOW_DUMPS)
-    first = earliest(oldest.manifest)
-    return RecoveryWindow("the binary logs", first, max(first, datetime.fromtimestamp(logs.now, UTC)))
+    bases = list(islice(usable_dumps(logs, options), _WINDOW_DUMPS))
+    first = min(earliest(logs, base.manifest) for base in bases)
+    start = read_start(logs, bases[0])
+    doubts = sorted(start.tracker.doubts.items())
+    notes = [f"{table} may need --force: {doubt.reason}" for table, doubt in doubts]
+    if start.needs_programs:
+        notes.append(
+            "statements were logged during the last backup: through them, a doubt about a non-transactional"
+            " table can spread to other tables; binlog_format=ROW prevents that"
+        )
+    return RecoveryWindow(
+        "the binary logs",
+        datetime.fromtimestamp(first, UTC),
+        datetime.fromtimestamp(max(first, logs.now), UTC),
+        tuple(notes),
+    )
 
 
 def recover(
@@ -91,6 +109,7 @@ def recover(
                 code="restore.no_such_database",
             )
         names = [*filter(options.selection.holds, names)]
+        check_doubts(_selected_doubts(route, options), restore)
         plan = preview(context, cluster, server, base, restore, schemas=names)
     require_scratch_space(context, _room(base, route), beside=_host(server))
     last = f", up to {route.gtid} of {utc(route.time)}" if route.gtid else ""
@@ -101,7 +120,11 @@ def recover(
         Step(f"load backup {base.snapshot_id[:8]} of {base.manifest.started} into it"),
         Step(f"replay {counted(route.transactions, 'transaction')} of the binary logs{last}"),
     )
-    notes = [*route.doubts, "what a session has changed under sql_log_bin=0 is in no log, and is missing"]
+    notes = [
+        *map(describe_doubt, route.tables_in_doubt()),
+        *route.doubts,
+        "what a session has changed under sql_log_bin=0 is in no log, and is missing",
+    ]
     if target.time:
         notes.append(
             f"the log has whole seconds: commits from {utc(int(target.time.timestamp()))} on are left out"
@@ -112,20 +135,83 @@ def recover(
     return PlannedRecovery(plan, partial(_recovered, cluster, logs, base, route, options))
 
 
+class _Flaws(NamedTuple):
+    """What an older base may do better, the worst first."""
+
+    #: no dump has kept data, so an undo replays only onto a dump from before its restore
+    lacks_kept_data: bool
+    doubts: int
+    has_migration: bool
+
+
+@dataclass(frozen=True, slots=True)
+class _Candidate:
+    base: RestoreSource
+    route: ReplayRoute
+    flaws: _Flaws
+    #: the tables that are in doubt before the replay
+    first_doubts: set[ObjectName]
+
+
 def _choose_base(logs: BinaryLogs, options: RecoveryOptions) -> tuple[RestoreSource, ReplayRoute]:
-    """No dump has kept data, so an undo replays only onto a dump from before its restore."""
-    routes = ((base, _route(logs, base, options)) for base in usable_dumps(logs, options))
-    newest = next(routes)
+    """The newest base with the least flaws."""
+    bases = usable_dumps(logs, options)
+    best = _candidate(logs, next(bases), options)
     with suppress(Refused):  # older logs need not be whole
-        for base, route in chain([newest], routes):
-            if route.kept.isdisjoint(catalog_of(base.manifest)["excluded"]):
-                return base, route
-    return newest  # its replay names what is missing
+        while any(best.flaws) and (base := next(bases, None)):
+            if _has_same_doubts(logs, base, best):
+                continue
+            older = _candidate(logs, base, options)
+            if older.flaws < best.flaws:
+                best = older
+    return best.base, best.route
 
 
-def _route(logs: BinaryLogs, base: RestoreSource, options: RecoveryOptions) -> ReplayRoute:
+def _has_same_doubts(logs: BinaryLogs, base: RestoreSource, best: _Candidate) -> bool:
+    """Spares reading days of logs for a table that is written during every backup."""
+    if best.flaws.lacks_kept_data or best.flaws.has_migration:
+        return False
+    return best.first_doubts <= read_start(logs, base).tracker.doubts.keys() and bool(best.first_doubts)
+
+
+def _candidate(logs: BinaryLogs, base: RestoreSource, options: RecoveryOptions) -> _Candidate:
+    start = read_start(logs, base)
+    first_doubts = set(start.tracker.doubts)
+    route = _route(logs, base, options, start)
+    # with MIXED, the server logs a statement only if its programs give the same values again
+    is_suspect = route.tracker.ever_doubted or _log_format(logs) != "MIXED"
+    if start.needs_programs or (route.tracker.has_statements and is_suspect):
+        route = _route(logs, base, options, read_start(logs, base, with_programs=True))
+    doubts = _selected_doubts(route, options, only_of_base=True)
+    flaws = _Flaws(
+        lacks_kept_data=not route.kept.isdisjoint(catalog_of(base.manifest)["excluded"]),
+        doubts=len(doubts),
+        has_migration=start.has_migration,
+    )
+    return _Candidate(base, route, flaws, first_doubts)
+
+
+def _selected_doubts(
+    route: ReplayRoute, options: RecoveryOptions, *, only_of_base: bool = False
+) -> list[DoubtEntry]:
+    """The doubts about the tables that are asked for."""
+    doubts = route.tables_in_doubt(only_of_base=only_of_base)
+    if options.restore is None:
+        return doubts
+    return [
+        doubt
+        for doubt in restored_doubts(doubts, options.restore)
+        if options.restore.databases or options.selection.holds(doubt["schema"])
+    ]
+
+
+def _route(
+    logs: BinaryLogs, base: RestoreSource, options: RecoveryOptions, start: ReplayStart
+) -> ReplayRoute:
     with closing(_events(logs, base)) as events:
-        return find_route(events, options.target, catalog_of(base.manifest)["schemas"], logs.now)
+        return find_route(
+            events, options.target, catalog_of(base.manifest)["schemas"], logs.now, start.tracker
+        )
 
 
 def _check_request(logs: BinaryLogs, options: RecoveryOptions) -> None:
@@ -145,8 +231,12 @@ def _check_request(logs: BinaryLogs, options: RecoveryOptions) -> None:
         )
 
 
+def _log_format(logs: BinaryLogs) -> str:
+    return variables(logs.context, logs.server, "binlog_format")["binlog_format"]
+
+
 def _check_format(logs: BinaryLogs, *, force: bool) -> list[str]:
-    if variables(logs.context, logs.server, "binlog_format")["binlog_format"] != "STATEMENT":
+    if _log_format(logs) != "STATEMENT":
         return []
     text = "binlog_format is STATEMENT: UUID(), SYSDATE(), LIMIT and the like may replay differently"
     if not force:
@@ -156,7 +246,7 @@ def _check_format(logs: BinaryLogs, *, force: bool) -> list[str]:
 
 
 def _events(logs: BinaryLogs, base: RestoreSource) -> Generator[LogEvent]:
-    position = catalog_of(base.manifest)["binlog"]
+    position = position_of(catalog_of(base.manifest))
     return logs.chain(position["file"], int(position["offset"]), position["gtid"])
 
 
@@ -187,13 +277,20 @@ def _recovered(
         if route.gtid:
             with closing(_events(logs, base)) as events:
                 store(context, scratch.server, events, route)
-        load_base(scratch, base)
-        last = LastCommit(datetime.fromisoformat(manifest.started), catalog["binlog"]["gtid"])
+        started = dump_time(logs, base.manifest)["started"]
+        if options.target.time:  # the time of the dump may be an estimate
+            started = min(started, int(options.target.time.timestamp()))
+        load_base(scratch, base, started)
+        last = LastCommit(datetime.fromtimestamp(started, UTC), position_of(catalog)["gtid"])
         if route.gtid:
             context.reporter.emit(PhaseStarted("replay", f"replaying the binary logs up to {route.gtid}"))
             replay(context, scratch.server, route)
             check_settled(scratch, options.selection)
             last = LastCommit(max(last.time, datetime.fromtimestamp(route.time, UTC)), route.gtid)
-        for doubt in route.doubts:
+        empty_after_restart(context, scratch.server, route.tracker)
+        tables = route.tables_in_doubt()
+        # a restore warns of the tables that it loads
+        unreported = tables if options.keep or not options.restore else []
+        for doubt in (*route.doubts, *map(describe_doubt, unreported)):
             context.reporter.emit(Warned("recovery.doubt", doubt))
-        yield RecoveredMariadb(scratch, location, last, live)
+        yield RecoveredMariadb(scratch, location, last, live, tables)

@@ -3,44 +3,105 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from datetime import datetime, timedelta
+from contextlib import closing
+from dataclasses import dataclass, field
+from datetime import datetime
 
-from hasteward import Manifest, RecoveryOptions, RecoveryTarget, Refused, RestoreSource, some_of
+from hasteward import Manifest, RecoveryOptions, RecoveryTarget, Refused, RestoreSource
 from hasteward_sql.mysql.identity import ARIA, read_identifiers
-from hasteward_sql.mysql.manifest import catalog_of
+from hasteward_sql.mysql.manifest import ServerTime, catalog_of, has_position, position_of
 from hasteward_sql.mysql.quoting import text_literal
 from hasteward_sql.mysql.recovery.log_events import by_domain
 from hasteward_sql.mysql.recovery.logs import BinaryLogs
-from hasteward_sql.mysql.recovery.route import utc
+from hasteward_sql.mysql.recovery.route import LogCursor, utc
+
+#: A smaller difference between two clocks cannot be told from the time that a query takes.
+_SAME_CLOCK = 5
 
 
-def earliest(manifest: Manifest) -> datetime:
-    """The first whole second that is certainly after the dump's moment."""
-    return datetime.fromisoformat(manifest.finished) + timedelta(seconds=1)
+def dump_time(logs: BinaryLogs, manifest: Manifest) -> ServerTime:
+    """When the dump ran. If the manifest has only the client's time, this is an estimate."""
+    catalog = catalog_of(manifest)
+    if "server_time" in catalog:
+        return catalog["server_time"]
+    ahead = logs.ahead if abs(logs.ahead) > _SAME_CLOCK else 0
+    return {
+        "started": int(datetime.fromisoformat(manifest.started).timestamp()) + ahead,
+        "finished": int(datetime.fromisoformat(manifest.finished).timestamp()) + ahead,
+    }
+
+
+def earliest(logs: BinaryLogs, manifest: Manifest) -> int:
+    """The first whole second after the dump."""
+    return dump_time(logs, manifest)["finished"] + 1
 
 
 def usable_dumps(logs: BinaryLogs, options: RecoveryOptions) -> Iterator[RestoreSource]:
-    """Newest first. Raises Refused, with the reasons, if there is none."""
-    reasons, found, begun = [], False, logs.begun(next(file for file, size in logs.sizes.items() if size))
-    identifier = read_identifiers(logs.context, logs.server).get(ARIA)
+    """Newest first, by the client's clock. Raises Refused, with the reasons, if there is none."""
+    search = _BaseSearch(logs, options, read_identifiers(logs.context, logs.server).get(ARIA))
+    begun = logs.begun(next(file for file, size in logs.sizes.items() if size))
     for source in options.backups():
-        manifest = source.manifest
-        if not (reason := _unfit(manifest, options.target)):
-            options.flag_earlier(source.snapshot_id)
-            reason = _foreign(logs, manifest, identifier)
-        if reason:
-            reasons.append(f"{source.snapshot_id[:8]} {reason}")
-        else:
-            found = True
+        if search.accepts(source):
             yield source
-        if earliest(manifest).timestamp() <= begun:
+        elif earliest(logs, source.manifest) <= begun and source.snapshot_id not in search.too_late:
             break
-    if not found:
+    reasons = list(search.reasons)
+    # a client whose clock is ahead dates a backup after a moment that the backup precedes
+    for source in options.later_backups():
+        if search.accepts(source):
+            yield source
+        elif options.target.time and options.target.time.timestamp() < earliest(logs, source.manifest):
+            break
+    if not search.has_found:
         why = "; ".join(reasons[:1] + reasons[1:][-2:]) or "there is none from before that moment"
-        hint = "back up the whole server, with all tables in InnoDB; recovery is possible from then on"
+        hint = "back up the whole server; recovery is possible from then on"
         if options.target.time or options.target.before:
             hint = f"choose a moment in the window that `doctor` shows\nif it shows none, {hint}"
         raise Refused(f"the binary logs continue no backup: {why}", hint=hint, code="recovery.no_base")
+
+
+@dataclass(slots=True)
+class _BaseSearch:
+    """Judges backups, and tells core on which side of the target they are."""
+
+    logs: BinaryLogs
+    options: RecoveryOptions
+    identifier: str | None
+    reasons: list[str] = field(default_factory=list)
+    too_late: set[str] = field(default_factory=set)
+    has_found: bool = False
+
+    def accepts(self, source: RestoreSource) -> bool:
+        """Whether the logs lead from this backup to the target."""
+        manifest, target = source.manifest, self.options.target
+        unfit = _unfit(manifest, target)
+        reason = unfit or _foreign(self.logs, manifest, self.identifier)
+        if target.time and self._is_after(manifest, target.time.timestamp(), is_in_logs=not reason):
+            self.too_late.add(source.snapshot_id)
+            self.options.flag_later(source.snapshot_id)
+            reason = "may hold changes from after that moment"
+            if "server_time" in catalog_of(manifest):
+                reason = f"serves only from {utc(earliest(self.logs, manifest))}"
+        elif target.time or not unfit:
+            self.options.flag_earlier(source.snapshot_id)
+        if reason:
+            self.reasons.append(f"{source.snapshot_id[:8]} {reason}")
+        self.has_found |= not reason
+        return not reason
+
+    def _is_after(self, manifest: Manifest, moment: float, *, is_in_logs: bool) -> bool:
+        """If the manifest lacks the server's time, the events before its position tell."""
+        catalog = catalog_of(manifest)
+        if "server_time" in catalog or not is_in_logs:
+            return moment < earliest(self.logs, manifest)
+        position = position_of(catalog)
+        cursor = LogCursor(self.logs.now)
+        with closing(self.logs.read(position["file"])) as events:
+            for event in events:
+                cursor.take(event)
+                if event.end >= position["offset"] or cursor.time >= int(moment):
+                    break
+        return cursor.time >= int(moment)
 
 
 def _unfit(manifest: Manifest, target: RecoveryTarget) -> str:
@@ -48,17 +109,10 @@ def _unfit(manifest: Manifest, target: RecoveryTarget) -> str:
     schemas = catalog.get("schemas", {})
     if manifest.selected or any(entry.get("without_rows") for entry in schemas.values()):
         return "leaves out schemas or rows"
-    if "binlog" not in catalog:
-        tables = [
-            f"{name}.{table}"
-            for name, entry in schemas.items()
-            for table, engine in entry["tables"].items()
-            if engine != "InnoDB"
-        ]
-        return "has no position in the log" + (f" (not in InnoDB: {some_of(tables)})" if tables else "")
-    if target.time and target.time < earliest(manifest):
-        return f"serves only from {utc(int(earliest(manifest).timestamp()))}"
-    held = by_domain(catalog["binlog"]["gtid"]).get(target.before.partition("-")[0])
+    if not has_position(catalog):
+        reason = catalog.get("no_position")
+        return "has no position in the log" + (f" ({reason})" if reason else "")
+    held = by_domain(position_of(catalog)["gtid"]).get(target.before.partition("-")[0])
     if held and int(held.rpartition("-")[2]) >= int(target.before.rpartition("-")[2]):
         return f"holds {target.before} already"
     return ""
@@ -66,7 +120,7 @@ def _unfit(manifest: Manifest, target: RecoveryTarget) -> str:
 
 def _foreign(logs: BinaryLogs, manifest: Manifest, identifier: str | None) -> str:
     """File names and GTIDs repeat after RESET MASTER and on other servers. Containers change host names."""
-    position = catalog_of(manifest)["binlog"]
+    position = position_of(catalog_of(manifest))
     file, offset = position["file"], int(position["offset"])
     asked = f"SELECT @@server_id, @@hostname, BINLOG_GTID_POS({text_literal(file)}, {offset})"
     ((server_id, hostname, gtids),) = logs.server.table(logs.context, asked)
@@ -77,6 +131,6 @@ def _foreign(logs: BinaryLogs, manifest: Manifest, identifier: str | None) -> st
         return f"is of another server ({position['hostname']}, server_id {position['server_id']})"
     if not logs.sizes.get(file):
         return f"needs {file}, which was purged or removed"
-    if by_domain(gtids) != by_domain(position["gtid"]) or logs.begun(file) >= earliest(manifest).timestamp():
+    if by_domain(gtids) != by_domain(position["gtid"]) or logs.begun(file) >= earliest(logs, manifest):
         return f"does not fit {file}, which was cut or begun anew (RESET MASTER)"
     return ""

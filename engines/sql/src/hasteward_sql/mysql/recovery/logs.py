@@ -66,6 +66,8 @@ class BinaryLogs:
     server: Server
     now: int
     sizes: Mapping[str, int]
+    #: by how many seconds the server's clock is ahead of ours
+    ahead: int = 0
 
     def begun(self, file: str) -> int:
         """When the server created this file."""
@@ -177,4 +179,5 @@ def find_logs(context: EngineContext, server: Server) -> BinaryLogs:
             hint=f"set log_slave_updates {_SWITCH_ON}",
             code="recovery.log_filtered",
         )
-    return BinaryLogs(context, server, int(now), {row[0]: int(row[1]) for row in files})
+    ahead = int(now) - int(context.clock.now().timestamp())
+    return BinaryLogs(context, server, int(now), {row[0]: int(row[1]) for row in files}, ahead)

@@ -8,6 +8,7 @@ from __future__ import annotations
 import re
 import zlib
 from collections.abc import Iterable, Iterator
+from itertools import chain
 
 from hasteward import EngineContext, HastewardError, Progress, Refused, RunFailed, Untried, download, upload
 from hasteward_sql.mysql.client import Server
@@ -23,6 +24,7 @@ from hasteward_sql.mysql.recovery.log_events import (
 )
 from hasteward_sql.mysql.recovery.logs import broken
 from hasteward_sql.mysql.recovery.route import ReplayRoute
+from hasteward_sql.mysql.recovery.tolerance import ReplayTolerance
 
 _PIECE = 1024 * 1024
 #: the flag of a statement's last row event
@@ -55,7 +57,9 @@ _OF_SURROUNDINGS = {3, 5, 1021, 1037, 1041, 1114, 2002, 2006, 2013}
 
 def store(context: EngineContext, scratch: Server, events: Iterable[LogEvent], route: ReplayRoute) -> None:
     """Raises Refused unless they are the events that the plan has read."""
-    argv, chunks = ["sh", "-c", 'cat >"$TMPDIR/replay"'], _chunks(events, route)
+    tolerance = ReplayTolerance(route.tracker, scratch.flavour)
+    tolerated = chain.from_iterable(map(tolerance.take, _planned(events, route)))
+    argv, chunks = ["sh", "-c", 'cat >"$TMPDIR/replay"'], _chunks(tolerated)
     try:
         upload(context, scratch.place, argv, chunks, what="storing the logs", algorithm=scratch.algorithm)
     except RunFailed as error:
@@ -64,11 +68,21 @@ def store(context: EngineContext, scratch: Server, events: Iterable[LogEvent], r
         ) from error
 
 
-def _chunks(events: Iterable[LogEvent], route: ReplayRoute) -> Iterator[bytes]:
-    chunk, maps, length, checksum = bytearray(MAGIC), b"", 0, 0
+def _planned(events: Iterable[LogEvent], route: ReplayRoute) -> Iterator[LogEvent]:
+    length = checksum = 0
+    for event in events:
+        length, checksum = length + len(event.data), zlib.crc32(event.data, checksum)
+        yield event
+        if length >= route.length:
+            break
+    if (length, checksum) != (route.length, route.checksum):
+        raise broken("they have changed since the plan was made")
+
+
+def _chunks(events: Iterable[LogEvent]) -> Iterator[bytes]:
+    chunk, maps = bytearray(MAGIC), b""
     for event in events:
         data, body = event.data, event.body
-        length, checksum = length + len(data), zlib.crc32(data, checksum)
         if event.kind == TABLE_MAP:
             maps += data
         elif event.kind in ROWS and body[TABLE_ID_SIZE] & _STATEMENT_END:
@@ -81,13 +95,9 @@ def _chunks(events: Iterable[LogEvent], route: ReplayRoute) -> Iterator[bytes]:
         elif event.kind in STATEMENTS:
             data = _with_definer(event)
         chunk += data
-        if length >= route.length:
-            break
         if len(chunk) >= _PIECE:
             yield bytes(chunk)
             chunk.clear()
-    if (length, checksum) != (route.length, route.checksum):
-        raise broken("they have changed since the plan was made")
     yield bytes(chunk)
 
 

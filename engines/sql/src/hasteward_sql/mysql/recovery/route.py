@@ -5,14 +5,17 @@ from __future__ import annotations
 import contextlib
 import re
 import zlib
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from itertools import islice
 
 from hasteward import RecoveryTarget, Refused
 from hasteward_sql.formatting import counted
-from hasteward_sql.mysql.catalog import MARK, OLD_PREFIX
+from hasteward_sql.mysql.catalog import MARK, OLD_PREFIX, is_ours
+from hasteward_sql.mysql.manifest import DoubtEntry
+from hasteward_sql.mysql.recovery.access import ObjectName
+from hasteward_sql.mysql.recovery.doubts import DoubtTracker, TableDoubt
 from hasteward_sql.mysql.recovery.log_events import (
     FORMAT,
     GTID,
@@ -21,11 +24,13 @@ from hasteward_sql.mysql.recovery.log_events import (
     ROWS,
     STATEMENTS,
     STOP,
+    TABLE_MAP,
     XA_PREPARE,
     XID,
     LogEvent,
 )
 from hasteward_sql.mysql.recovery.logs import broken
+from hasteward_sql.mysql.recovery.row_counts import mapped_table
 from hasteward_sql.mysql.recovery.statements import effects, outline
 
 #: events after the stop that are searched for earlier times
@@ -93,18 +98,37 @@ class ReplayRoute:
     checksum: int = 0
     kept: set[str] = field(default_factory=set)
     doubts: list[str] = field(default_factory=list)
+    tracker: DoubtTracker = field(default_factory=DoubtTracker)
+    #: the tracker's doubts as of the last commit
+    tables: Mapping[ObjectName, TableDoubt] = field(default_factory=dict)
+
+    def tables_in_doubt(self, *, only_of_base: bool = False) -> list[DoubtEntry]:
+        """The user's tables that may differ at the end of the route."""
+        entries = []
+        for table, doubt in sorted(self.tables.items()):
+            if is_ours(table.schema) or self.tracker.is_temporary(table):
+                continue
+            if doubt.is_of_base or not only_of_base:
+                entries.append(DoubtEntry(schema=table.schema, table=table.name, reason=doubt.reason))
+        return entries
 
 
 def find_route(
-    events: Iterator[LogEvent], target: RecoveryTarget, schemas: Iterable[str], now: int
+    events: Iterator[LogEvent],
+    target: RecoveryTarget,
+    schemas: Iterable[str],
+    now: int,
+    tracker: DoubtTracker,
 ) -> ReplayRoute:
     """Raises Refused if `events` do not lead to `target`. Its own second may be after it, and is left out."""
-    route, cursor = ReplayRoute(set(schemas)), LogCursor(now)
+    route, cursor = ReplayRoute(set(schemas), tracker=tracker, tables=tracker.doubts), LogCursor(now)
     limit = int(target.time.timestamp()) if target.time else 2**32
     length, checksum, by_rows, previous = 0, 0, False, None
     try:
         for event in events:
             _check_opening(event, previous, cursor, route)
+            if _is_restart(event, previous) and event.time < limit:
+                tracker.used_since_restart = set()
             ends, previous = cursor.take(event), event
             # a new file first has to show that none is missing
             may_stop = cursor.open or ends or event.kind in {ROTATE, STOP}
@@ -116,6 +140,7 @@ def find_route(
                 route.gtid, route.time = cursor.gtid, cursor.time
                 route.length, route.checksum = length, checksum
                 route.transactions += 1
+                route.tables = tracker.doubts
                 by_rows = cursor.by_rows
     except Refused as error:
         if route.gtid:
@@ -134,12 +159,16 @@ def no_such_change(gtid: str) -> Refused:
     return Refused(f"the binary logs have no transaction {gtid}", hint=hint, code="recovery.no_such_change")
 
 
+def _is_restart(event: LogEvent, previous: LogEvent | None) -> bool:
+    return event.kind == FORMAT and previous is not None and previous.kind != ROTATE
+
+
 def _check_opening(event: LogEvent, previous: LogEvent | None, cursor: LogCursor, route: ReplayRoute) -> None:
     if previous is None or event.kind not in {GTID, FORMAT}:
         return
     if cursor.open:
         raise broken(f"{previous.file} is cut inside transaction {cursor.gtid}")
-    if event.kind == FORMAT and previous.kind != ROTATE:
+    if _is_restart(event, previous):
         crash = (
             "" if previous.kind == STOP else " after a crash, which can cut the log unless sync_binlog is 1"
         )
@@ -152,11 +181,14 @@ def _check_opening(event: LogEvent, previous: LogEvent | None, cursor: LogCursor
 def _follow(event: LogEvent, cursor: LogCursor, route: ReplayRoute) -> None:
     if event.kind == INCIDENT:
         raise broken(f"the server notes in {event.file} that it could not log a change")
+    if event.kind == TABLE_MAP:
+        route.tracker.take_rows(*mapped_table(event.body)[0])
     if event.kind not in STATEMENTS:
         return
     if error := event.error:
         raise broken(f"{cursor.gtid} failed halfway with error {error}, as in a non-transactional table")
-    _, _, text = event.statement()
+    _, selected, text = event.statement()
+    route.tracker.take_statement(selected, text, cursor.gtid)
     route.kept.update(name.decode(errors="replace") for name in _KEPT_TABLE.findall(text))
     for action, schema, table in effects(b"", outline(text)) if cursor.single else ():
         if not table:

@@ -32,7 +32,7 @@ from hasteward_sql.mysql.catalog import RECOVERING, account_name, read_names
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.dump import dump
 from hasteward_sql.mysql.gates import variables
-from hasteward_sql.mysql.manifest import catalog_of
+from hasteward_sql.mysql.manifest import DoubtEntry, catalog_of
 from hasteward_sql.mysql.quoting import account, identifier
 from hasteward_sql.mysql.record import read_survey
 from hasteward_sql.mysql.scratch import MysqlScratch, start
@@ -103,9 +103,9 @@ def _zone_with(offsets: Sequence[Sequence[str]]) -> str:
     return ""
 
 
-def load_base(scratch: MysqlScratch, base: RestoreSource) -> None:
+def load_base(scratch: MysqlScratch, base: RestoreSource, then: int) -> None:
     """Load it by the clock of its day: the server would drop the events that have ended since."""
-    context, then = scratch.context, int(datetime.fromisoformat(base.manifest.started).timestamp())
+    context = scratch.context
     context.reporter.emit(PhaseStarted("restore", f"loading {base.snapshot_id[:8]} into the scratch server"))
     replace(scratch, server=replace(scratch.server, timestamp=then)).restore(base)
     # Empty, in the place of what restores had kept: a discard then replays, and an undo fails.
@@ -133,13 +133,16 @@ class RecoveredMariadb:
     location: ScratchLocation
     last_commit: LastCommit
     live: Server
+    doubts: Sequence[DoubtEntry] = ()
 
     def dump(self, sink: DumpSink, options: DumpOptions) -> DumpProof:
-        """With the time zone of the live server in its catalog."""
+        """With the time zone of the live server and the tables in doubt in its catalog."""
         scratch, server = self.scratch, replace(self.scratch.server, zone=self.live.zone)
-        return dump(
+        proof = dump(
             scratch.context, scratch.cluster, server, sink, options.selection, announce=options.announce
         )
+        doubts = [doubt for doubt in self.doubts if options.selection.holds(doubt["schema"])]
+        return replace(proof, catalog=proof.catalog | {"doubts": doubts}) if doubts else proof
 
     def keep(self) -> KeptServer:
         """From now on its commits are durable."""

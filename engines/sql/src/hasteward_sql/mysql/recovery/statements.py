@@ -12,7 +12,8 @@ _LITERAL = rb"%b|'.*|\b(?:0x\w+|\d+)\b" % TEXT
 _COMMENT = rb"/\*M?!\d*|\*/|/\*.*?\*/|(?:--\s|#)[^\n]*"
 _NOISE = re.compile(rb"(?s)(%b)|(%b)|%b" % (_QUOTED_NAME, _LITERAL, _COMMENT))
 _TABLE = rb"(?:(%b)\s*\.\s*)?(%b)" % (ANY_NAME, ANY_NAME)
-_PREFIX = rb"\s*(?:SET\s+STATEMENT\b.*?\bFOR\s+)?(?:ANALYZE\s+)?"
+#: what may precede the verb
+PREFIX = rb"\s*(?:SET\s+STATEMENT\b.*?\bFOR\s+)?(?:ANALYZE\s+)?"
 _VERB = (
     rb"UPDATE|DELETE|TRUNCATE|ALTER(?=(?:\s+(?:ONLINE|IGNORE))*\s+TABLE\b)|"
     rb"(?:DROP|CREATE(?:\s+OR\s+REPLACE)?)\s+(?:TABLE|DATABASE|SCHEMA|SEQUENCE|VIEW)"
@@ -22,16 +23,16 @@ _MODIFIER = (
     rb"TABLE|FROM|IGNORE|LOW_PRIORITY|IF|NOT|EXISTS|(?:ONLINE|QUICK|HISTORY)(?=\s+(?:FROM|IGNORE|TABLE)\b)"
 )
 _TABLES = rb"%b(?:\s*,\s*%b)*" % (_TABLE, _TABLE)
-_ACTION = re.compile(rb"(?is)%b(%b)\b(?:\s*\b(?:%b)\b)*[\s(]*(%b)" % (_PREFIX, _VERB, _MODIFIER, _TABLES))
+_ACTION = re.compile(rb"(?is)%b(%b)\b(?:\s*\b(?:%b)\b)*[\s(]*(%b)" % (PREFIX, _VERB, _MODIFIER, _TABLES))
 _LOSING = re.compile(
     rb"(?i)\b(?:TRUNCATE(?=\s+PARTITION)|DROP)\b(?!\s+(?:FOREIGN|PRIMARY|INDEX|KEY|CONSTRAINT|CHECK|DEFAULT)\b)"
 )
 _READ = 64 * 1024
 
 
-def outline(text: bytes) -> bytes:
+def outline(text: bytes, length: int = _READ) -> bytes:
     """Its beginning without comments, and with ``?`` for numbers and for what is in single quotes."""
-    return _NOISE.sub(lambda found: found[1] or (b"?" if found[2] else b" "), text[:_READ])
+    return _NOISE.sub(lambda found: found[1] or (b"?" if found[2] else b" "), text[:length])
 
 
 def effects(selected: bytes, outlined: bytes) -> list[tuple[str, str, str]]:

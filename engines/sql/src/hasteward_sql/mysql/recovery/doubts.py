@@ -1,0 +1,179 @@
+"""Follows, through a replay, the tables that may end up with other rows than they had. Pure.
+
+Logged rows carry their values, so they spread no doubt. A logged statement computes its values again: if it
+reads a table in doubt, all that it writes is in doubt.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass, field, replace
+
+from hasteward_sql.mysql.recovery.access import ObjectName
+from hasteward_sql.mysql.recovery.programs import StoredPrograms
+from hasteward_sql.mysql.recovery.table_changes import TableChange, is_write, normalised, read_change
+from hasteward_sql.mysql.recovery.volatility import may_be_volatile
+
+
+@dataclass(frozen=True, slots=True)
+class TableDoubt:
+    """Why a table may differ. `reason` has no value of a row."""
+
+    reason: str
+    #: whether the backup is the cause, so that an older backup may avoid the doubt
+    is_of_base: bool = False
+    #: the columns that were filled anew; empty if any column may differ
+    columns: frozenset[str] = frozenset()
+
+
+@dataclass(slots=True)
+class DoubtTracker:
+    """Is shown the changes of a replay, in their order."""
+
+    programs: StoredPrograms = field(default_factory=StoredPrograms)
+    lower_case: bool = False
+    #: replaced, never changed, so that a caller can hold on to the doubts as of a commit
+    doubts: Mapping[ObjectName, TableDoubt] = field(default_factory=dict)
+    #: the names that tables have had, other than temporary tables
+    permanent: set[ObjectName] = field(default_factory=set)
+    #: the names that tables have had while they were in doubt
+    ever_doubted: set[ObjectName] = field(default_factory=set)
+    #: the tables that the log has named since the server's last start; None if it has not started again
+    used_since_restart: set[ObjectName] | None = None
+    #: whether a write was logged as a statement, so that `programs` matter
+    has_statements: bool = False
+    _temporary: set[ObjectName] = field(default_factory=set)
+    _empty: set[ObjectName] = field(default_factory=set)
+
+    def name(self, schema: str, table: str) -> ObjectName:
+        """The name as the server compares it."""
+        name = ObjectName(schema, table)
+        return name.lower() if self.lower_case else name
+
+    def is_temporary(self, table: ObjectName) -> bool:
+        """Whether only temporary tables have had this name."""
+        return table in self._temporary and table not in self.permanent
+
+    def add(self, table: ObjectName, doubt: TableDoubt) -> None:
+        """Put a table in doubt. Its first reason stays."""
+        if earlier := self.doubts.get(table):
+            both_known = earlier.columns and doubt.columns
+            doubt = replace(earlier, columns=earlier.columns | doubt.columns if both_known else frozenset())
+        self.doubts = {**self.doubts, table: doubt}
+        self.ever_doubted.add(table)
+
+    def take_rows(self, schema: str, table: str) -> None:
+        """Follow a write that is logged as rows."""
+        name = self.name(schema, table)
+        self._empty.discard(name)
+        self._use([name])
+
+    def take_statement(self, selected: bytes, text: bytes, transaction: str) -> None:
+        """Follow a statement of the transaction with this id."""
+        if text in {b"BEGIN", b"COMMIT"}:
+            return
+        if is_write(text) and not self._may_matter(text):
+            self.has_statements = True
+            self._empty.clear()
+            return
+        change = self.read(selected, text)
+        if change.verb == "ALTER":
+            self._alter(change, transaction)
+        elif change.verb != "WRITE":
+            self._create_or_remove(change)
+        if change.verb == "WRITE" or change.access.writes:
+            self._write(change, transaction)
+        self._refer(change)
+        self._use(change.tables)
+        for old, new in change.renames:
+            self._rename(old, new)
+
+    def read(self, selected: bytes, text: bytes) -> TableChange:
+        """Parse a statement, and learn the program that it may define."""
+        schema = self.name(selected.decode(errors="replace"), "").schema
+        statement = normalised(text, lower_case=self.lower_case)
+        change = read_change(schema, statement)
+        self.has_statements |= change.verb == "WRITE" or bool(change.access.writes)
+        if not change.verb:
+            self.programs.define(schema, statement)
+        return change
+
+    def _may_matter(self, write: bytes) -> bool:
+        # older servers log the loss of a MEMORY table's rows as a DELETE
+        may_be_loss = self.used_since_restart is not None and write.startswith(b"DELETE FROM `")
+        return bool(self.doubts) or self.programs.has_volatile or may_be_loss or may_be_volatile(write)
+
+    def _write(self, change: TableChange, transaction: str) -> None:
+        access = self.programs.reach(change.access)
+        self._empty.clear()
+        self._use(access.written)
+        if access.volatile:
+            doubt = TableDoubt(f"{transaction} wrote it by a statement with {access.volatile}")
+        elif sources := access.reads & self.doubts.keys():
+            source = min(sources)
+            reason = f"{transaction} wrote it by a statement that uses {source}, which was in doubt"
+            doubt = TableDoubt(reason, self.doubts[source].is_of_base)
+        else:
+            return
+        for table in access.written:
+            self.add(table, doubt)
+
+    def _alter(self, change: TableChange, transaction: str) -> None:
+        table = change.tables[0]
+        if table not in self._empty:
+            for column, cause in change.filled.items():
+                reason = f"{transaction} (ALTER TABLE) filled {column or 'a new column'} by {cause}"
+                self.add(table, TableDoubt(reason, columns=frozenset([column] if column else [])))
+        if change.renames_columns or len(change.tables) > 1:
+            self._empty.difference_update(change.tables)
+            for source in self.doubts.keys() & change.tables:
+                for partner in change.tables:
+                    self.add(partner, replace(self.doubts[source], columns=frozenset()))
+
+    def _create_or_remove(self, change: TableChange) -> None:
+        tables = set(change.tables)
+        if change.is_temporary:
+            self._temporary |= tables
+            return
+        if change.verb == "CREATE":
+            self.permanent |= tables
+            if change.is_repeatable:  # the table may have existed
+                return
+        elif change.verb == "TRUNCATE":
+            tables -= self._temporary
+        elif change.verb == "DROP SCHEMA":
+            schema = change.tables[0].schema
+            tables = {table for table in self.permanent.union(self.doubts) if table.schema == schema}
+        for table in tables:
+            self._clear(table)
+            self._empty.add(table)
+            if change.verb != "TRUNCATE":
+                self.programs.drop(table)
+
+    def _refer(self, change: TableChange) -> None:
+        """A foreign key to other values cascades to other rows, and the log has no cascades."""
+        for parent, columns in change.references:
+            doubt = self.doubts.get(parent)
+            if doubt is None or (columns and doubt.columns and columns.isdisjoint(doubt.columns)):
+                continue
+            reason = f"it has a foreign key to values of {parent} that were in doubt"
+            self.add(change.tables[0], TableDoubt(reason, doubt.is_of_base))
+
+    def _rename(self, old: ObjectName, new: ObjectName) -> None:
+        doubt = self.doubts.get(old)
+        self._clear(old)
+        if doubt:
+            self.add(new, doubt)
+        self._empty -= {old, new}
+        self.permanent.add(new)
+        self.programs.rename(old, new)
+        if old in (self.used_since_restart or ()):
+            self._use([new])
+
+    def _clear(self, table: ObjectName) -> None:
+        if table in self.doubts:
+            self.doubts = {name: doubt for name, doubt in self.doubts.items() if name != table}
+
+    def _use(self, tables: Iterable[ObjectName]) -> None:
+        if self.used_since_restart is not None:
+            self.used_since_restart.update(tables)

@@ -1,0 +1,20 @@
+"""Empties the MEMORY tables that a restart had emptied. The server logs that only at their next use."""
+
+from __future__ import annotations
+
+from hasteward import EngineContext
+from hasteward_sql.mysql.catalog import read_all
+from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.quoting import qualified
+from hasteward_sql.mysql.recovery.doubts import DoubtTracker
+
+
+def empty_after_restart(context: EngineContext, scratch: Server, tracker: DoubtTracker) -> None:
+    """`tracker` has followed the route that was replayed in `scratch`."""
+    if tracker.used_since_restart is None:
+        return
+    schemas, _ = read_all(context, scratch)
+    for schema in schemas.values():
+        for table, engine in schema.tables.items():
+            if engine == "MEMORY" and tracker.name(schema.name, table) not in tracker.used_since_restart:
+                scratch.run(context, f"TRUNCATE {qualified(schema.name, table)}", what=f"emptying {table}")

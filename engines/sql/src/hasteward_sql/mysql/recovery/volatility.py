@@ -1,0 +1,85 @@
+"""Finds the expressions whose result the binary log does not hold. Pure.
+
+The log has a statement's time, time zone, schema and connection id, so NOW() and the like replay exactly.
+It has the seed of RAND() and the user variables of a write, but in row format not those of an ALTER TABLE.
+"""
+
+from __future__ import annotations
+
+import re
+
+from hasteward_sql.mysql.scanner import ANY_NAME, NAME, unquoted
+
+_FUNCTIONS = (
+    rb"uuid(?:_short|_v4|_v7)?|sys_guid|sysdate|random_bytes|load_file|nextval|lastval|found_rows|row_count"
+    rb"|get_lock|release_lock|is_free_lock|is_used_lock"
+)
+#: USER and VERSION are also common names of tables, which a list of columns may follow
+_CALL = (
+    rb"(?<![\w$.@])(?:(?:%b)\s*\(|(?:(?:session_|system_)?user|version)\s*\(\s*\)"
+    rb"|current_(?:user|role)\b|(?:next|previous)\s+value\s+for\b)" % _FUNCTIONS
+)
+_VARIABLE = (
+    rb"@@(?!(?:session\.|local\.)?(?:time_zone|timestamp|sql_mode|character_set_|collation_|auto_increment_"
+    rb"|foreign_key_checks|unique_checks|identity|last_insert_id|insert_id|lc_time_names|pseudo_thread_id"
+    rb"|sql_auto_is_null))[\w.]+"
+)
+_IN_WRITE = re.compile(rb"(?i)%b|%b" % (_CALL, _VARIABLE))
+_IN_DEFAULT = re.compile(rb"(?i)%b|%b|\brand\s*\(|(?<!@)@\w+|\bnextval\b" % (_CALL, _VARIABLE))
+_HINT = re.compile(rb"%b|user\s*\(|version\s*\(|current_[ur]|value\s+for|limit|@@" % _FUNCTIONS)
+_QUOTED = re.compile(rb'%b|"(?:[^"\\]|\\.)*"' % NAME)
+_NAMED_TABLE = re.compile(rb"(?i)\b(?:INTO|REFERENCES)\s+\w+")
+_ADDED = re.compile(rb"(?i)\s*ADD\b\s*(?:COLUMN\b\s*)?(?:IF\s+NOT\s+EXISTS\s*)?(%b)?" % ANY_NAME)
+
+
+def keywords(outlined: bytes) -> bytes:
+    """An outline in upper case, and without what is quoted."""
+    return _QUOTED.sub(b" _ ", outlined).upper()
+
+
+def may_be_volatile(text: bytes) -> bool:
+    """A quick test of a write's raw text, which spares most statements the parsing."""
+    return bool(_HINT.search(text.lower()))
+
+
+def volatile_call(outlined: bytes) -> str:
+    """The first such function or variable of a write or a program, or ""."""
+    return _first(_IN_WRITE, keywords(outlined))
+
+
+def volatile_write(outlined: bytes) -> str:
+    """Why a write may replay differently, or "". In the format MIXED, the server logs all these as rows."""
+    words = keywords(outlined)
+    if len(re.findall(rb"(?<![.@])\bLIMIT\b", words)) > len(re.findall(rb"\bORDER\s+BY\b", words)):
+        return "LIMIT without ORDER BY"
+    return _first(_IN_WRITE, words)
+
+
+def volatile_columns(clauses: list[bytes]) -> dict[str, str]:
+    """The columns that an ALTER TABLE adds and fills with such values, each with the cause.
+
+    The name is "" for columns that are added as a list. A new default of an existing column fills no row.
+    """
+    statement = keywords(b",".join(clauses))
+    # without a primary key, the rows are numbered in the order in which they happen to be stored
+    is_unordered = len(re.findall(rb"\bPRIMARY\s+KEY\b", statement)) == 1
+    columns = {}
+    for clause in clauses:
+        added = _ADDED.match(clause)
+        if added is None:
+            continue
+        definition = keywords(clause[added.end() :])
+        cause = _first(_IN_DEFAULT, definition.partition(b"DEFAULT")[2])
+        if is_unordered and re.search(rb"\bAUTO_INCREMENT\b|^\s*SERIAL\b", definition):
+            cause = "AUTO_INCREMENT"
+        if cause:
+            columns[unquoted(added[1] or b"").lower()] = cause
+    return columns
+
+
+def _first(pattern: re.Pattern[bytes], words: bytes) -> str:
+    match = pattern.search(_NAMED_TABLE.sub(b"", words))
+    if match is None:
+        return ""
+    name, bracket, _ = match[0].decode().partition("(")
+    return " ".join(name.split()) + ("()" if bracket else "")
