@@ -24,5 +24,8 @@ def recovery(game: Game, pick: moves.Pick) -> Command:
 
 def turn(game: Game, pick: moves.Pick) -> None:
     """An ordinary turn, or an accident and a recovery."""
-    note_moment(game)
-    moves.turn(game, pick, pick([moves.next_command, recovery]))
+    is_settled = all(swap.run.status == 0 for swap in game.model.swaps[-1:])
+    # most moments after a kill are refused, and would crowd out the others
+    if is_settled or pick([True, False, False, False]):
+        note_moment(game)
+    moves.turn(game, pick, pick([moves.next_command, recovery, recovery]))

@@ -114,10 +114,11 @@ def load_base(scratch: MysqlScratch, base: RestoreSource, then: int) -> None:
 
 
 def check_settled(scratch: MysqlScratch, selection: Selection) -> None:
-    """Refuse a moment at which a restore of ours had done half of its work."""
+    """Refuse a moment at which a restore of ours had done half of its work on a selected schema."""
     survey = read_survey(scratch.context, scratch.server)
     loading = (kept.run for kept in incomplete(survey.marks) if selection.holds(kept.live))
-    if run := interrupted_run(survey.kept, survey.loading) or next(loading, ""):
+    selected = [kept for kept in survey.kept if selection.holds(kept.live)]
+    if run := interrupted_run(selected, survey.loading) or next(loading, ""):
         raise Refused(
             f"at that moment, run {run} of hasteward was in the middle of a restore or an undo",
             hint="recover to a moment before or after that run",
