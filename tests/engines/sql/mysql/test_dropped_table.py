@@ -167,8 +167,7 @@ def test_its_sequences_come_if_they_are_missing(mariadb: Any, steward: Any) -> N
         steward.backup()
         mariadb.sql("USE q; DROP TABLE t, a, c, d, unused; DO SETVAL(b, 8); CREATE SEQUENCE c NOCACHE")
         restored(steward, "q", table="t", keep_old=False)
-        (behind,) = warned(steward, "restore.sequence")
-        mariadb.sql(behind.removeprefix("sequence c is behind the snapshot: "))
+        assert warned(steward, "restore.sequence") == ["sequence q.c was behind q.t.c, and goes on after 1"]
         used = mariadb.sql("USE q; INSERT INTO t VALUES (); SELECT * FROM t; SHOW TABLES")
         assert " ".join(used.split()) == "1 1 1 1 2 9 2 2 a b c d t"
     finally:

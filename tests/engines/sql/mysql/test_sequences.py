@@ -18,8 +18,8 @@ BEHIND = """CREATE DATABASE billing; USE billing; CREATE SEQUENCE numbers INCREM
 CREATE TABLE invoices (number INT DEFAULT NEXTVAL(numbers)); INSERT INTO invoices VALUES (7)"""
 
 
-@pytest.mark.parametrize(("recorded", "next_number"), [({}, 8), ({"numbers": 20}, 20)])
-def test_a_sequence_goes_on_at_its_recorded_value_or_after_its_rows(
+@pytest.mark.parametrize(("recorded", "next_number"), [({}, 1), ({"numbers": 20}, 20)])
+def test_a_sequence_goes_on_at_its_recorded_value(
     mariadb: Any, steward: Any, recorded: dict[str, int], next_number: int
 ) -> None:
     context = steward.context()

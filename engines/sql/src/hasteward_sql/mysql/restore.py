@@ -33,8 +33,9 @@ from hasteward_sql.mysql.catalog import (
     read_schemas,
 )
 from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.counters import CounterRaiser
 from hasteward_sql.mysql.doubted import check_doubts
-from hasteward_sql.mysql.dropped import warn_of_incoming
+from hasteward_sql.mysql.dropped import Belongings, warn_of_incoming
 from hasteward_sql.mysql.events import idle_scheduler
 from hasteward_sql.mysql.fresh import check_empty, make_live, publish
 from hasteward_sql.mysql.gates import (
@@ -91,10 +92,11 @@ def restore(
             there = {account_name(*pair) for pair in read_names(held, server)}
             target = replace(target, accounts=tuple(name for name in target.accounts if name not in there))
         recorder = Recorder(held, server, survey, restored)
-        outcome = _Restore(held, server, source, options, target, recorder).run(group)
+        counters = CounterRaiser(held, server)
+        outcome = _Restore(held, server, source, options, target, recorder, counters).run(group)
     for doubt in doubts:
         context.reporter.emit(Warned("recovery.doubt", doubt))
-    return replace(outcome, checks=(*checks, *outcome.checks))
+    return replace(outcome, checks=(*checks, *outcome.checks, *counters.raised))
 
 
 @dataclass(frozen=True, slots=True)
@@ -107,6 +109,7 @@ class _Restore:
     options: RestoreOptions
     target: Target
     recorder: Recorder
+    counters: CounterRaiser
 
     @property
     def _fresh(self) -> list[Names]:
@@ -180,16 +183,30 @@ class _Restore:
             load(context, server, self.source, target.items, loading)
         except RunFailed as error:
             raise with_oom_kill(error) from error.__cause__
+        if not server.scratch:  # a drill compares its server with the dump
+            self._raise_counters(loading)
         if group is not None:
             loading.checks += group.agree(context, [item.names.new for item in target.items])
         return loading
 
+    def _raise_counters(self, loading: Loading) -> None:
+        items = self.target.items
+        if self.options.table:
+            loaded, name = self._table_names()
+            self.counters.for_table(items[0].names, loaded, name, items[0].belongings or Belongings())
+        else:
+            self.counters.for_schemas([item.names for item in items], loading.definitions)
+
+    def _table_names(self) -> tuple[str, str]:
+        """Return the names of the one restored table: as it is loaded, and as it will be live."""
+        (loaded,) = local_names(self.server, [self.options.table])
+        (live,) = local_names(self.server, [self.options.rename or self.options.table])
+        return loaded, live
+
     def _add_table(self) -> str:
         (item,), options = self.target.items, self.options
         names, rows = item.names, self._rows if options.keep_old else None
-        loaded, name = (
-            local_names(self.server, [table])[0] for table in (item.table, options.rename or item.table)
-        )
+        loaded, name = self._table_names()
         self._announce()
         add_table(self.context, self.server, names, loaded, name, rows=rows, belongings=item.belongings)
         if item.belongings:
@@ -207,6 +224,7 @@ class _Restore:
             if self._replacing:
                 views = swap(context, server, self._replacing, announce=self._announce, rows=self._rows)
                 live = [names.live for names in self._replacing]
+                self.counters.after_swap()
             elif waiting:
                 self._announce()
             try:

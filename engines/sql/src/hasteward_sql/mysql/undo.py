@@ -28,6 +28,7 @@ from hasteward import (
 )
 from hasteward_sql.formatting import counted
 from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.counters import CounterRaiser
 from hasteward_sql.mysql.dumper import check_ignored
 from hasteward_sql.mysql.events import how_to_enable, live_events
 from hasteward_sql.mysql.gates import (
@@ -213,7 +214,10 @@ def _put_back(
     try:
         with recorder.attempt():
             if swaps:
+                counters = CounterRaiser(context, server)
+                counters.for_schemas([names for names in swaps if names.new], {})
                 views = swap(context, server, swaps, announce=announce, rows={"undo": "1", "of": run})
+                counters.after_swap()
             for kept in (kept for kept in chosen if kept.table):
                 announce()
                 if kept.live not in survey.schemas:
