@@ -62,6 +62,8 @@ class Stanza:
             *self._within(folder),
             *(f"--reset-{option}" for option in _RESET),
             *(f"--repo={backup.repository}", f"--set={backup.name}", f"--tablespace-map-all={folder}/spaces"),
+            # The replay sets its own timeline. The archive's latest may be one that a test restore has left.
+            "--target-timeline=current",
             # a restore empties the spool, which the live archiver may be using
             *(f"--spool-path={folder}/spool", "--log-level-console=detail", "restore"),
         ]
