@@ -70,6 +70,7 @@ class HastewardError(Exception):
     code: str = "run.failed"
     retryable: bool = False
     is_forcible: bool = False
+    forcing_flag: str = "--force"
 
     def __init__(self, message: str, *, hint: str = "", code: str = "") -> None:
         super().__init__(message)
@@ -81,9 +82,10 @@ class HastewardError(Exception):
     def __str__(self) -> str:
         return self.message  # callers may have added to it
 
-    def forcible(self) -> Self:
-        """Mark an error of a restore that ``--force`` gets past. Core adds that command to the hint."""
+    def forcible(self, flag: str = "--force") -> Self:
+        """Mark an error of a restore that `flag` gets past. Core adds that command to the hint."""
         self.is_forcible = True
+        self.forcing_flag = flag
         return self
 
     def add_hint(self, line: str) -> None:

@@ -242,7 +242,7 @@ def _naming_a_backup(history: ClusterHistory, options: RecoveryOptions, command:
         yield
     except HastewardError as error:
         if error.is_forcible:
-            error.add_hint(f"to go on anyway: {command} {_target_flags(options)} --force")
+            error.add_hint(f"to go on anyway: {command} {_target_flags(options)} {error.forcing_flag}")
         if not isinstance(error, Refused | Untried) or error.code.startswith(_RESTORE_GATES):
             raise
         with suppress(HastewardError):  # the refusal matters more

@@ -318,7 +318,7 @@ class _Restore:
             error.hint += _earlier_backup(self.repository, entry, command)
         elif error.is_forcible:
             purpose = "to go on without it" if error.code == OBJECT_FAILED else "to go on anyway"
-            error.add_hint(f"{purpose}: {command} --snapshot {short_id} --force")
+            error.add_hint(f"{purpose}: {command} --snapshot {short_id} {error.forcing_flag}")
 
     def record_origin(self, chosen: SnapshotEntry) -> None:
         if self.owner and self.request.lineage and not self.request.options.only_adds:
