@@ -5,7 +5,7 @@ from __future__ import annotations
 from hasteward import Check, ClusterRef, EngineContext, Known, Verdict, attempt, check_programs
 from hasteward_cnpg.collect import collect
 from hasteward_cnpg.collect.capacity import fixed_claims
-from hasteward_cnpg.collect.login import login_of
+from hasteward_cnpg.collect.login import ROLE_HOSTS, login_of
 from hasteward_cnpg.collect.repair_inputs import read_repair_inputs
 from hasteward_cnpg.diagnose.checks import capacity, operator
 from hasteward_cnpg.resources import pod_of
@@ -21,7 +21,7 @@ def checks(context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
         operator(cluster, evidence, inputs),
         _programs(context, cluster, running),
         capacity(cluster, evidence, inputs, fixed_claims(context, cluster)),
-        *(restore_checks(context, login_of(pod_of(cluster, running[0]))) if running else ()),
+        *(restore_checks(context, login_of(pod_of(cluster, running[0])), ROLE_HOSTS) if running else ()),
     )
 
 

@@ -6,6 +6,9 @@ from hasteward import PodRef
 from hasteward_cnpg.resources import SUPERUSER
 from hasteward_sql.postgresql.collect.client import Login
 
+#: the operator's default pg_hba.conf allows password logins there; the local socket is for the superuser
+ROLE_HOSTS = ("127.0.0.1",)
+
 
 def login_of(pod: PodRef) -> Login:
     """The superuser through the local socket, which needs no password, so its Secret is never read."""

@@ -18,7 +18,7 @@ from hasteward import (
 )
 from hasteward_cnpg.analyse import analyse
 from hasteward_cnpg.collect import collect, read_cluster
-from hasteward_cnpg.collect.login import login_of
+from hasteward_cnpg.collect.login import ROLE_HOSTS, login_of
 from hasteward_cnpg.collect.server import read_server
 from hasteward_cnpg.evidence import Evidence, ServerFacts
 from hasteward_cnpg.resources import SUPERUSER, pod_of
@@ -28,9 +28,6 @@ from hasteward_sql.postgresql.facts.release import Release
 from hasteward_sql.postgresql.restore import kept, undo
 from hasteward_sql.postgresql.restore import restore as restore_into
 from hasteward_sql.postgresql.restore.target import Destination, Texts, UnchangedCheck
-
-#: the operator's default pg_hba.conf allows password logins there; the local socket is for the superuser
-_LOGIN_HOSTS = ("127.0.0.1",)
 
 
 def restore(
@@ -85,7 +82,7 @@ def verified_primary(
         login=replace(login_of(pod_of(cluster, member)), major=release.major),
         server=release,
         client=release,
-        login_hosts=_LOGIN_HOSTS,
+        login_hosts=ROLE_HOSTS,
         texts=_texts(cluster, member),
         check_unchanged=_unchanged_check(cluster, member, server),
     )

@@ -14,6 +14,7 @@ from hasteward import (
     Verdict,
     check_programs,
 )
+from hasteward_sql.postgresql.collect.admission import usual_role_hosts
 from hasteward_sql.postgresql.collect.checks import restore_checks
 from hasteward_standalone.collect import place
 from hasteward_standalone.collect.files import measure
@@ -70,7 +71,7 @@ def _postgresql(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> 
     login = server.login
     yield Check("database", f"PostgreSQL {server.release.text} answers to {login.user}")
     yield check_programs(context, login.place, posixpath.join(login.programs, "pg_dump"))
-    yield from restore_checks(context, login)
+    yield from restore_checks(context, login, usual_role_hosts(login))
 
 
 def _files(context: EngineContext, where: Place, wanted: Choice) -> Iterator[Check]:

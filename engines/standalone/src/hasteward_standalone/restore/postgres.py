@@ -16,15 +16,13 @@ from hasteward import (
     RunFailed,
 )
 from hasteward_sql.formatting import human, unseen_space
+from hasteward_sql.postgresql.collect.admission import usual_role_hosts
 from hasteward_sql.postgresql.collect.capacity import volumes
 from hasteward_sql.postgresql.collect.role import read_role
 from hasteward_sql.postgresql.collect.server import Server, state_of
 from hasteward_sql.postgresql.restore import restore as restore_into
 from hasteward_sql.postgresql.restore.gates import space_needed
 from hasteward_sql.postgresql.restore.target import Destination, Item, Texts
-
-#: the local socket, and the host for which most servers allow passwords
-_LOGIN_HOSTS = ("", "127.0.0.1")
 
 
 def restore(
@@ -72,7 +70,7 @@ def destination_of(cluster: ClusterRef, server: Server) -> Destination:
         login=login,
         server=server.release,
         client=server.client,
-        login_hosts=_LOGIN_HOSTS if login.address.socket or not login.address.host else ("",),
+        login_hosts=usual_role_hosts(login),
         texts=_texts(cluster, server),
         check_unchanged=partial(_check_unchanged, server),
     )

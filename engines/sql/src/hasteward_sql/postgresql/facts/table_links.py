@@ -6,7 +6,7 @@ A link acts on live tables, so it is made in the transaction in which the table 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, replace
 from enum import StrEnum
 
@@ -37,12 +37,11 @@ GRANT EXECUTE ON FUNCTION {schema}.link() TO PUBLIC;
 CREATE MATERIALIZED VIEW {schema}.linked AS SELECT {schema}.link() WITH NO DATA;
 EXECUTE (SELECT 'ALTER TABLE {schema}.linked OWNER TO ' || relowner::regrole FROM pg_class WHERE oid = {oid});
 REFRESH MATERIALIZED VIEW {schema}.linked;
-n := (SELECT link FROM {schema}.linked);
 DROP MATERIALIZED VIEW {schema}.linked; DROP FUNCTION {schema}.link(); DROP SCHEMA {schema};
 """
 #: forced row security would hide rows from the owner's check
 _MAKE = """
-DECLARE n bigint; t regclass; forced regclass[] := array(SELECT oid FROM pg_class WHERE oid IN ({oids})
+DECLARE t regclass; forced regclass[] := array(SELECT oid FROM pg_class WHERE oid IN ({oids})
   AND relforcerowsecurity AND pg_has_role(relowner, 'USAGE'));
 BEGIN
   IF {state} <> 'missing' THEN RETURN; END IF;
@@ -50,15 +49,6 @@ BEGIN
   {attempts}
   FOREACH t IN ARRAY forced LOOP EXECUTE format('ALTER TABLE %s FORCE ROW LEVEL SECURITY', t); END LOOP;
 END
-"""
-#: A new row that got the number of a lost one would inherit the rows that still refer to that.
-_SKIP_NUMBERS = """
-t := pg_get_serial_sequence({table}, {column});
-IF t IS NOT NULL THEN
-  {highest}
-  PERFORM setval(t, n) FROM pg_sequence WHERE seqrelid = t AND seqincrement > 0
-    AND n >= coalesce(pg_sequence_last_value(t), seqstart);
-END IF;
 """
 
 
@@ -117,26 +107,24 @@ class Link:
         return f"ALTER TABLE {self.table.sql} VALIDATE CONSTRAINT {identifier(self.key)};"
 
     def _as_owner(self, scratch: str, code: str) -> str:
-        """`code` is PL/pgSQL, and may set ``n``."""
+        """`code` is PL/pgSQL."""
         if not scratch:
             return code
-        body = literal(f"DECLARE n bigint; BEGIN {code} RETURN n; END")
+        body = literal(f"BEGIN {code} RETURN 0; END")
         return _AS_OWNER.format(schema=identifier(scratch), body=body, oid=self.table.oid)
 
-    def _skip_numbers(self, scratch: str) -> Iterator[str]:
-        found = _FOREIGN_KEY.fullmatch(self.statement)
-        assert found is not None  # noqa: S101  it has a key; for the type checker
-        columns, referred = (re.findall(WORD, names) for names in found.group("columns", "referred"))
-        for column, theirs in zip(columns, map(unquote, referred), strict=True):
-            asked = literal(f"SELECT max({column}) FROM {self.table.sql}")  # noqa: S608  quoted
-            highest = self._as_owner(scratch, f"EXECUTE {asked} INTO n;")
-            yield _SKIP_NUMBERS.format(table=literal(self.other.sql), column=literal(theirs), highest=highest)
+    @property
+    def columns(self) -> list[tuple[str, str]]:
+        """Each column of a foreign key, with the column that it refers to."""
+        key = _FOREIGN_KEY.fullmatch(self.statement)
+        if key is None:
+            return []
+        own = map(unquote, re.findall(WORD, key["columns"]))
+        referred = map(unquote, re.findall(WORD, key["referred"]))
+        return list(zip(own, referred, strict=True))
 
-    def make(self, scratch: str, *, restored: bool = False) -> str:
-        """SQL that makes as much of it as fits. A superuser gives a free name for a `scratch` schema.
-
-        If `other` was just `restored`, its sequences skip the numbers that `table` refers to.
-        """
+    def make(self, scratch: str) -> str:
+        """SQL that makes as much of it as fits. A superuser gives a free name for a `scratch` schema."""
 
         def as_owner(statement: str) -> str:
             return self._as_owner(scratch, execute(statement))
@@ -149,7 +137,6 @@ class Link:
             validate = f"IF sqlstate = '42501' THEN {attempt(as_owner(self._validate))} END IF;"
             not_valid = execute(self.statement.removesuffix(";\n") + " NOT VALID")
             otherwise = attempt(not_valid + comment) + validate
-            otherwise += "".join(map(attempt, self._skip_numbers(scratch) if restored else ()))
             attempts = attempt(as_owner(self.statement) + comment, otherwise)
         else:
             attempts = attempt(as_owner(self.statement))
@@ -163,7 +150,7 @@ class Link:
         # this evaluates the partition key, and must see all rows that refer to the partition
         detach = execute(f"ALTER TABLE {self.table.sql} DETACH PARTITION {self.other.sql}")
         code = self._as_owner(scratch, f"SET LOCAL row_security = off; {detach}")
-        return f"DO {literal(f'DECLARE n bigint; BEGIN {code} END')};\n"
+        return f"DO {literal(f'BEGIN {code} END')};\n"
 
     def shortfall(self, state: LinkState) -> str:
         """What a person has to know and do; "" if nothing."""

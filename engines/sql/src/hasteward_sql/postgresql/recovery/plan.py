@@ -14,6 +14,8 @@ from hasteward_sql.postgresql.facts.quoting import literal
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES
 from hasteward_sql.postgresql.recovery.recovered import unlogged_by_database
 from hasteward_sql.postgresql.restore import gates, kept_name
+from hasteward_sql.postgresql.restore.admission import check_admission, check_table_admission
+from hasteward_sql.postgresql.restore.blockers import blocker_notes
 from hasteward_sql.postgresql.restore.history import restores_of, with_free_job
 from hasteward_sql.postgresql.restore.plan import Live, Replacement, gives_up
 from hasteward_sql.postgresql.restore.selection import needed_roles, user_databases
@@ -21,6 +23,7 @@ from hasteward_sql.postgresql.restore.survey import survey
 from hasteward_sql.postgresql.restore.table import no_database, table_taken
 from hasteward_sql.postgresql.restore.target import Destination, LiveDatabase, Survey
 from hasteward_sql.postgresql.restore.unlogged import check_unlogged, unlogged_notes
+from hasteward_sql.postgresql.restore.vacancy import vacancy_notes
 from hasteward_sql.revived_accounts import revival_note
 
 _TAKEN = """
@@ -49,11 +52,18 @@ def with_restore(
         if not databases:
             raise no_database(texts.whole, options.databases[0])
         _check_table(context, login, options)
+        check_table_admission(context, destination, databases[0], options)
     elif (taken := found.databases.get(options.rename)) and not taken.incomplete:
         raise gates.name_taken(f"{texts.whole} has a database {options.rename} already")
     absent = [name for name in options.databases if name not in found.databases]
     notes += [_absent_database_note(name, found, asked) for name in absent]
     notes += _server_notes(found, options, asked)
+    if not options.table:
+        names = [*(live.name for live in databases), *absent]
+        is_renamed = bool(options.rename) and [options.rename] != names
+        notes += vacancy_notes(
+            check_admission(context, destination, found, options, names, needs_staging=is_renamed)
+        )
     job, replaced = with_free_job(context, found).run.job, []
     if options.only_adds:
         databases = [live for live in found.databases.values() if live.name == options.rename]
@@ -61,6 +71,7 @@ def with_restore(
         resumed = live.subscriptions if options.original_is_gone else ()
         gates.check_bound(texts, live, copy=options.is_copy, resumed=resumed)
         check_unlogged(context, login, live, unlogged.get(live.name, ()), force=options.force)
+        notes += blocker_notes(live.lock_holders)
         now = Live(live.size, live.sessions, live.applications, live.activity)
         item = Replacement(live.name, kept_name(job, number, live.name), now)
         replaced.append(gives_up(item, now, keep_old=options.keep_old))

@@ -30,8 +30,10 @@ from hasteward_sql.postgresql.collect.waits import with_what_it_waited_for
 from hasteward_sql.postgresql.facts.errors import what_to_provide
 from hasteward_sql.postgresql.facts.marks import new_mark
 from hasteward_sql.postgresql.facts.quoting import setting_items
-from hasteward_sql.postgresql.names import NAME_BYTES, NEW_PREFIX, OLD_PREFIX
+from hasteward_sql.postgresql.names import CRON, NAME_BYTES, NEW_PREFIX, OLD_PREFIX
 from hasteward_sql.postgresql.restore import copies, counts, timescale, workers
+from hasteward_sql.postgresql.restore.admission import check_admission
+from hasteward_sql.postgresql.restore.blockers import blocker_notes
 from hasteward_sql.postgresql.restore.cleanup import drop_leftovers, drop_replaced
 from hasteward_sql.postgresql.restore.empty import to_fill
 from hasteward_sql.postgresql.restore.exclusive import exclusive
@@ -76,6 +78,7 @@ from hasteward_sql.postgresql.restore.target import (
     Target,
 )
 from hasteward_sql.postgresql.restore.unlogged import check_unlogged, unlogged_notes
+from hasteward_sql.postgresql.restore.vacancy import vacancy_notes, vacated
 
 
 def restore(
@@ -111,7 +114,8 @@ def restore(
             except HastewardError as error:
                 raise _explained(context, destination, error) from error.__cause__
         else:
-            outcome = execute(held.context, target, source)
+            with vacated(held, target) as loadable:
+                outcome = execute(held.context, loadable, source)
             idle = workers.start(held.context, destination.login, target.items)
             outcome = replace(outcome, switched_off=(*outcome.switched_off, *idle))
             if not target.keep_old:
@@ -191,8 +195,27 @@ def prepare(
     )
     if not destination.login.superuser:
         target, of_server = within_rights(context, target, source, found, force=options.force, empty=empty)
+    if not empty and not destination.disposable:
+        target, of_admission = _admitted(context, target, found, options)
+        notes += of_admission
     notes += [f"role {row['member']} becomes a member of {row['role']}" for row in target.grants]
     return replace(target, plan=_plan(target, source, found, [*notes, *of_grants, *of_server]))
+
+
+def _admitted(
+    context: EngineContext, target: Target, found: Survey, options: RestoreOptions
+) -> tuple[Target, list[str]]:
+    """Return `target` as the server lets it be loaded, and the notes about what stands in its way."""
+    names = [item.name for item in target.items]
+    needs_staging = any(item.name != item.dumped_as or item.uses(CRON) for item in target.items)
+    destination = target.swap_context.destination
+    vacating = check_admission(context, destination, found, options, names, needs_staging=needs_staging)
+    notes = vacancy_notes(vacating)
+    for item in target.items:
+        if item.live:
+            notes += blocker_notes(item.live.lock_holders)
+    items = tuple(replace(item, vacates=item.name in vacating) for item in target.items)
+    return replace(target, items=items), notes
 
 
 def _plan(target: Target, source: RestoreSource, found: Survey, notes: Sequence[str]) -> Plan:
@@ -295,6 +318,7 @@ def _exchanges(context: EngineContext, target: Target) -> tuple[Exchange, ...]:
             ),
             outgoing=item.live,
             old_name=item.old_name,
+            vacated=item.vacates,
         )
         for item in target.items
     )

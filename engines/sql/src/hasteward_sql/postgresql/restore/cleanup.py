@@ -134,13 +134,13 @@ def _free_name(context: EngineContext, target: Target, database: LiveDatabase) -
     """Set aside what a failed run has loaded under a user's name, unless somebody renamed or uses it."""
     login, name, why = target.swap_context.destination.login, database.name, "somebody has renamed it"
     for item in (item for item in target.items if item.name == name):
-        script = set_aside(database, item.old_name, application_name(context))
+        script = set_aside(database, item.failed_name, application_name(context))
         try:
             run_as_superuser(context, login, script, f"renaming {name}", settings=_LOCALLY)
         except HastewardError as error:
             why = error.message
         else:
-            text = f"the partly loaded {name} is kept as {item.old_name}; hasteward discard removes it"
+            text = f"the partly loaded {name} is kept as {item.failed_name}; hasteward discard removes it"
             context.reporter.emit(Warned("restore.set_aside", text))
             return True
     text = f"{name} stays, marked as incomplete ({why}); hasteward undo {context.run.id} sets it aside"

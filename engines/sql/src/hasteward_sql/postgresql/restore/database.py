@@ -30,7 +30,7 @@ from hasteward_sql.postgresql.facts.quoting import connect
 from hasteward_sql.postgresql.facts.statements import Edit, edited
 from hasteward_sql.postgresql.facts.without_rows import not_valid
 from hasteward_sql.postgresql.names import AIDS_TRIGGER, CRON
-from hasteward_sql.postgresql.restore import attempts, copies, counts, timescale
+from hasteward_sql.postgresql.restore import attempts, copies, counts, sequences, timescale
 from hasteward_sql.postgresql.restore.content import Stream
 from hasteward_sql.postgresql.restore.gates import SUPERUSER_HINT, disables_file_fdw
 from hasteward_sql.postgresql.restore.load_triggers import (
@@ -113,6 +113,8 @@ class DatabaseLoader:
         self.begun = False
         self.check = ""
         self.switched_off: list[str] = []
+        #: a line for each sequence that was behind its rows
+        self.advanced: list[str] = []
 
     @cached_property
     def edit(self) -> Edit | None:
@@ -339,6 +341,9 @@ class DatabaseLoader:
     def rights(self, edit: Edit = bytes) -> str:
         """The script for the `sections`, which are SQL of ours, with `edit` applied to its statements."""
         target, first = self._target, self.sections.pop("sequences", b"")
+        if self.item.may_have("sequences") and not self._destination.disposable:
+            # before the owners are restored, so that the rows are read as the loading role
+            first += sequences.advance(self.item.new_name).encode()
         text = normalized_rights(self.sections.pop("rights"))
         if self._attempts:
             first += attempts.procedure(denied=target.leave_out)
@@ -359,6 +364,7 @@ class DatabaseLoader:
         return attempts.report(self.item.new_name) if self._attempts else ""
 
     def _take_report(self, output: str) -> None:
+        self.advanced += [f"{self.name}: {line}" for line in sequences.advanced(output, self.item.new_name)]
         if self._attempts:
             self._notes.extend(attempts.reported(output, self.item.new_name))
 

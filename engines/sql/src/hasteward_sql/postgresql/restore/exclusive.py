@@ -38,19 +38,20 @@ class Exclusive:
         if changed:
             raise outdated(f"somebody has created, dropped or replaced {', '.join(changed)}")
 
-    def script(self, script: str, what: str, *, database: str = "") -> None:
-        """Run a script that changes something, if the lock is still held."""
+    def script(self, script: str, what: str, *, database: str = "") -> str:
+        """Run a script that changes something, if the lock is still held. Returns its output."""
         self.context.check_lease()
-        run_as_superuser(self.context, self.destination.login, script, what, database=database)
+        return run_as_superuser(self.context, self.destination.login, script, what, database=database)
 
-    def commit(self, record: Record, script: str, what: str, *, database: str = "") -> None:
+    def commit(self, record: Record, script: str, what: str, *, database: str = "") -> str:
         """Run `script` in one transaction with storing `record`. It does not wait for long behind a lock,
         because others would queue up behind it.
         """
         stored = store_record(self.destination.login, self.found.superuser, record)
         script = f"{ANY_BYTES}SET lock_timeout = '30s';\nBEGIN;\n{stored}\n{script}COMMIT;\n"
-        self.script(script, what, database=database)
+        output = self.script(script, what, database=database)
         self.record = record
+        return output
 
     def begin(self, items: Iterable[Item] = ()) -> None:
         """Record that this run is about to load."""

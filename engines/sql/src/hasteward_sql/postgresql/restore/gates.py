@@ -7,6 +7,7 @@ import shlex
 from collections.abc import Collection, Iterable
 
 from hasteward import InvalidInput, Manifest, Refused, RestoreOptions
+from hasteward_sql.formatting import some
 from hasteward_sql.postgresql.collect.waits import STANDBY_HINT
 from hasteward_sql.postgresql.facts.capacity import MIB
 from hasteward_sql.postgresql.facts.obstacles import beyond_load_role, is_file_table
@@ -148,7 +149,7 @@ def check_bound(texts: Texts, live: LiveDatabase, *, copy: bool, resumed: Collec
         )
     if live.strangers:
         raise Refused(
-            f"database {live.name} has sessions of {', '.join(live.strangers)}, which this login may not end",
+            f"database {live.name} has sessions that this login may not end: {some(live.strangers)}",
             hint="end them, or have pg_signal_backend granted; then run the same command again",
             code="restore.sessions",
         )

@@ -86,7 +86,7 @@ def fill(held: Exclusive, target: Target, source: RestoreSource) -> RestoreOutco
             raise RunFailed(f"psql reported success, but {item.name} was not filled")
     database.finished(output)
     proof = f"verified by digest in {destination.texts.where} before the commit"
-    return RestoreOutcome((item.name,), checks=(database.check, proof), in_place=True)
+    return RestoreOutcome((item.name,), checks=(database.check, *database.advanced, proof), in_place=True)
 
 
 def _is_filled(held: Exclusive, target: Target) -> bool:

@@ -140,6 +140,7 @@ class Loader:
         if count != len(sizes):
             raise Unproven(f"the snapshot delivered {count} of {len(sizes)} sections")
         self.checks += [one.check for one in self._databases if one.check]
+        self.checks += [line for database in self._databases for line in database.advanced]
         self.checks.append(f"{count} sections verified by digest in {self._destination.texts.where}")
         self.switched_off += [line for one in self._databases for line in one.switched_off]
         if names := self._load_roles():

@@ -90,7 +90,7 @@ class LoadRole:
 
 def log_in(context: EngineContext, destination: Destination, role: LoadRole, database: str = "") -> Login:
     """The login of the loading role, through the first host that lets it in."""
-    problem, texts = "", destination.texts
+    problem = ""
     for host in destination.login_hosts:
         login, what = role.login(destination.login, host), f"the log-in of {role.name}"
         try:
@@ -99,11 +99,17 @@ def log_in(context: EngineContext, destination: Destination, role: LoadRole, dat
             problem = error.message
         else:
             return login
-    raise RunFailed(
+    raise role_rejected(destination, problem)
+
+
+def role_rejected(destination: Destination, problem: str, *, remedy: str = "") -> RunFailed:
+    """Return the error for a loading role that cannot log in."""
+    texts = destination.texts
+    return RunFailed(
         f"{texts.server} rejects the login of the unprivileged role that loads the dump: {problem}",
-        hint=f"{texts.login}; or --as-superuser, which runs all code in the dump as superuser",
+        hint=f"{remedy or texts.login}; or --as-superuser, which runs all code in the dump as superuser",
         code="restore.login",
-    )
+    ).forcible("--as-superuser")
 
 
 def drop_role(name: str) -> str:

@@ -24,6 +24,10 @@ from hasteward_sql.postgresql.restore.target import Exchange, Item, LiveDatabase
 
 _Mark = Callable[[str, str | None], str]
 _ICU_FROM = 15
+#: Set while a database with triggers is loaded under the application's name. No privilege keeps out an
+#: application that is a superuser or shares our login, and its writes would pass the tables before their
+#: triggers exist. Our sessions override it. The rare spelling tells it from a setting of the user's.
+WRITE_GUARD = "default_transaction_read_only=Yes"
 #: For a row `s` of pg_stat_replication. Some clients only receive WAL, and a sender that is connected to a
 #: database serves a logical subscriber. Without pg_monitor, the state of all is hidden.
 IS_REPLICA = """s.application_name NOT IN ('pg_receivewal', 'pg_basebackup') AND s.state IS NOT NULL
@@ -122,9 +126,12 @@ def prepare_database(login: Login, item: Item, *, leave_out: bool = False) -> st
             lines = ["\\set ON_ERROR_STOP 0", create, "\\set ON_ERROR_STOP 1"] if leave_out else [create]
             script += inside(login, test_name, lines)
             script += inside(login, login.home, [f"ALTER DATABASE {identifier(test_name)} RENAME TO {name};"])
+    lines = [f"ALTER DATABASE {name} RESET ALL;", *settings_of(item.new_name, item)]
     if item.loaded_as != item.new_name:
-        script += f"ALTER DATABASE {name} RENAME TO {identifier(item.loaded_as)};\n"
-    return "\n".join([script, *_settings(item), timescale.pause(item)])
+        if item.may_have("triggers"):
+            lines.append(f"ALTER DATABASE {name} {set_clause(WRITE_GUARD)};")
+        lines.append(f"ALTER DATABASE {name} RENAME TO {identifier(item.loaded_as)};")
+    return "\n".join([script, *lines, timescale.pause(item)])
 
 
 def _settings(item: Item) -> list[str]:
@@ -139,7 +146,9 @@ def settings_of(database: str, item: Item) -> list[str]:
         owner = f"DATABASE {name}"
         if setting["role"] is not None:
             owner = f"ROLE {identifier(setting['role'])} IN DATABASE {name}"
-        lines += [f"ALTER {owner} {set_clause(entry)};" for entry in setting["config"]]
+        lines += [
+            f"ALTER {owner} {set_clause(entry)};" for entry in setting["config"] if entry != WRITE_GUARD
+        ]
     return lines
 
 
@@ -190,7 +199,7 @@ def _checks(exchange: Exchange) -> Iterator[str]:
     live, incoming = exchange.outgoing, exchange.incoming
     if incoming is not None:
         yield unchanged(incoming.name, incoming.oid)
-    if live is not None:
+    if live is not None and not exchange.vacated:
         yield unchanged(exchange.name, live.oid)
         yield require(
             f"NOT EXISTS (SELECT FROM pg_replication_slots WHERE datoid = {live.oid}"  # noqa: S608  quoted
@@ -215,9 +224,10 @@ def _rename_live(one: Exchange, mark: _Mark, noted: Swap) -> list[str]:
         return []
     successor = None if one.incoming is None else one.incoming.oid
     old = identifier(one.old_name)
-    lines = [
-        _end_sessions(live.oid),
-        f"ALTER DATABASE {identifier(one.name)} RENAME TO {old};",
+    lines = []
+    if not one.vacated:
+        lines += [_end_sessions(live.oid), f"ALTER DATABASE {identifier(one.name)} RENAME TO {old};"]
+    lines += [
         # only the rename locks it
         unchanged(one.old_name, live.oid),
         mark(one.old_name, kept_mark(Kept(one.old_name, one.name, successor, live.template, noted))),

@@ -22,20 +22,23 @@ from hasteward_sql.postgresql.facts.marks import (
     read_mark,
 )
 from hasteward_sql.postgresql.names import LOAD_ROLE_PREFIX, NEW_PREFIX, OLD_PREFIX
+from hasteward_sql.postgresql.restore.blockers import DATABASE_LOCKS, SESSION
 from hasteward_sql.postgresql.restore.history import restores_of
 from hasteward_sql.postgresql.restore.sql import ENDABLE, IS_REPLICA
 from hasteward_sql.postgresql.restore.target import Leftovers, LiveDatabase, Sessions, Survey
 
 _SQL = (
     """
+WITH locks(database, holder) AS MATERIALIZED ($locks)
 SELECT json_build_object(
  'databases', (SELECT json_agg(json_build_object('oid', d.oid::bigint, 'name', d.datname,
     'bytes', $bytes, 'comment', shobj_description(d.oid, 'pg_database'),
     'kept', $kept, 'owned', pg_has_role(datdba, 'USAGE'),
     'owner', pg_get_userbyid(datdba), 'owner_comment', shobj_description(datdba, 'pg_authid'),
-    'strangers', (SELECT json_agg(DISTINCT usename) FROM pg_stat_activity a WHERE a.datid = d.oid
+    'strangers', (SELECT json_agg($session ORDER BY a.pid) FROM pg_stat_activity a WHERE a.datid = d.oid
        AND usename IS NOT NULL AND NOT $endable),
-    'invalid', d.datconnlimit = -2,
+    'invalid', d.datconnlimit = -2, 'connection_limit', d.datconnlimit,
+    'lock_holders', array(SELECT holder FROM locks WHERE database = d.oid),
     'load_roles', array(SELECT rolname FROM pg_roles r WHERE rolname ~ '^$load_role' AND (r.oid = datdba
        OR EXISTS (SELECT FROM pg_shdepend WHERE refclassid = 'pg_authid'::regclass AND refobjid = r.oid
          AND dbid = d.oid))),
@@ -96,6 +99,7 @@ SELECT json_build_object(
     .replace("$is_replica", IS_REPLICA)
 )
 _SQL = _SQL.replace("$bytes", BYTES_OF_D).replace("$endable", ENDABLE).replace("$records", RECORDS)
+_SQL = _SQL.replace("$session", SESSION).replace("$locks", DATABASE_LOCKS)
 _SQL = _SQL.replace("$holders", HOLDERS).replace("$load_role", LOAD_ROLE_PREFIX)
 
 
@@ -198,6 +202,8 @@ def _database(row: Mapping[str, Any], committed: str | None) -> LiveDatabase:
         owned=bool(row["owned"]),
         strangers=tuple(row["strangers"] or ()),
         invalid=bool(row["invalid"]),
+        connection_limit=row["connection_limit"],
+        lock_holders=tuple(row["lock_holders"]),
         load_roles=tuple(row["load_roles"]),
         mark=loading_mark(row["name"], row["comment"], row["owner"], row["owner_comment"]),
     )

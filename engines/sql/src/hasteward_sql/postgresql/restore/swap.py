@@ -29,6 +29,7 @@ from hasteward_sql.postgresql.facts.errors import sqlstate
 from hasteward_sql.postgresql.facts.marks import OWN_RECORD, Swap
 from hasteward_sql.postgresql.facts.quoting import conninfo, identifier, literal
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES, NEW_PREFIX, OLD_PREFIX, TEST_DATABASE
+from hasteward_sql.postgresql.restore.blockers import name_blockers, swap_blockers
 from hasteward_sql.postgresql.restore.copies import UNSUBSCRIBE
 from hasteward_sql.postgresql.restore.sql import IS_REPLICA, session_ender, swap
 from hasteward_sql.postgresql.restore.target import Exchange, Survey, SwapContext
@@ -203,9 +204,11 @@ def swap_all(
         except HastewardError as error:
             if swapped(context, swap_context, exchanges):
                 return
-            if isinstance(error, RunFailed) and not any(state in error.message for state in _RETRYABLE):
-                raise
-            if attempt == _TRIES:
+            is_retryable = not isinstance(error, RunFailed) or any(
+                state in error.message for state in _RETRYABLE
+            )
+            name_blockers(error, _blockers(context, swap_context, exchanges))
+            if not is_retryable or attempt == _TRIES:
                 raise
             text = f"the swap was rolled back and is retried ({attempt} of {_TRIES}): {error.message}"
             context.reporter.emit(Warned("restore.swap_again", text))
@@ -214,6 +217,12 @@ def swap_all(
             if not swapped(context, swap_context, exchanges):
                 raise RunFailed("psql reported success, but the databases were not swapped")
             return
+
+
+def _blockers(context: EngineContext, swap_context: SwapContext, exchanges: Sequence[Exchange]) -> list[str]:
+    oids = [exchange.outgoing.oid for exchange in exchanges if exchange.outgoing]
+    oids += [exchange.incoming.oid for exchange in exchanges if exchange.incoming]
+    return swap_blockers(context, swap_context.destination.login, swap_context.session_database, oids)
 
 
 def _try(

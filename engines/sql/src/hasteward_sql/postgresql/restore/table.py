@@ -29,6 +29,8 @@ from hasteward_sql.postgresql.facts.table_names import Name
 from hasteward_sql.postgresql.facts.table_rights import Rights, read_rights
 from hasteward_sql.postgresql.facts.table_whole import WholeTable, whole_table
 from hasteward_sql.postgresql.names import NEW_PREFIX, section_keys
+from hasteward_sql.postgresql.restore.admission import check_table_admission
+from hasteward_sql.postgresql.restore.blockers import TableLocks
 from hasteward_sql.postgresql.restore.cleanup import drop_leftovers
 from hasteward_sql.postgresql.restore.database import patient
 from hasteward_sql.postgresql.restore.exclusive import exclusive
@@ -115,6 +117,7 @@ def restore_table(
     left, _ = leftovers(found)
     if database not in found.databases:
         raise no_database(texts.whole, database)
+    check_table_admission(context, destination, found.databases[database], options)
     build, links, notes = _prepare(context, destination, source, options)
     table, notes = build.table, [*notes_for(()), *printable(notes)]
     section = manifest.section(f"database:{database}")
@@ -122,6 +125,8 @@ def restore_table(
     rows = Item(database, "", "", replace(section, length=table.size), {}, None)
     notes += check_capacity([rows], found.wal_growth)
     notes += unlogged_notes(database, manifest.catalog["databases"][database].get("unlogged", ()))
+    locks = TableLocks(context, destination.login, database, links)
+    notes += locks.notes()
     name = Name(table.schema, build.name)
     loaded = f"load table {table} ({counted(table.rows, 'row')}, {human(table.size)}) and verify its digest"
     steps = (
@@ -146,10 +151,11 @@ def restore_table(
         held.require_as(found, [database])
         drop_leftovers(held, left.names)
         held.begin()
-        TableLoad(held, database, build, role).run(source)
+        with locks.named_on_timeout():
+            advanced = TableLoad(held, database, build, role).run(source)
         report_links(context, destination.login, database, links)
     verified = f"{table}: {counted(table.rows, 'row')} verified by digest in {texts.where}"
-    checks = (verified, *filter(None, [standbys_caught_up(context, destination.login)]))
+    checks = (verified, *advanced, *filter(None, [standbys_caught_up(context, destination.login)]))
     return RestoreOutcome(restored=(f"{database}.{name}",), checks=checks)
 
 

@@ -83,7 +83,7 @@ class Dropped:
                 "its sequences go on from their values in the backup, or from the highest that a foreign key"
                 " still refers to; later numbers are given out again"
             )
-        yield from (f"sequence {name} still exists, and keeps its value" for name in self.existing)
+        yield from (f"sequence {name} still exists, and is not set back" for name in self.existing)
         owners = {(self.rights[name].owner, self.owners[name]) for name in whole.objects}
         for former, new in sorted(owners):
             if former not in {"", new}:
@@ -97,7 +97,7 @@ class Dropped:
         """How it is loaded."""
         whole, table, own = self.whole, self.whole.table, f"{NEW_PREFIX}{context.run.job}"
         staged = whole.staged(own)
-        links = make_links(context, login, whole.links, whole.objects)
+        links = make_links(context, login, whole.links)
         return Build(
             table=table,
             name=table.name,
@@ -109,6 +109,7 @@ class Dropped:
             definitions=[one.text for one in whole.statements],
             storage=sorted({setting for one in whole.statements for setting in one.storage}),
             whole=True,
+            links=whole.links,
         )
 
     def _script(self, dump: Chunks, staged: Mapping[Name, Name], *, force: bool) -> Iterator[bytes]:
@@ -155,12 +156,10 @@ def scratch_schema(context: EngineContext, login: Login) -> str:
     return f"{NEW_PREFIX}{context.run.job}_0" if login.superuser else ""
 
 
-def make_links(
-    context: EngineContext, login: Login, links: Sequence[Link], restored: Collection[Name] = ()
-) -> str:
-    """SQL that makes those of `links` that fit. `restored` are the tables that come from the backup."""
+def make_links(context: EngineContext, login: Login, links: Sequence[Link]) -> str:
+    """SQL that makes those of `links` that fit."""
     scratch = scratch_schema(context, login)
-    return "".join(link.make(scratch, restored=link.other in restored) for link in links)
+    return "".join(link.make(scratch) for link in links)
 
 
 def report_links(context: EngineContext, login: Login, database: str, links: Sequence[Link]) -> None:

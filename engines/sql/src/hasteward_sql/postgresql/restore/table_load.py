@@ -17,7 +17,9 @@ from hasteward_sql.postgresql.facts.marks import AddedTable, SetAside
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.statements import Chunks
 from hasteward_sql.postgresql.facts.table import Table
+from hasteward_sql.postgresql.facts.table_links import Link
 from hasteward_sql.postgresql.facts.table_names import Name, names_in
+from hasteward_sql.postgresql.restore import sequences
 from hasteward_sql.postgresql.restore.attempts import reported
 from hasteward_sql.postgresql.restore.cleanup import drop_loading_table
 from hasteward_sql.postgresql.restore.exclusive import Exclusive
@@ -67,6 +69,7 @@ class Build:
     definitions: Sequence[str]
     storage: Sequence[str] = ()
     whole: bool = False
+    links: Sequence[Link] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,15 +81,15 @@ class TableLoad:
     build: Build
     role: LoadRole | None
 
-    def run(self, source: RestoreSource) -> None:
-        """Load the table and give it its name, or leave nothing."""
+    def run(self, source: RestoreSource) -> list[str]:
+        """Load the table and give it its name, or leave nothing. Returns the lines about its sequences."""
         run = self.held.context.run
         added = AddedTable(run.id, run.job, self.held.found.databases[self.database].oid)
         try:
             self._begin(added)
             self._fill(source)
             self.held.destination.check_unchanged(self.held.context)
-            self._finish(added)
+            return self._finish(added)
         except BaseException as error:
             # the commit may have succeeded although its answer was lost
             named = self._revert(added)
@@ -94,6 +97,7 @@ class TableLoad:
                 raise
             if not named:
                 raise with_oom_kill(error) from error.__cause__
+            return []
 
     def _begin(self, added: AddedTable) -> None:
         build, role = self.build, self.role
@@ -139,15 +143,18 @@ class TableLoad:
             )
         return ""
 
-    def _finish(self, added: AddedTable) -> None:
+    def _finish(self, added: AddedTable) -> list[str]:
         build = self.build
         asked = f"SELECT to_json({literal(build.staged.sql)}::regclass::oid::bigint)"
         oid = int(query(self.held.context, self.held.destination.login, asked, database=self.database))
         script = f"{build.move}DROP SCHEMA {', '.join(map(identifier, build.schemas))};\n"
+        if build.whole:
+            script += sequences.advance(added.job, table=oid, links=build.links)
         script += drop_role(self.role.name) if self.role else ""
         live = replace(added, oid=oid, name=build.name, whole=SetAside() if build.whole else None)
         record = self.held.swapped().without_table(added).with_table(live)
-        self.held.commit(record, script, f"naming the table {build.name}", database=self.database)
+        output = self.held.commit(record, script, f"naming the table {build.name}", database=self.database)
+        return sequences.advanced(output, added.job)
 
     def _revert(self, added: AddedTable) -> bool:
         """Remove what was loaded. Returns whether the table has its name instead."""

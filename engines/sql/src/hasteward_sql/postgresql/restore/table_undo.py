@@ -16,6 +16,8 @@ from hasteward_sql.postgresql.facts.marks import AddedTable, SetAside
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.table_links import Link, links_in
 from hasteward_sql.postgresql.names import OLD_PREFIX
+from hasteward_sql.postgresql.restore import sequences
+from hasteward_sql.postgresql.restore.blockers import TableLocks
 from hasteward_sql.postgresql.restore.cleanup import drop_leftovers
 from hasteward_sql.postgresql.restore.exclusive import exclusive
 from hasteward_sql.postgresql.restore.history import restores_of
@@ -130,6 +132,8 @@ def undo_table(
         f"view {view} goes on reading this table, also if another one gets its name"
         for view in printable(() if back else table.views)
     )
+    locks = TableLocks(context, login, table.database, links, renamed=int(added.oid))
+    notes += tuple(locks.notes())
     # unlike a copy, a table under its own name is in the application's use
     gives_up = (f"table {table} as it is now (kept as {name})",) if added.whole and not back else ()
     if not context.approve(Plan(title, steps, gives_up, notes, after=restores_of(found).last)):
@@ -148,13 +152,16 @@ def undo_table(
         )
         if back:
             script += make_links(context, login, links)
+            script += sequences.advance(run.job, table=int(added.oid), links=links)
         else:
             script = _unlink(added.oid, links, scratch_schema(context, login)) + script
         record = held.swapped(undo=True).with_table(renamed)
-        held.commit(record, script, f"renaming {added.name}", database=table.database)
+        with locks.named_on_timeout():
+            output = held.commit(record, script, f"renaming {added.name}", database=table.database)
         report_links(context, login, table.database, links if back else ())
     kept = (f"{table.database}.{schema}.{name}",) if name.startswith(OLD_PREFIX) else ()
-    return PutBack(added.run, (f"table {schema}.{added.name} of {table.database} is now {name}",), kept)
+    done = f"table {schema}.{added.name} of {table.database} is now {name}"
+    return PutBack(added.run, (done, *sequences.advanced(output, run.job)), kept)
 
 
 def _taken(context: EngineContext, login: Login, table: LiveTable) -> SetAside:

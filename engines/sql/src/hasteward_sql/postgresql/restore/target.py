@@ -17,7 +17,7 @@ from hasteward_sql.postgresql.facts.marks import (
 )
 from hasteward_sql.postgresql.facts.quoting import setting_items
 from hasteward_sql.postgresql.facts.release import Release
-from hasteward_sql.postgresql.names import CRON, NEW_PREFIX
+from hasteward_sql.postgresql.names import CRON, NEW_PREFIX, OLD_PREFIX
 
 #: raises RunFailed if the server changed since the plan was made; called right before the swap
 UnchangedCheck = Callable[[EngineContext], None]
@@ -83,7 +83,7 @@ class LiveDatabase:
 
     `kept` is the mark of a replaced database. `switched_off` are the `subscriptions` that are disabled and
     have no slot, as in a copy. If our login is no superuser, the database may not be `owned` by it, and it
-    cannot end the sessions of the roles in `strangers`. It is `invalid` if its drop was interrupted.
+    cannot end the sessions in `strangers`. It is `invalid` if its drop was interrupted.
     `load_roles` are the loading roles that own it, or have something in it. `mark` is its `loading_mark`.
     """
 
@@ -108,6 +108,9 @@ class LiveDatabase:
     mark: str | None = None
     #: the `subscriptions` that are not enabled, with or without a slot
     disabled: tuple[str, ...] = ()
+    connection_limit: int = -1
+    #: who holds a lock on it from another database
+    lock_holders: tuple[str, ...] = ()
 
     @property
     def incomplete(self) -> bool:
@@ -204,6 +207,8 @@ class Item:
     copy: bool = False
     template: str = "template0"
     subscribes: bool = False
+    #: whether `live` is set aside before the load
+    vacates: bool = False
 
     @property
     def subscriptions(self) -> list[str]:
@@ -230,8 +235,13 @@ class Item:
         """Its name while it is loaded: the one that it was dumped with if that is free, since extensions and
         functions may depend on it. But not if pg_cron could find it by that name and run its jobs too early.
         """
-        free = self.live is None and self.name == self.dumped_as
+        free = (self.live is None or self.vacates) and self.name == self.dumped_as
         return self.name if free and not self.uses(CRON) else self.new_name
+
+    @property
+    def failed_name(self) -> str:
+        """The name under which it is kept if a load under its own name fails."""
+        return f"{OLD_PREFIX}{self.new_name.removeprefix(NEW_PREFIX)}_part" if self.vacates else self.old_name
 
     def uses(self, extension: str) -> bool:
         """Whether the database has this extension."""
@@ -340,3 +350,5 @@ class Exchange:
     incoming: Incoming | None
     outgoing: LiveDatabase | None
     old_name: str
+    #: whether `outgoing` has been renamed already
+    vacated: bool = False

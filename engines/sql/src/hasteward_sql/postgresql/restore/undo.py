@@ -25,6 +25,7 @@ from hasteward_sql.postgresql.restore import (
     kept_name,
     timescale,
 )
+from hasteward_sql.postgresql.restore.blockers import blocker_notes
 from hasteward_sql.postgresql.restore.cleanup import drop_leftovers
 from hasteward_sql.postgresql.restore.exclusive import exclusive
 from hasteward_sql.postgresql.restore.gates import check_bound, check_commits
@@ -88,6 +89,7 @@ def undo_restore(
         for database in (exchange.outgoing, back):
             if database is not None:
                 check_bound(destination.texts, database, copy=True)
+                notes += blocker_notes(database.lock_holders)
     plan = _plan(destination, chosen_run, exchanges, [*notes, *found.replica_notes], loading)
     steps = (*plan.steps, *replica_steps(has_replicas=found.has_replicas))
     if not context.approve(replace(plan, steps=steps, after=restores.last)):
@@ -160,7 +162,9 @@ def _exchanges(
     exchanges = []
     for number, kept in enumerate(sorted(chosen, key=lambda kept: kept.database), 1):
         live, back = found.databases.get(kept.database), found.databases[kept.name]
-        if live is not None and live.oid != kept.successor:
+        # a run that had set the database aside first may have been killed during its load
+        is_its_load = live is not None and live.incomplete and live.loaded_by == swap.run
+        if live is not None and live.oid != kept.successor and not is_its_load:
             raise _replaced(destination, kept)
         incoming = Incoming(
             kept.name, back.oid, comment=back.comment, limit=None, template=kept.template, kept=True

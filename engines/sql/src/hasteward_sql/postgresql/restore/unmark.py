@@ -9,7 +9,7 @@ from hasteward_sql.postgresql.facts.quoting import identifier
 from hasteward_sql.postgresql.names import AIDS_SCHEMA
 from hasteward_sql.postgresql.restore.exclusive import Exclusive
 from hasteward_sql.postgresql.restore.load_triggers import remove
-from hasteward_sql.postgresql.restore.sql import unconverted
+from hasteward_sql.postgresql.restore.sql import WRITE_GUARD, unconverted
 from hasteward_sql.postgresql.restore.target import LiveDatabase
 
 #: The aids hold statements that are run here, so they count only if a superuser has made them.
@@ -24,6 +24,8 @@ SELECT format('ALTER DATABASE %I CONNECTION LIMIT -1', datname) FROM pg_database
  WHERE oid = {0} AND datconnlimit = 0 \\gexec
 SELECT format('ALTER DATABASE %I RESET timescaledb.restoring', datname) FROM pg_database d, pg_db_role_setting
  WHERE d.oid = {0} AND setdatabase = d.oid AND 'timescaledb.restoring=on' = ANY (setconfig) \\gexec
+SELECT format('ALTER DATABASE %I RESET default_transaction_read_only', datname) FROM pg_database d,
+ pg_db_role_setting WHERE d.oid = {0} AND setdatabase = d.oid AND '{1}' = ANY (setconfig) \\gexec
 """
 
 
@@ -44,7 +46,7 @@ def unmark(held: Exclusive, database: LiveDatabase) -> None:
             lines += remove(found.superuser, lent=aids["lent"], tables=aids["tables"])
         for role in map(identifier, database.load_roles):
             lines += [f"REASSIGN OWNED BY {role} TO {identifier(owner)};", f"DROP OWNED BY {role};"]
-    lines.append(_OPEN.format(database.oid))
+    lines.append(_OPEN.format(database.oid, WRITE_GUARD))
     lines += [f"COMMENT ON DATABASE {name} IS NULL;"] if marked_loading(database.comment) else []
     lines += [f"GRANT CONNECT, TEMPORARY ON DATABASE {name} TO PUBLIC;"] if access.public else []
     if not login.superuser and owner != login.user:

@@ -1,0 +1,71 @@
+"""Finds out whether pg_hba.conf admits the logins of a restore, without creating anything.
+
+The server picks its rule before it looks up the role and the database. So an attempt with names that do not
+exist yet shows what will happen when they do.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass, replace
+
+from hasteward import Captured, EngineContext, HastewardError, Question, capture_each
+from hasteward_sql.postgresql.collect.client import LOAD_SETTINGS, Login, one_line, psql
+from hasteward_sql.postgresql.names import LOAD_ROLE_PREFIX, NEW_PREFIX
+
+#: libpq may try with and without TLS, and then prints both answers
+_ADMITTED = re.compile(r"no password supplied|password authentication failed|does not exist")
+#: Any other failure proves nothing, and must not refuse a restore.
+_REJECTED = re.compile(
+    r"[^:\n]*(?:pg_hba\.conf|(?:Peer|Ident|certificate) authentication failed|valid client certificate"
+    r"|Connection refused).*"
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Rejection:
+    """The server's `reason` for rejecting the loading role, or else the user's own login."""
+
+    reason: str
+    of_load_role: bool
+
+
+def usual_role_hosts(login: Login) -> tuple[str, ...]:
+    """Return "" for the way of `login`; beside a socket also the host where most servers allow passwords."""
+    return ("", "127.0.0.1") if login.address.socket or not login.address.host else ("",)
+
+
+def staging_name(context: EngineContext) -> str:
+    """Return the name under which this run would load its first database."""
+    return f"{NEW_PREFIX}{context.run.job}_1"
+
+
+def find_rejection(
+    context: EngineContext, login: Login, role_hosts: Sequence[str], database: str
+) -> Rejection | None:
+    """Try `database` as `login`, and as the loading role through each of `role_hosts`."""
+    role = replace(login, user=f"{LOAD_ROLE_PREFIX}{context.run.job}", password="")
+    logins = [login, *(replace(role, host=host or login.host) for host in role_hosts)]
+    questions = []
+    for attempt in logins:
+        argv = [*psql(context, attempt, database, settings=LOAD_SETTINGS), "-c", "SELECT 1"]
+        questions.append(Question(attempt.place, argv, attempt.feed))
+    own_reason, *role_reasons = map(_reason, capture_each(context, questions))
+    if own_reason:
+        return Rejection(own_reason, of_load_role=False)
+    if role_reasons and all(role_reasons):
+        return Rejection("; ".join(role_reasons), of_load_role=True)
+    return None
+
+
+def _reason(answer: Captured | HastewardError) -> str:
+    if isinstance(answer, HastewardError) or not answer.exit_status or _ADMITTED.search(answer.stderr):
+        return ""
+    rejected = _REJECTED.search(answer.stderr)
+    return one_line(rejected[0]) if rejected else ""
+
+
+def own_login_remedy(login: Login) -> str:
+    """Return what lets `login` into the databases that a restore creates."""
+    return f"admit {login.user} to the database `all` in pg_hba.conf, and reload the server"

@@ -1,0 +1,86 @@
+"""Checks for a plan that the sessions of the load will be let in."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from hasteward import EngineContext, RestoreOptions, RunFailed
+from hasteward_sql.postgresql.collect.admission import (
+    Rejection,
+    find_rejection,
+    own_login_remedy,
+    staging_name,
+)
+from hasteward_sql.postgresql.restore.role import role_rejected
+from hasteward_sql.postgresql.restore.target import Destination, LiveDatabase, Survey
+
+
+def _role_hosts(destination: Destination, options: RestoreOptions) -> Sequence[str]:
+    has_load_role = destination.login.superuser and not options.as_superuser
+    return destination.login_hosts if has_load_role else ()
+
+
+def _error(destination: Destination, rejection: Rejection) -> RunFailed:
+    if rejection.of_load_role:
+        return role_rejected(destination, rejection.reason)
+    return RunFailed(
+        f"{destination.texts.server} rejects the login to the database that a restore loads into:"
+        f" {rejection.reason}",
+        hint=own_login_remedy(destination.login),
+        code="restore.login",
+    )
+
+
+def check_table_admission(
+    context: EngineContext, destination: Destination, live: LiveDatabase, options: RestoreOptions
+) -> None:
+    """Raise RunFailed if the role that loads a table cannot enter the `live` database."""
+    hosts = _role_hosts(destination, options)
+    if not hosts:
+        return
+    if 0 <= live.connection_limit <= live.sessions:
+        problem = f"database {live.name} is at its CONNECTION LIMIT of {live.connection_limit}"
+        raise role_rejected(destination, problem, remedy="raise that limit, or end a session")
+    if rejection := find_rejection(context, destination.login, hosts, live.name):
+        raise _error(destination, rejection)
+
+
+def check_admission(
+    context: EngineContext,
+    destination: Destination,
+    server: Survey,
+    options: RestoreOptions,
+    names: Sequence[str],
+    *,
+    needs_staging: bool,
+) -> list[str]:
+    """Return the live databases among `names` that have to give up their names before the load.
+
+    That is the way if pg_hba.conf lists databases by name, unless the load `needs_staging` under a name of
+    ours. Raises RunFailed if there is no way in, or if that way was not asked for with --force.
+    """
+    login, hosts = destination.login, _role_hosts(destination, options)
+    if hosts and server.connections <= 0:
+        problem = "only the connections that are reserved for superusers are left"
+        raise role_rejected(destination, problem, remedy="end some sessions")
+    rejection = find_rejection(context, login, hosts, staging_name(context))
+    if rejection is None:
+        return []
+    error = _error(destination, rejection)
+    if needs_staging:
+        raise error
+    for name in names:
+        if under_own_name := find_rejection(context, login, hosts, name):
+            raise _error(destination, under_own_name)
+    if login.home in names:
+        if not login.superuser:
+            error.add_hint(f"or back up {login.home} and drop all that is in it: it is then filled in place")
+        raise error
+    replaced = [name for name in names if name in server.databases]
+    if replaced and not options.explicit_force:
+        error.add_hint(
+            f"--force sets {', '.join(replaced)} aside first and loads under the same name; the application"
+            " is down meanwhile"
+        )
+        raise error.forcible()
+    return replaced

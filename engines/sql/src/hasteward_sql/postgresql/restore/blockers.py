@@ -1,0 +1,114 @@
+"""Names the sessions and prepared transactions that a swap, or the restore of a table, has to wait for.
+
+Their statements are never shown, because they may hold a secret.
+"""
+
+# ruff: noqa: S608 - every name and value is quoted
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from typing import Final
+
+from hasteward import EngineContext, HastewardError, RunFailed, short
+from hasteward_sql.formatting import some
+from hasteward_sql.postgresql.collect.client import Login, query
+from hasteward_sql.postgresql.facts.encoding import printable
+from hasteward_sql.postgresql.facts.errors import sqlstate
+from hasteward_sql.postgresql.facts.table_links import Link
+from hasteward_sql.postgresql.restore.sql import ENDABLE
+
+_LOCK_NOT_AVAILABLE = "55P03"
+#: describes the row `a` of pg_stat_activity
+SESSION: Final = """format('session %s (%s)', a.pid, concat_ws(', ', 'user ' || a.usename,
+  'application ' || nullif(a.application_name, ''), 'from ' || host(a.client_addr), a.state,
+  'begun ' || extract(epoch FROM now() - a.xact_start)::int || ' s ago'))"""
+#: describes the holder of the lock `l`
+_HOLDER = f"""CASE WHEN l.pid IS NOT NULL THEN {SESSION} ELSE concat('prepared transaction ',
+  (SELECT min(gid) FROM pg_prepared_xacts JOIN pg_locks own ON own.transactionid = transaction
+   WHERE own.virtualtransaction = l.virtualtransaction)) END"""
+#: Short transactions come and go, and autovacuum gives way by itself.
+_LASTING_LOCKS = """pg_locks l LEFT JOIN pg_stat_activity a USING (pid)
+  WHERE l.granted AND (l.pid IS NULL OR a.usename IS NOT NULL AND l.pid <> pg_backend_pid())
+  AND (a.state = 'active' AND a.xact_start > now() - interval '5 s') IS NOT TRUE"""
+#: Pairs of a database's oid and the holder of its lock. A swap ends only the sessions in that database.
+DATABASE_LOCKS: Final = f"""SELECT DISTINCT l.objid, {_HOLDER} FROM {_LASTING_LOCKS}
+  AND l.classid = 'pg_database'::regclass AND a.datid IS DISTINCT FROM l.objid"""
+_OF_SWAP = f"""
+SELECT to_json(array(SELECT holder FROM ({DATABASE_LOCKS}
+  UNION SELECT datid, {SESSION} FROM pg_stat_activity a WHERE usename IS NOT NULL AND NOT {ENDABLE}
+  UNION SELECT d.oid, 'prepared transaction ' || gid FROM pg_prepared_xacts JOIN pg_database d
+    ON datname = database
+  UNION SELECT datoid, 'replication slot ' || slot_name FROM pg_replication_slots
+) b(database, holder) WHERE database IN ({{oids}}) ORDER BY 1))
+"""
+_OF_TABLES = f"""
+SELECT to_json(array(SELECT DISTINCT {_HOLDER} || ' on table ' || l.relation::regclass FROM {_LASTING_LOCKS}
+  AND l.database = (SELECT oid FROM pg_database WHERE datname = current_database())
+  AND l.relation IN ({{oids}}) AND ({{readers}} OR l.mode NOT IN ('AccessShareLock', 'RowShareLock'))
+  ORDER BY 1))
+"""
+
+
+def blocker_notes(blockers: Iterable[str]) -> list[str]:
+    """Return the note for a plan. It is no refusal, because the lock may be gone by the end of the load."""
+    names = some(list(blockers))
+    return [f"BLOCKED: the last step fails unless these locks are gone by then: {names}"] if names else []
+
+
+def _ask(context: EngineContext, login: Login, database: str, sql: str) -> list[str]:
+    try:
+        return list(printable(query(short(context), login, sql, database=database)))
+    except HastewardError:
+        return []
+
+
+def swap_blockers(context: EngineContext, login: Login, database: str, oids: Iterable[int]) -> list[str]:
+    """Return what keeps the databases with these `oids` from being renamed, asking in `database`."""
+    return _ask(context, login, database, _OF_SWAP.format(oids=", ".join(map(str, oids))))
+
+
+def name_blockers(error: HastewardError, blockers: list[str]) -> None:
+    """Add the `blockers` to an error, if there are any."""
+    if blockers:
+        error.message = f"blocked by {some(blockers)}: {error.message}"
+        error.add_hint(
+            "SELECT pg_terminate_backend(PID) ends a session, and COMMIT PREPARED or ROLLBACK PREPARED a"
+            " prepared transaction; then run the same command again"
+        )
+
+
+class TableLocks:
+    """The locks of others on the tables that `links` join, and on the table with the oid `renamed`."""
+
+    def __init__(
+        self, context: EngineContext, login: Login, database: str, links: Iterable[Link], renamed: int = 0
+    ) -> None:
+        self._context = context
+        self._login = login
+        self._database = database
+        self._renamed = renamed
+        self._oids = [str(renamed)] if renamed else []
+        for link in links:
+            self._oids += [link.table.oid, link.other.oid]
+
+    def _holders(self, *, readers: bool) -> list[str]:
+        if not self._oids:
+            return []
+        sql = _OF_TABLES.format(oids=", ".join(self._oids), readers=readers)
+        return _ask(self._context, self._login, self._database, sql)
+
+    def notes(self) -> list[str]:
+        """Return the note for the plan. A new foreign key waits for writers, a rename also for readers."""
+        return blocker_notes(self._holders(readers=bool(self._renamed)))
+
+    @contextmanager
+    def named_on_timeout(self) -> Iterator[None]:
+        """Name the holders in the error of a statement that has waited for a lock in vain."""
+        try:
+            yield
+        except RunFailed as error:
+            if sqlstate(error.message) == _LOCK_NOT_AVAILABLE:
+                name_blockers(error, self._holders(readers=False) or self._holders(readers=True))
+            raise

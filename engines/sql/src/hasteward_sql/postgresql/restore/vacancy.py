@@ -1,0 +1,72 @@
+"""Sets live databases aside before the load, for a server that admits logins only under their names.
+
+They are marked as any kept database, so `undo` brings them back if the run is killed.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import replace
+
+from hasteward import HastewardError, StepDone, Warned
+from hasteward_sql.postgresql.restore.exclusive import Exclusive
+from hasteward_sql.postgresql.restore.sql import swap_record
+from hasteward_sql.postgresql.restore.survey import survey
+from hasteward_sql.postgresql.restore.swap import swap_all
+from hasteward_sql.postgresql.restore.target import Exchange, Incoming, Target
+
+
+def vacancy_notes(names: Iterable[str]) -> list[str]:
+    """Return the notes for a plan that sets these databases aside first."""
+    return [
+        f"FORCED: pg_hba.conf admits {name} only under that name, so it is set aside BEFORE the load and is"
+        " down until the end. If the load fails, it comes back; after a kill, hasteward undo brings it back"
+        for name in names
+    ]
+
+
+@contextmanager
+def vacated(held: Exclusive, target: Target) -> Iterator[Target]:
+    """Free the names that the load needs, and give them back if it fails. Yields the target to load."""
+    exchanges = [Exchange(item.name, None, item.live, item.old_name) for item in target.items if item.vacates]
+    if not exchanges:
+        yield target
+        return
+    context, swap_context = held.context, target.swap_context
+    noted = swap_record(exchanges, context.run.id, context.run.job, undo=False, keep=True)
+    # The stored record tells whether a swap was committed, so the last swap needs another one.
+    final_record = replace(swap_context.record, serial=swap_context.record.serial + 1)
+    held.destination.check_unchanged(context)
+    try:
+        swap_all(context, replace(swap_context, more=()), exchanges, noted)
+        context.reporter.emit(StepDone("restore", f"set aside as {', '.join(noted.kept)}"))
+        yield replace(target, swap_context=replace(swap_context, record=final_record))
+    except BaseException:
+        try:
+            _bring_back(held, target, exchanges)
+        except HastewardError as error:
+            text = (
+                f"the former data stays in {', '.join(noted.kept)} ({error.message});"
+                f" hasteward undo {context.run.id} brings it back"
+            )
+            context.reporter.emit(Warned("restore.left", text))
+        raise
+
+
+def _bring_back(held: Exclusive, target: Target, exchanges: Iterable[Exchange]) -> None:
+    """Rename the databases back. The swap fails if one of their names is taken."""
+    context, returning = held.context, []
+    databases = survey(context, held.destination.login).databases
+    for exchange in exchanges:
+        former = exchange.outgoing
+        if former and exchange.old_name in databases:
+            incoming = Incoming(
+                exchange.old_name, former.oid, former.comment, limit=None, template=former.template, kept=True
+            )
+            returning.append(Exchange(exchange.name, incoming, None, ""))
+    if returning:
+        noted = swap_record(returning, context.run.id, context.run.job, undo=True, keep=True)
+        swap_all(context, replace(target.swap_context, more=(), record=held.record), returning, noted)
+        names = ", ".join(exchange.name for exchange in returning)
+        context.reporter.emit(StepDone("restore", f"as before the restore: {names}"))
