@@ -251,6 +251,15 @@ def test_objects_that_do_not_come_back_are_a_fault_of_the_snapshot(world: ToyWor
     assert verify(world).differences == ("tables: 3 instead of 4",)
 
 
+def test_an_object_that_cannot_be_created_is_a_verdict_that_says_how_to_get_the_rows(world: ToyWorld) -> None:
+    fails(world, RunFailed("index i fails", code="restore.object_failed"))
+
+    result = verify(world)
+
+    assert result.result is VerdictResult.DIFFERS
+    assert result.differences == ("index i fails; a restore with --force gets the rows back without it",)
+
+
 def test_a_large_dump_reports_progress() -> None:
     world = saved(ToyWorld(rows=MANY))
 

@@ -26,6 +26,7 @@ from hasteward.domain.inventory import differences
 from hasteward.domain.manifest import Manifest, Section
 from hasteward.domain.plan import Plan, Step
 from hasteward.domain.selection import WHOLE, Selection
+from hasteward.domain.skipped import OBJECT_FAILED
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotFilter, SnapshotType, entries
 from hasteward.domain.verdict import VerdictResult, subject, verdict_path
 from hasteward.pipelines.approval import guarded
@@ -257,6 +258,8 @@ class _Drill:
             found = self._damaged()
             if not found and isinstance(error, Unproven) and error.code in _OF_CONTENT:
                 found = [error.message]
+            if not found and error.code == OBJECT_FAILED:
+                found = [f"{error.message}; a restore with --force gets the rows back without it"]
             if not found:
                 raise self._untried(error) from error.__cause__
             return self._differs(found)

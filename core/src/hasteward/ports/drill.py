@@ -54,7 +54,7 @@ class ScratchServer(Protocol):
 
         An error means that the backup could not be tried, and its hint SHOULD say what to provide. Only if
         the content is at fault, so that no server would load it, raise Unproven with the code
-        ``verify.unloadable``: that is a verdict.
+        ``verify.unloadable``: that is a verdict. So is an error with the code `OBJECT_FAILED`.
         """
 
     def dump(self, sink: DumpSink) -> DumpProof | None:

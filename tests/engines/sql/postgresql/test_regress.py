@@ -92,6 +92,17 @@ def test_the_regression_database_is_verified(major: str) -> None:
 
 
 @pytest.mark.long
+def test_the_regression_database_comes_back_whole_where_objects_may_be_skipped() -> None:
+    oracle, suite = Oracle(programs_of("15")), regress_kit.suite_of("15")
+    try:
+        source = oracle.server("source")
+        regress_kit.run(source, suite, regress_kit.schedule(suite))
+        assert oracle.compare_server(source, as_superuser=True, keep_old=False, skip_broken=True) == ""
+    finally:
+        oracle.stop()
+
+
+@pytest.mark.long
 def test_copies_of_the_regression_database_and_of_its_tables_equal_what_psql_gives() -> None:
     programs, suite, name = programs_of("15"), regress_kit.suite_of("15"), regress_kit.DATABASE
     oracle = Oracle(programs)

@@ -186,8 +186,8 @@ def test_rows_that_no_server_would_load_are_a_verdict_and_no_matter_of_rights(ap
         keeper.restore()
 
     assert result.result is VerdictResult.DIFFERS
-    assert result.differences[0].startswith("it does not load: ")
-    assert caught.value.hint == ""
+    assert result.differences[0].startswith("constraint u_id_fkey on public.u in database app cannot be")
+    assert caught.value.hint.startswith("to go on without it: ")
 
 
 @pytest.mark.servers

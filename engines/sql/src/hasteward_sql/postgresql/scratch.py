@@ -10,6 +10,7 @@ from itertools import starmap
 from typing import Any, Final
 
 from hasteward import (
+    OBJECT_FAILED,
     Captured,
     ClusterRef,
     DependencyError,
@@ -101,6 +102,7 @@ head -n 1 "$d/data/postmaster.pid" >"$d/pid"
 [ -n "$n" ] || echo open
 """
 _NO_PROGRAMS, _OTHER_VERSION, _NO_USER = 3, 4, 5
+_INVALID_DEFINITION = "SQLSTATE 42P17"
 _TEXTS: Final = Texts(
     place="the scratch server",
     where="the scratch server",
@@ -162,9 +164,21 @@ class PostgresScratch:
         try:
             return execute(self.context, self._target, source)
         except RunFailed as error:
+            if error.code == OBJECT_FAILED and not self._is_fault_of_backup(error):
+                raise RunFailed(error.message, hint=error.hint, code="load.failed") from error
             if self.like_source and is_of_rows(error.message):
                 raise Unproven(f"it does not load: {error.message}", code="verify.unloadable") from error
             raise
+
+    def _is_fault_of_backup(self, error: RunFailed) -> bool:
+        """Whether a server like the source could not create the object either.
+
+        A hint names what the scratch server lacks. Other settings can make rows collide, but cannot make a
+        definition invalid.
+        """
+        if error.hint:
+            return False
+        return self.like_source or _INVALID_DEFINITION in error.message
 
     def dump(self, sink: DumpSink) -> DumpProof:
         """Dump everything that was restored, with the selection of the backup."""

@@ -12,6 +12,13 @@ from typing import Final
 _STATE = re.compile(r"(?<=:  )(?!0[01])[0-9A-Z]{5}(?=: )|(?<=ERROR: )[0-9A-Z]{5}(?=: )")
 #: insufficient_privilege, and a foreign server that only a superuser may use without a password
 _OF_RIGHTS: Final = frozenset({"42501", "2F003"})
+#: the same, and an undefined schema, table, column, function or other object
+DENIED_OR_MISSING: Final = _OF_RIGHTS | {"3F000", "42P01", "42703", "42883", "42704"}
+#: Matches the states that no object is to blame for: the connection, a read-only server, a deadlock, disk and
+#: memory, a lock, a cancel or shutdown, I/O, an old snapshot, damaged pages. The server reads it too.
+SERVER_TROUBLE: Final = "^(08|25|40|53|55P03|55006|57|58|72|XX001|XX002)"
+#: the classes whose messages name only objects; values are in the detail
+_WITHOUT_VALUES = ("0A", "23", "2F", "3F", "42", "54", "55", "F0")
 #: What a server has beside its databases: words or states of an error, and what to provide. In the latter,
 #: ``{0}`` is the first group of the former, and ``{set}`` says how a setting is changed.
 _SURROUNDINGS: Final = (
@@ -62,6 +69,13 @@ def is_of_rights(message: str) -> bool:
 def is_of_rows(message: str) -> bool:
     """Whether rows violate a constraint."""
     return sqlstate(message).startswith("23")
+
+
+def without_values(state: str, message: str) -> str:
+    """Return why an object cannot be created. A `message` that may quote a row is left out."""
+    if message and state.startswith(_WITHOUT_VALUES):
+        return f"{message} (SQLSTATE {state})"
+    return f"it fails with SQLSTATE {state}"
 
 
 def what_to_provide(message: str, how_to_set: str) -> str:

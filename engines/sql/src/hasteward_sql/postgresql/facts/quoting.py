@@ -24,6 +24,16 @@ def literal(value: str) -> str:
     return "E" + quoted.replace("\\", "\\\\") if "\\" in quoted else quoted
 
 
+def byte_literal(text: bytes) -> bytes:
+    """`text`, in the encoding of the session, as a SQL string constant."""
+    return b"E'%s'" % text.replace(b"\\", b"\\\\").replace(b"'", b"''")
+
+
+def do_block(body: bytes) -> bytes:
+    """The statement that runs the PL/pgSQL in `body`."""
+    return b"DO %s;\n" % byte_literal(body)
+
+
 def conninfo(database: str) -> str:
     """A connection string with only the database name."""
     return "dbname='" + _clean(database).replace("\\", "\\\\").replace("'", "\\'") + "'"

@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from hasteward_sql.postgresql.facts.statements import NAME, QUALIFIED, Part, Splitter
+from hasteward_sql.postgresql.facts.statements import CALL, NAME, QUALIFIED, Part, Splitter
 
 _MIB = 1024 * 1024
 #: rows are handed out in blocks of this size; a table of less than two stays in one piece
@@ -47,7 +47,6 @@ _OF_FOREIGN_KEYS = re.compile(
 #: Each row evaluates these. A function or an operator with its schema is not the server's own, and may read a
 #: table that the dump has filled before.
 _EVALUATED = re.compile(rb"(?:CHECK |GENERATED ALWAYS AS |\nPARTITION BY \w+ )\(")
-_CALL = re.compile(rb"\.%s\(|OPERATOR\(" % NAME)
 
 
 class Kind(StrEnum):
@@ -213,7 +212,7 @@ class SpanRecorder:
                 self._partitioned.add(found[1])
         if found or text.startswith((b"CREATE DOMAIN ", b"ALTER DOMAIN ")):
             evaluated = _EVALUATED.search(text)
-            self._in_order |= bool(evaluated and _CALL.search(text, evaluated.end()))
+            self._in_order |= bool(evaluated and CALL.search(text, evaluated.end()))
 
     def _is_plain(self, table: bytes) -> bool:
         """A statement about a partitioned table locks its partitions too, and so could deadlock."""

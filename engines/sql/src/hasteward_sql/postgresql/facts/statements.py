@@ -21,6 +21,9 @@ Edit = Callable[[bytes], bytes]
 NAME: Final = rb'(?:"(?:[^"]|"")*"|[^\s".,();]+)'
 QUALIFIED: Final = NAME + rb"\." + NAME
 _QUOTE = re.compile(rb"""['"]|\$(?:[A-Za-z_]\w*)?\$""")
+_QUOTED = re.compile(rb"""'[^']*'|"[^"]*"|(\$\w*\$).*?\1""", re.DOTALL)
+#: a function or an operator with its schema is not the server's own
+CALL: Final = re.compile(rb"\.%s\(|OPERATOR\(" % NAME)
 #: the line after the last row
 END_OF_ROWS: Final = b"\\.\n"
 _END = b"\n" + END_OF_ROWS
@@ -114,6 +117,22 @@ def unquoted(names: bytes) -> tuple[bytes, ...]:
     """The identifiers in a qualified name or a list."""
     found = re.findall(NAME, names)
     return tuple(name[1:-1].replace(b'""', b'"') if name.startswith(b'"') else name for name in found)
+
+
+def masked(statement: bytes) -> bytes:
+    """`statement` in its length, with underscores in place of its strings and quoted names."""
+    return _QUOTED.sub(lambda quoted: b"_" * len(quoted[0]), statement)
+
+
+def goes_on(statement: bytes) -> bool:
+    """Whether more follows: the actions of a rule, and the body of a function, have semicolons too."""
+    bare = masked(statement)
+    return bare.count(b"(") > bare.count(b")") or (b"BEGIN ATOMIC" in bare and not bare.endswith(b"\nEND;\n"))
+
+
+def calls_function(sql: bytes) -> bool:
+    """Whether `sql` calls a function or an operator that is not the server's own."""
+    return bool(CALL.search(masked(sql)))
 
 
 def _still_open(line: bytes, quote: bytes) -> bytes:

@@ -11,6 +11,7 @@ from dataclasses import replace
 from typing import Any
 
 from hasteward import (
+    MAY_SKIP,
     EngineContext,
     HastewardError,
     Manifest,
@@ -192,6 +193,7 @@ def prepare(
         source_major=source_major(manifest),
         sessions=sessions_for(items, found.sessions),
         plan=Plan("", ()),
+        may_skip=options.may_skip,
     )
     if not destination.login.superuser:
         target, of_server = within_rights(context, target, source, found, force=options.force, empty=empty)
@@ -228,7 +230,7 @@ def _plan(target: Target, source: RestoreSource, found: Survey, notes: Sequence[
         new_roles=target.new_roles,
         leftovers=target.leftovers.names,
         keep_old=target.keep_old,
-        notes=tuple(notes),
+        notes=(*notes, MAY_SKIP) if target.may_skip else tuple(notes),
         has_replicas=found.has_replicas,
     )
     if target.in_place:
@@ -277,6 +279,7 @@ def execute(context: EngineContext, target: Target, source: RestoreSource) -> Re
         tuple(item.old_name for item in target.items if item.live is not None),
         tuple(loader.checks),
         switched_off=tuple(loader.switched_off),
+        skipped=tuple(loader.skipped),
     )
 
 

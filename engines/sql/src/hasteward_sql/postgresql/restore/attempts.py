@@ -6,13 +6,30 @@ Only the server knows what a role may create: managed services grant more than t
 from __future__ import annotations
 
 import re
+from enum import StrEnum
 from typing import Final
 
 from hasteward import Unproven
-from hasteward_sql.postgresql.facts.statements import NAME, QUALIFIED
+from hasteward_sql.postgresql.facts.quoting import byte_literal
+from hasteward_sql.postgresql.facts.statements import NAME, QUALIFIED, goes_on
 
-#: SQL expression for the notes of this session, one on each line
-NOTES: Final = "coalesce(current_setting('hasteward.notes', true), '')"
+
+class Notes(StrEnum):
+    """The settings in which a session keeps notes, one on each line."""
+
+    WARNINGS = "hasteward.notes"
+    #: see `skipping`
+    SKIPS = "hasteward.skips"
+
+    @property
+    def sql(self) -> str:
+        """The expression that reads them."""
+        return f"coalesce(current_setting('{self}', true), '')"
+
+
+NOTES: Final = Notes.WARNINGS.sql
+SKIPS: Final = Notes.SKIPS.sql
+ATTEMPT: Final = b"CALL pg_temp.hasteward_attempt("
 #: so that they fit into what a stream keeps of its output
 _NOTE_BYTES = 24_000
 #: What is denied, missing or there already. Extensions and providers refuse with the last two.
@@ -35,30 +52,29 @@ _OF_TABLE = re.compile(
     rb"CREATE POLICY %s ON (%s)|ALTER TABLE (?:ONLY )?(%s) (?:ENABLE|FORCE) ROW LEVEL SECURITY"
     rb"|ALTER TABLE ONLY %s ATTACH PARTITION (%s)" % (NAME, QUALIFIED, QUALIFIED, QUALIFIED, QUALIFIED)
 )
-_QUOTED = re.compile(rb"""'[^']*'|"[^"]*"|(\$\w*\$).*?\1""", re.DOTALL)
 #: up to the first value, which may be a password
 _LABEL = re.compile(rb"(?:\n    (?=ADD CONSTRAINT )|(?! AS\b| WITH )[^\n'(;])*")
 
 
-def note(text: str) -> str:
+def note(text: str, notes: Notes = Notes.WARNINGS) -> str:
     """PL/pgSQL that notes the expression `text`, once."""
-    line = f"CASE WHEN octet_length({NOTES}) < {_NOTE_BYTES} THEN {text} ELSE 'and more' END || chr(10)"
+    line = f"CASE WHEN octet_length({notes.sql}) < {_NOTE_BYTES} THEN {text} ELSE 'and more' END || chr(10)"
     return (
-        f"PERFORM set_config('hasteward.notes', {NOTES} || line, false)"
-        f" FROM (SELECT {line}) n(line) WHERE strpos({NOTES}, line) = 0;"
+        f"PERFORM set_config('{notes}', {notes.sql} || line, false)"
+        f" FROM (SELECT {line}) n(line) WHERE strpos({notes.sql}, line) = 0;"
     )
 
 
-def report(tag: str) -> str:
+def report(tag: str, notes: Notes = Notes.WARNINGS) -> str:
     """The statement that prints the notes; in hexadecimal, whatever the client's encoding is."""
     utf8 = "CASE getdatabaseencoding() WHEN 'SQL_ASCII' THEN 'SQL_ASCII' ELSE 'UTF8' END"
-    return f"SELECT '<{tag} ' || encode(convert_to({NOTES}, {utf8}), 'hex') || '>';\n"
+    return f"SELECT '<{tag} ' || encode(convert_to({notes.sql}, {utf8}), 'hex') || '>';\n"
 
 
 def reported(output: str, tag: str) -> list[str]:
     """The notes in the `output` of a session that has run `report`."""
     if found := re.findall(f"<{tag} ((?:[0-9a-f]{{2}})*)>", output):
-        return bytes.fromhex(found[-1]).decode("utf-8", "replace").splitlines()
+        return bytes.fromhex(found[-1]).decode("utf-8", "replace").split("\n")[:-1]
     return ["unknown, because the session's report did not arrive"]
 
 
@@ -75,14 +91,16 @@ def procedure(*, denied: bool) -> bytes:
     ).encode()
 
 
-def _string(text: bytes) -> bytes:
-    return b"E'%s'" % text.replace(b"\\", b"\\\\").replace(b"'", b"''")
-
-
 def attempt(statement: bytes, label: bytes = b"", table: bytes = b"") -> bytes:
     """`statement` so that its failure is noted after `label`; but it must not fail if `table` exists."""
     given = filter(None, (statement.rstrip(), label and label + b": ", table))
-    return b"CALL pg_temp.hasteward_attempt(%s);\n" % b", ".join(map(_string, given))
+    return ATTEMPT + b"%s);\n" % b", ".join(map(byte_literal, given))
+
+
+def label_of(statement: bytes) -> bytes:
+    """The first words of `statement`, by which a note names it."""
+    label = _LABEL.match(statement)
+    return b" ".join(label[0].split()) if label else b""
 
 
 def attempted_right(statement: bytes) -> bytes:
@@ -113,13 +131,12 @@ class AttemptedContent:
             statement = _attempted_rows(found[1], found[2])
         elif not statement or _REQUIRED.match(statement):
             return statement
-        elif _goes_on(statement):
+        elif goes_on(statement):
             self._begun = statement
             return b""
-        else:
+        elif not statement.startswith(b"DO "):  # a block of `skipping` handles its own failure
             table = b"".join(found.groups(b"")) if (found := _OF_TABLE.match(statement)) else b""
-            label = found[0] if (found := _LABEL.match(statement)) else b""
-            statement = attempt(statement, b" ".join(label.split()), table)
+            statement = attempt(statement, label_of(statement), table)
         first, self._procedure = self._procedure, b""
         return first + statement
 
@@ -127,12 +144,6 @@ class AttemptedContent:
         """Raise Unproven if a statement was not passed on."""
         if self._begun:
             raise Unproven("the dump ends within a statement", code="proof.short")
-
-
-def _goes_on(statement: bytes) -> bool:
-    """The actions of a rule, and the statements in the body of a function, end with semicolons too."""
-    bare = _QUOTED.sub(b"", statement)
-    return bare.count(b"(") > bare.count(b")") or (b"BEGIN ATOMIC" in bare and not bare.endswith(b"\nEND;\n"))
 
 
 def _attempted_rows(table: bytes, columns: bytes) -> bytes:
@@ -144,9 +155,9 @@ def _attempted_rows(table: bytes, columns: bytes) -> bytes:
     create += b" EXCEPTION WHEN %s THEN CREATE TABLE %s (%s); END" % (_DENIED.encode(), rows, texts)
     insert = b"INSERT INTO %s (%s) OVERRIDING SYSTEM VALUE TABLE %s" % (table, columns, rows)
     insert = attempt(insert, b"the rows of " + table)
-    body = _string(b"BEGIN IF EXISTS (TABLE %s) THEN %s END IF; RETURN NULL; END" % (rows, insert))
+    body = byte_literal(b"BEGIN IF EXISTS (TABLE %s) THEN %s END IF; RETURN NULL; END" % (rows, insert))
     return (
-        b"DROP TABLE IF EXISTS %s;\nDO %s;\n" % (rows, _string(create))
+        b"DROP TABLE IF EXISTS %s;\nDO %s;\n" % (rows, byte_literal(create))
         + b"CREATE OR REPLACE FUNCTION %s() RETURNS trigger LANGUAGE plpgsql AS %s;\n" % (rows, body)
         + b"CREATE TRIGGER pass AFTER INSERT ON %s EXECUTE FUNCTION %s();\n" % (rows, rows)
         + b"COPY %s FROM stdin;\n" % rows

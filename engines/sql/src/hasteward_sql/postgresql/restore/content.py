@@ -30,7 +30,7 @@ _NOT_VALID = b" NOT VALID;\n"
 @dataclass(frozen=True, slots=True)
 class Stream:
     """The input of one session, which is this much `work`. `known` and `short` are as in `upload`, `skipped`
-    as in `replaying`. If it is `alone`, it holds all of the content.
+    as in `replaying`. If it is `alone`, it holds all of the content; with `only_rows`, no definition.
     """
 
     chunks: Chunks
@@ -39,6 +39,7 @@ class Stream:
     alone: bool = False
     known: str = ""
     skipped: int = 0
+    only_rows: bool = False
 
 
 class Database(Protocol):
@@ -55,6 +56,12 @@ class Database(Protocol):
     @property
     def resumed(self) -> bytes:
         """Statements that put a later session into the state that the first one had at its end."""
+
+    def before_rows(self) -> bytes:
+        """Statements that `edit` has held back until the tables are defined."""
+
+    def closing(self) -> bytes:
+        """Statements that `edit` has held back until the end of the content."""
 
     def replay(self, stream: Stream) -> None:
         """Run a session to its end."""
@@ -75,6 +82,8 @@ def load_whole(
         piece = workers.start(partial(run, feed), after=[after])
         for chunk in content:
             feed.put(chunk)
+        if closing := database.closing():
+            feed.put(closing)
     return piece
 
 
@@ -142,6 +151,10 @@ class StagedLoad:
                     self._reader.text(group[0].length)
             self._after = self._workers.start(lambda: None, after=[self._after, *pieces])
         self._reader.prove()
+        if closing := self._database.closing():
+            # a CHECK reads its whole table, so the session may be silent for long
+            stream = Stream([self._opening(), closing], cuts.work_of(spans), short=True)
+            return self._start(partial(self._database.replay, stream), "checks")
         return self._after
 
     def _start(self, run: Callable[[], None], what: str, *after: Piece, weight: int = 0) -> Piece:
@@ -180,6 +193,8 @@ class StagedLoad:
                 else:
                     for chunk in self._edited(self._reader.take(span.length)):
                         feed.put(chunk)
+            if held_back := self._database.before_rows():
+                feed.put(held_back)
         return [piece]
 
     def _unchecked(self, span: Span) -> bytes:
@@ -189,7 +204,9 @@ class StagedLoad:
         if found is None or text.endswith(_NOT_VALID):
             self._workers.advance(span.work)
             return text
-        self._unvalidated.append((span, b"ALTER TABLE ONLY %s VALIDATE CONSTRAINT %s;\n" % found.group(1, 2)))
+        validate = b"ALTER TABLE ONLY %s VALIDATE CONSTRAINT %s;\n" % found.group(1, 2)
+        # an edit may have set the search path in front of the key
+        self._unvalidated.append((span, text[: found.start()] + validate))
         return text.removesuffix(b";\n") + _NOT_VALID
 
     def _validations(self) -> list[Piece]:
@@ -227,7 +244,7 @@ class StagedLoad:
 
         def run(feed: Feed) -> None:
             stream = _counted(workers, _joined(opening, feed))
-            self._database.replay(Stream(stream, 0, short=length <= _SHORT))
+            self._database.replay(Stream(stream, 0, short=length <= _SHORT, only_rows=True))
 
         with workers.feed() as feed:
             pieces = [self._start(partial(run, feed), "rows") for _ in range(count)]

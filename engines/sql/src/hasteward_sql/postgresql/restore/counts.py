@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from hasteward import HastewardError, Manifest, RunFailed, Unproven
 from hasteward_sql.postgresql.collect.catalog import COUNTS, EXTENSION_INDEXES
 from hasteward_sql.postgresql.facts.quoting import literal
-from hasteward_sql.postgresql.restore.attempts import NOTES, note
+from hasteward_sql.postgresql.restore.attempts import NOTES, SKIPS, note
 from hasteward_sql.postgresql.restore.target import Item
 
 _COMPARE = """
@@ -21,7 +21,8 @@ DECLARE counted jsonb := ({counts}); wrong text;
 BEGIN
   SELECT string_agg(format('%s: %s instead of %s', key, n, value), '; ') INTO wrong
   FROM json_each_text({expected}), LATERAL (SELECT (counted ->> key)::bigint
-    + CASE key WHEN 'indexes' THEN {shift} ELSE 0 END) c(n) WHERE n IS DISTINCT FROM value::bigint;
+    + CASE key WHEN 'indexes' THEN {shift} ELSE 0 END) c(n) WHERE n IS DISTINCT FROM value::bigint
+    AND NOT ({skipped} AND key IN ('indexes', 'constraints', 'views', 'materialized_views'));
   IF wrong IS NULL THEN RETURN; END IF;
   IF {binding} THEN RAISE 'counts of {tag}: %.', wrong; END IF;
   {note}
@@ -56,8 +57,11 @@ def differences(manifest: Manifest, item: Item) -> Iterator[str]:
         yield f"{item.dumped_as} changed during its backup ({what}); it is restored as the dump has it"
 
 
-def compare(item: Item, *, whole: bool) -> str:
-    """The statements that count. They only note a difference if the load is known not to be `whole`."""
+def compare(item: Item, *, whole: bool, skipped: bool = False) -> str:
+    """The statements that count. They only note a difference if the load is known not to be `whole`.
+
+    If this session or an earlier one has `skipped` an object, the kinds that can be skipped are not compared.
+    """
     if item.entry["counts"] is None:
         return ""
     indexes = item.entry.get(EXTENSION_INDEXES)
@@ -66,6 +70,7 @@ def compare(item: Item, *, whole: bool) -> str:
         expected=literal(json.dumps(item.entry["counts"])),
         shift=0 if indexes is None else f"{int(indexes)} - (counted ->> '{EXTENSION_INDEXES}')::bigint",
         binding=f"{NOTES} = ''" if whole and item.one_moment else "false",
+        skipped="true" if skipped else f"{SKIPS} <> ''",
         tag=item.new_name,
         note=note("wrong"),
     )

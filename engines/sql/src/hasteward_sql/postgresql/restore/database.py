@@ -11,7 +11,7 @@ from functools import cached_property, partial, reduce
 from itertools import chain
 from typing import Any
 
-from hasteward import Algorithm, EngineContext, RunFailed, StepDone, Warned
+from hasteward import OBJECT_FAILED, Algorithm, EngineContext, RunFailed, SkippedObject, StepDone, Warned
 from hasteward_sql.formatting import some
 from hasteward_sql.postgresql.collect.client import (
     LOAD_SETTINGS,
@@ -23,7 +23,7 @@ from hasteward_sql.postgresql.collect.client import (
     run_script,
 )
 from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, decoded, printable
-from hasteward_sql.postgresql.facts.errors import is_of_rights
+from hasteward_sql.postgresql.facts.errors import DENIED_OR_MISSING, is_of_rights, sqlstate, what_to_provide
 from hasteward_sql.postgresql.facts.obstacles import beyond_load_role
 from hasteward_sql.postgresql.facts.ownership import normalized_rights
 from hasteward_sql.postgresql.facts.quoting import connect
@@ -32,6 +32,7 @@ from hasteward_sql.postgresql.facts.without_rows import not_valid
 from hasteward_sql.postgresql.names import AIDS_TRIGGER, CRON
 from hasteward_sql.postgresql.restore import attempts, copies, counts, sequences, timescale
 from hasteward_sql.postgresql.restore.content import Stream
+from hasteward_sql.postgresql.restore.failed_object import ObjectLines
 from hasteward_sql.postgresql.restore.gates import SUPERUSER_HINT, disables_file_fdw
 from hasteward_sql.postgresql.restore.load_triggers import (
     FINDINGS,
@@ -46,9 +47,11 @@ from hasteward_sql.postgresql.restore.load_triggers import (
     remove,
 )
 from hasteward_sql.postgresql.restore.maintain import with_maintain
+from hasteward_sql.postgresql.restore.postponed_checks import PostponedChecks
 from hasteward_sql.postgresql.restore.publications import Publications
 from hasteward_sql.postgresql.restore.replay import replay_command, unwrapped
 from hasteward_sql.postgresql.restore.role import LoadRole, log_in
+from hasteward_sql.postgresql.restore.skipping import Skipping
 from hasteward_sql.postgresql.restore.sql import (
     create_database,
     inside,
@@ -68,6 +71,10 @@ _PATIENCE = 256 * 1024 * 1024
 _MOST_PATIENCE_SECONDS = 7 * 24 * 3600
 _OF_AIDS = re.compile(f"(?:CREATE|ALTER) EVENT TRIGGER {AIDS_TRIGGER}".encode())
 _NO_WAIT = "SET synchronous_commit = off;\n"
+_NEVER_SKIPPED = (
+    "only indexes, constraints and views are skipped, and no table, function, trigger or policy that needs"
+    " them; --table restores the tables one by one"
+)
 _NO_FINDINGS = {"checked": 0, "views": 0}
 
 
@@ -104,6 +111,7 @@ class DatabaseLoader:
         self._tablespaces = [one for one in target.tablespaces if one != item.entry["tablespace"]]
         self._publications = Publications()
         self._notes: list[str] = []
+        self._skipping = Skipping(item.name, item.entry["encoding"], leave_out=target.leave_out)
         #: by kind, those that follow the content
         self.sections: dict[str, bytes] = {}
         self.item = item
@@ -115,10 +123,29 @@ class DatabaseLoader:
         self.switched_off: list[str] = []
         #: a line for each sequence that was behind its rows
         self.advanced: list[str] = []
+        self.skipped: list[SkippedObject] = []
 
     @cached_property
     def edit(self) -> Edit | None:
         """As in `content.Database`."""
+        return self._postponed or self._combined_edit()
+
+    @cached_property
+    def _postponed(self) -> PostponedChecks | None:
+        if not self._target.may_skip:
+            return None
+        return PostponedChecks(self._combined_edit() or bytes, keep_calls=self.has_findings)
+
+    def before_rows(self) -> bytes:
+        """As in `content.Database`."""
+        return self._postponed.before_rows() if self._postponed else b""
+
+    def closing(self) -> bytes:
+        """As in `content.Database`."""
+        self._skipping.end()
+        return self._postponed.closing() if self._postponed else b""
+
+    def _combined_edit(self) -> Edit | None:
         edits = list(self._edits())
         return (lambda statement: reduce(lambda text, edit: edit(text), edits, statement)) if edits else None
 
@@ -133,6 +160,8 @@ class DatabaseLoader:
             yield lambda statement: b"" if _OF_AIDS.match(statement) else statement
         if self._destination.login.superuser and beyond_load_role(entry["superuser"]) != entry["superuser"]:
             yield self._publications
+        if self._target.may_skip:
+            yield self._skipping.edit_content
 
     @property
     def resumed(self) -> bytes:
@@ -249,7 +278,9 @@ class DatabaseLoader:
         whole = stream.alone and destination.disposable and lockable
         asked = (context, destination, self._load_login, item.loaded_as, options)
         argv = replay_command(*asked, skipped=stream.skipped, whole=whole, first=self.guard)
-        reports = [self._report.encode()] if self._target.leave_out else []
+        reports = [self._report.encode()] if self._target.leave_out or self._target.may_skip else []
+        lines = ObjectLines(item.entry["encoding"], skipped=stream.skipped)
+        chunks = stream.chunks if stream.only_rows else lines.follow(stream.chunks)
         algorithm = Algorithm(item.section.algorithm) if stream.known else self._load_login.algorithm
         # Only rows have no work. The estimate for statements lacks, for example, keys of partitioned tables.
         work = max(stream.work, self._size) if stream.work else 0
@@ -258,15 +289,35 @@ class DatabaseLoader:
                 patient(context, work),
                 replace(self._load_login, algorithm=algorithm),
                 argv,
-                chain(stream.chunks, reports),
+                chain(chunks, reports),
                 what=f"the load of database {item.dumped_as}",
                 known=stream.known,
                 short=stream.short,
             )
         except RunFailed as error:
-            raise self.with_hint(error) from error.__cause__
+            raise self.explained(error, lines) from error.__cause__
         if reports:
             self._take_report(output)
+
+    def explained(self, error: RunFailed, lines: ObjectLines) -> RunFailed:
+        """The failure of the content, with the name of the object if a restore can go on without that."""
+        if self._target.may_skip:
+            error = self.with_hint(error)
+            is_known = error.hint or what_to_provide(error.message, "")
+            if not is_known and sqlstate(error.message) in DENIED_OR_MISSING:
+                error.add_hint(_NEVER_SKIPPED)
+            return error
+        failed = lines.failed_object(error.message)
+        if failed is None:
+            return self.with_hint(error)
+        hint = what_to_provide(error.message, self._destination.texts.setting)
+        if self.role and not hint:
+            hint = self.with_hint(error).hint
+        return RunFailed(
+            f"{failed.title} in database {self.item.dumped_as} cannot be created: {failed.reason}",
+            hint=hint,
+            code=OBJECT_FAILED,
+        ).forcible()
 
     def with_hint(self, error: RunFailed) -> RunFailed:
         """The failure of the content, with what helps if a right was missing."""
@@ -349,7 +400,8 @@ class DatabaseLoader:
             first += attempts.procedure(denied=target.leave_out)
             text = b"".join(edited([text], attempts.public_first))
         attempted = attempts.attempted_right if self._attempts else bytes
-        text = self._rights(text, lambda statement: attempted(edit(statement)))
+        of_views = self._skipping.edit_right if target.may_skip else bytes
+        text = self._rights(text, lambda statement: attempted(of_views(edit(statement))))
         return decoded(first + text) + with_maintain(target.source_major, self._destination.server.major)
 
     def _rights(self, section: bytes, edit: Edit) -> bytes:
@@ -357,16 +409,22 @@ class DatabaseLoader:
 
     def comparison(self) -> str:
         """The script that counts the objects, and prints what `finished` reads."""
-        return counts.compare(self.item, whole=not self._notes) + self._report
+        skipped = bool(self._skipping.failures)
+        return counts.compare(self.item, whole=not self._notes, skipped=skipped) + self._report
 
     @property
     def _report(self) -> str:
-        return attempts.report(self.item.new_name) if self._attempts else ""
+        script = attempts.report(self.item.new_name) if self._attempts else ""
+        if self._target.may_skip:
+            script += attempts.report(f"{self.item.new_name} skips", attempts.Notes.SKIPS)
+        return script
 
     def _take_report(self, output: str) -> None:
         self.advanced += [f"{self.name}: {line}" for line in sequences.advanced(output, self.item.new_name)]
         if self._attempts:
             self._notes.extend(attempts.reported(output, self.item.new_name))
+        if self._target.may_skip:
+            self._skipping.failures.extend(attempts.reported(output, f"{self.item.new_name} skips"))
 
     def finished(self, output: str) -> None:
         """Report the database as loaded, with what the `output` of its last session says."""
@@ -375,11 +433,15 @@ class DatabaseLoader:
         code, words = "restore.catalog", "differs from the catalog of the backup"
         if self._target.leave_out:
             code, words = "restore.left_out", "left out"
-        notes = list(dict.fromkeys(self._notes))
+        omissions = self._skipping.omissions(self._notes)
+        self.skipped = omissions.skipped
+        notes = list(dict.fromkeys([*self._notes, *omissions.left_out]))
         for note in notes:
             reporter.emit(Warned(code, f"{name}: {words}: {note}"))
         if notes:
             self.check = f"{name}: {words}: {some(notes)}"
+        elif self.skipped:
+            self.check = f"{name}: loaded without {some([skipped.name for skipped in self.skipped])}"
         elif expected is None:
             self.check = f"{name}: the dump has no object counts to compare"
         else:

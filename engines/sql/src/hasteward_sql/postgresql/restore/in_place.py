@@ -33,6 +33,7 @@ from hasteward_sql.postgresql.restore import counts
 from hasteward_sql.postgresql.restore.database import Shared, patient
 from hasteward_sql.postgresql.restore.empty import NO_OTHER_TABLES
 from hasteward_sql.postgresql.restore.exclusive import Exclusive
+from hasteward_sql.postgresql.restore.failed_object import ObjectLines
 from hasteward_sql.postgresql.restore.load import item_work
 from hasteward_sql.postgresql.restore.owner_load import OwnedDatabase, role_script
 from hasteward_sql.postgresql.restore.replay import Replayed, replaying, restricts
@@ -55,7 +56,7 @@ def fill(held: Exclusive, target: Target, source: RestoreSource) -> RestoreOutco
     (item,), context, destination = target.items, held.context, held.destination
     login, key, digest = destination.login, secrets.token_hex(16), hashlib.sha256()
     context.reporter.emit(PhaseStarted("restore", f"filling {item.name} in one transaction"))
-    for chunk in _script(held, target, source, key):
+    for chunk in _script(held, target, source, key, OwnedDatabase(context, target, item, None, Shared())):
         digest.update(chunk)
     destination.check_unchanged(context)
     context.check_lease()
@@ -63,12 +64,14 @@ def fill(held: Exclusive, target: Target, source: RestoreSource) -> RestoreOutco
     argv = ["sh", "-c", _COMMIT_IF_WHOLE, "fill", digest.hexdigest()]
     argv += replaying([*client, "-v", "VERBOSITY=verbose"], skipped=0, fed=bool(login.feed))
     database, output = OwnedDatabase(context, target, item, None, Shared()), ""
+    lines = ObjectLines(item.entry["encoding"])
+    script = lines.follow(_script(held, target, source, key, database))
     try:
         output = feed_section(
             patient(context, item_work(item)),
             replace(login, algorithm=Algorithm.SHA256),
             argv,
-            _watched(held, _script(held, target, source, key), item.section.length),
+            _watched(held, script, item.section.length),
             what=f"the load of database {item.dumped_as}",
             known=digest.hexdigest(),
         )
@@ -76,7 +79,7 @@ def fill(held: Exclusive, target: Target, source: RestoreSource) -> RestoreOutco
         if not _is_filled(held, target):
             context.reporter.emit(StepDone("restore", f"rolled back: {item.name} is unchanged"))
             if isinstance(error, RunFailed):
-                raise counts.explained(database.with_hint(error), item) from error.__cause__
+                raise counts.explained(database.explained(error, lines), item) from error.__cause__
             raise
         if not isinstance(error, HastewardError):
             context.reporter.emit(StepDone("restore", f"{item.name} was filled before the interruption"))
@@ -86,7 +89,8 @@ def fill(held: Exclusive, target: Target, source: RestoreSource) -> RestoreOutco
             raise RunFailed(f"psql reported success, but {item.name} was not filled")
     database.finished(output)
     proof = f"verified by digest in {destination.texts.where} before the commit"
-    return RestoreOutcome((item.name,), checks=(database.check, *database.advanced, proof), in_place=True)
+    checks = (database.check, *database.advanced, proof)
+    return RestoreOutcome((item.name,), checks=checks, in_place=True, skipped=tuple(database.skipped))
 
 
 def _is_filled(held: Exclusive, target: Target) -> bool:
@@ -118,11 +122,12 @@ def _within(statement: bytes) -> bytes:
     return b"" if statement in {b"BEGIN;\n", b"COMMIT;\n"} else statement
 
 
-def _script(held: Exclusive, target: Target, source: RestoreSource, key: str) -> Iterator[bytes | memoryview]:
-    """The transaction without its COMMIT; the same bytes each time."""
+def _script(
+    held: Exclusive, target: Target, source: RestoreSource, key: str, database: OwnedDatabase
+) -> Iterator[bytes | memoryview]:
+    """The transaction without its COMMIT; the same bytes for each new `database`."""
     (item,), login = target.items, held.destination.login
     assert item.live is not None  # noqa: S101  it was found empty; for the type checker
-    database = OwnedDatabase(held.context, target, item, None, Shared())
     still_empty = require(NO_OTHER_TABLES, "somebody has created a table in the database meanwhile")
     yield encoded(
         "SET search_path = pg_catalog;\nSET standard_conforming_strings = on;\n"
@@ -143,12 +148,16 @@ def _script(held: Exclusive, target: Target, source: RestoreSource, key: str) ->
             chunks = iter(content)
             yield bytes(next(chunks)).split(b"\n", content.opening)[-1]
             yield from chunks
+            yield database.closing()
+            if target.analyse:
+                yield database.widen + b"ANALYZE;\n"
+            yield b"SET search_path = pg_catalog;\n"
             yield f"\\unrestrict {key}\n".encode() if restricted else b""
         else:
             database.sections[section.kind] = b"".join(map(bytes, stored))
     if wanted:
         raise Unproven(f"the snapshot did not deliver {', '.join(sorted(wanted))}")
-    lines = [still_empty, "ANALYZE;" if target.analyse else "", database.rights(_within), unconverted(login)]
+    lines = [still_empty, database.rights(_within), unconverted(login)]
     lines += [database.comparison(), *settings_of(item.name, item), still_empty]
     lines.append(store_record(login, held.found.superuser, target.swap_context.record))
     # the session may outlive us, with all of the script in its buffers

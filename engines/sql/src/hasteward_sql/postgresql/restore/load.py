@@ -12,6 +12,7 @@ from hasteward import (
     RestoreSource,
     Section,
     SectionBytes,
+    SkippedObject,
     StepDone,
     Unproven,
     Workers,
@@ -89,6 +90,11 @@ class Loader:
         self._creations: dict[DatabaseLoader, Piece] = {}
         self.checks: list[str] = []
         self.switched_off: list[str] = []
+
+    @property
+    def skipped(self) -> list[SkippedObject]:
+        """The objects that the load went on without."""
+        return [skipped for database in self._databases for skipped in database.skipped]
 
     def script(self, script: str, what: str) -> None:
         """Run a script as superuser."""

@@ -23,6 +23,10 @@ from hasteward_sql.postgresql.names import AIDS_SCHEMA as SCHEMA
 from hasteward_sql.postgresql.restore import timescale
 from hasteward_sql.postgresql.restore.target import Item
 
+#: the setting in which a DO block tells the triggers which statement of the dump it runs
+STATEMENT = "hasteward.statement"
+_IN_BLOCK = f"nullif(pg_catalog.current_setting('{STATEMENT}', true), '')"
+
 #: after a kill, a person may load the database by hand
 _ONLY_OURS = """BEGIN
   IF NOT pg_catalog.starts_with(pg_catalog.current_setting('application_name'), 'hasteward-') THEN
@@ -70,7 +74,8 @@ END
 
 #: REFRESH runs on an empty view of the same name, which costs nothing
 _VIEWS = f"""
-DECLARE wanted text := pg_catalog.substring(pg_catalog.current_query(), 'REFRESH MATERIALIZED VIEW (.*);$');
+DECLARE wanted text := pg_catalog.substring(coalesce({_IN_BLOCK}, pg_catalog.current_query()),
+    'REFRESH MATERIALIZED VIEW (.*);$');
   noted {SCHEMA}.views;
 BEGIN
   IF wanted IS NULL THEN
@@ -91,7 +96,7 @@ END
 
 _COUNTED = "(SELECT count(*) FROM pg_constraint k WHERE k.conrelid = c.oid AND k.contype = 'c')"
 #: With relchecks = 0 the server skips the CHECKs of a table. The count is restored while a child table is
-#: created, so that it inherits them.
+#: created, so that it inherits them, and before a postponed CHECK is added to it.
 _CHECKS = f"""
 BEGIN
   IF tg_event = 'ddl_command_end' THEN
@@ -103,6 +108,10 @@ BEGIN
     IF EXISTS (SELECT FROM {SCHEMA}.checked WHERE shown) THEN
       UPDATE pg_class c SET relchecks = 0 FROM {SCHEMA}.checked WHERE id = c.oid AND shown;
       UPDATE {SCHEMA}.checked SET shown = false WHERE shown;
+    END IF;
+  ELSIF tg_tag = 'ALTER TABLE' THEN
+    IF strpos({_IN_BLOCK}, ' CHECK (') > 0 THEN
+      UPDATE pg_class c SET relchecks = {_COUNTED} FROM {SCHEMA}.checked WHERE id = c.oid AND relchecks = 0;
     END IF;
   ELSIF strpos(current_query(), 'INHERITS') > 0 THEN
     UPDATE {SCHEMA}.checked SET shown = true FROM pg_class c
@@ -233,7 +242,10 @@ _TRIGGERS: tuple[tuple[str, str, bool, tuple[tuple[str, tuple[str, ...]], ...]],
         "checks",
         _CHECKS,
         True,
-        ((_START, ("CREATE TABLE",)), (_END, ("CREATE TABLE", "CREATE FOREIGN TABLE", "ALTER TABLE"))),
+        (
+            (_START, ("CREATE TABLE", "ALTER TABLE")),
+            (_END, ("CREATE TABLE", "CREATE FOREIGN TABLE", "ALTER TABLE")),
+        ),
     ),
     (
         "views",
@@ -264,6 +276,12 @@ def has_tables(item: Item) -> bool:
     return bool(item.entry["extensions"]) or item.may_have("functions") or item.may_have("materialized_views")
 
 
+def widening(item: Item) -> str:
+    """PL/pgSQL that gives the session the search path of the application and its extensions."""
+    schemas = dict.fromkeys(row["schema"] for row in item.entry["extensions"])
+    return _WIDEN.replace("$extensions", _path(schemas)).replace("$path", _path(item.search_path))
+
+
 def install(
     item: Item, role: str, *, privileged: bool = False, rows: bool = True, disable_file_fdw: bool = False
 ) -> list[str]:
@@ -272,8 +290,7 @@ def install(
     a table of that wrapper, and nobody can ever read it.
     """
     extensions = item.entry["extensions"]
-    widen = _WIDEN.replace("$extensions", _path(dict.fromkeys(row["schema"] for row in extensions)))
-    lines = [_SCHEMA, _function("widen", "", "void", widen.replace("$path", _path(item.search_path)))]
+    lines = [_SCHEMA, _function("widen", "", "void", widening(item))]
     if tables := has_tables(item):
         lines.append(_TABLES)
     # a superuser lets the dump create its extensions, but that does not say in which version

@@ -11,12 +11,14 @@ from functools import cached_property
 from typing import Any
 
 from hasteward import RunFailed
-from hasteward_sql.postgresql.facts.encoding import decoded, encoded, printable
+from hasteward_sql.postgresql.facts.encoding import codec_of, decoded, encoded, printable
 from hasteward_sql.postgresql.facts.errors import sqlstate, what_to_provide
-from hasteward_sql.postgresql.facts.quoting import identifier, literal
+from hasteward_sql.postgresql.facts.quoting import do_block, identifier, literal
 from hasteward_sql.postgresql.facts.statements import NAME, Edit, Part, parts, unquoted
 from hasteward_sql.postgresql.restore.attempts import AttemptedContent, procedure
 from hasteward_sql.postgresql.restore.database import DatabaseLoader
+from hasteward_sql.postgresql.restore.load_triggers import widening
+from hasteward_sql.postgresql.restore.search_path import ApplicationPath
 from hasteward_sql.postgresql.restore.sql import create_database, prepare_database, unconverted
 
 #: A superuser alone may name the first and the last two, even with NO.
@@ -67,7 +69,7 @@ def _beside_provider(statement: bytes) -> bytes:
 
 
 class OwnedDatabase(DatabaseLoader):
-    """Loaded as the login itself. It can create no event trigger, so the content runs as in plain psql."""
+    """Loaded as the login itself. It can create no event trigger, so edits set the search path."""
 
     @property
     def resumed(self) -> bytes:
@@ -77,6 +79,15 @@ class OwnedDatabase(DatabaseLoader):
     @cached_property
     def _attempted(self) -> AttemptedContent:
         return AttemptedContent()
+
+    @property
+    def widen(self) -> bytes:
+        """The statement that sets the search path of the application, in the encoding of the dump."""
+        return do_block(widening(self.item).encode(codec_of(self.item.entry["encoding"]), "replace"))
+
+    def _combined_edit(self) -> Edit:
+        edit = super()._combined_edit() or bytes
+        return ApplicationPath(edit, self.widen) if self.item.may_have("functions") else edit
 
     def _edits(self) -> Iterator[Edit]:
         yield from super()._edits()

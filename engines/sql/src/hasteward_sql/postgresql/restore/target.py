@@ -325,6 +325,8 @@ class Target:
     sessions: Sessions = field(default_factory=Sessions)
     leave_out: bool = False
     in_place: bool = False
+    #: as in `RestoreOptions`
+    may_skip: bool = False
 
 
 @dataclass(frozen=True, slots=True)
