@@ -76,6 +76,12 @@ class StandaloneDatabaseSpec(BaseModel):
         alias="mayBeEmpty",
         description="Those paths that are saved even if their files have gone.",
     )
+    binlog_lock: bool = Field(
+        default=False,
+        alias="binlogLock",
+        description="For a busy MySQL: let writes wait for at most 2 seconds, if a backup cannot otherwise"
+        " find its position in the binary log.",
+    )
 
     def options(self) -> dict[str, Value]:
         """The equivalent command-line options."""
@@ -101,6 +107,7 @@ class StandaloneDatabaseSpec(BaseModel):
             "path": self.paths,
             "exclude_path": self.exclude_paths,
             "may_be_empty": self.may_be_empty,
+            "binlog_lock": self.binlog_lock,
         }
 
 

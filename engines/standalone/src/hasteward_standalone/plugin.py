@@ -194,7 +194,7 @@ class StandaloneEngine(EngineSpec):
     def recover(
         self, context: EngineContext, cluster: ClusterRef, options: RecoveryOptions
     ) -> PlannedRecovery:
-        """A past moment, from pgBackRest's archive or MariaDB's binary logs."""
+        """A past moment, from pgBackRest's archive or the binary logs."""
         from hasteward_standalone.recover import recover
 
         return recover(context, cluster, options)
@@ -212,7 +212,7 @@ class StandaloneEngine(EngineSpec):
     def changes(
         self, context: EngineContext, cluster: ClusterRef, since: datetime, rows: int
     ) -> tuple[LoggedChange, ...]:
-        """Drops and large changes in MariaDB's binary logs."""
+        """Drops and large changes in the binary logs."""
         from hasteward_standalone.recover import changes
 
         return changes(context, cluster, since, rows)

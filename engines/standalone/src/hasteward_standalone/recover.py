@@ -76,7 +76,7 @@ def _supported(context: EngineContext, *, by_change: bool) -> Choice:
         )
     if wanted.db_type is DbType.POSTGRES and by_change:
         raise InvalidInput(
-            "`get changes` and --before are for MariaDB; PostgreSQL is recovered to a time",
+            "`get changes` and --before are for MariaDB and MySQL; PostgreSQL is recovered to a time",
             hint="hasteward restore --at '10 minutes ago' --dry-run",
             code="engine.unsupported",
         )

@@ -174,6 +174,13 @@ OPTIONS = (
         default=False,
     ),
     OptionSpec(
+        "binlog_lock",
+        "For a busy MySQL: let writes wait for at most 2 seconds, if a backup cannot otherwise find the"
+        " position in the binary log that point-in-time recovery needs.",
+        Kind.BOOLEAN,
+        default=False,
+    ),
+    OptionSpec(
         "db_tls",
         "TLS to --db-host: require encrypts, verify also checks the certificate.",
         Kind.CHOICE,

@@ -1,4 +1,4 @@
-"""A MariaDB with a binary log, and the command line on it."""
+"""A MariaDB or MySQL with a binary log, and the command line on it."""
 
 from __future__ import annotations
 
@@ -12,6 +12,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
 
+from mysql_kit import MySQL
 from standalone_kit import PASSWORD, MariaDB
 
 from hasteward_lab.conformance import Hasteward, cheap_repository
@@ -34,17 +35,20 @@ def moment() -> str:
 
 @dataclass
 class LoggedSite:
-    server: MariaDB
+    server: MariaDB | MySQL
     tool: Hasteward
     name: str = field(default_factory=lambda: f"wiki-{secrets.token_hex(3)}")
 
     @property
     def flags(self) -> tuple[str, ...]:
         where = ("-e", "standalone", "-n", "here", "-c", self.name, "--via", " ".join(self.server.prefix))
-        return (*where, "--db-type", "mariadb", "--secret-file", str(self.tool.folder / "word"))
+        db_type = "mysql" if isinstance(self.server, MySQL) else "mariadb"
+        return (*where, "--db-type", db_type, "--secret-file", str(self.tool.folder / "word"))
 
     @property
     def gtid(self) -> str:
+        if isinstance(self.server, MySQL):  # the id of the next transaction, if that has no GTID
+            return ":".join(self.sql("SHOW BINARY LOGS").splitlines()[-1].split()[:2])
         return self.sql("SELECT @@gtid_binlog_pos")
 
     @property
@@ -79,12 +83,19 @@ class LoggedSite:
             self.server.process.wait()
         self.server.stop()
         self.server.socket.unlink(missing_ok=True)
-        self.server.options = options
-        self.server.start()
+        _start(self.server, options)
+
+
+def _start(server: MariaDB | MySQL, options: tuple[str, ...]) -> None:
+    if isinstance(server, MySQL):
+        server.start(*options)
+    else:
+        server.options = options
+        server.start()
 
 
 @contextlib.contextmanager
-def logged_site(*options: str, zone: str = "UTC") -> Iterator[LoggedSite]:
+def logged_site(*options: str, zone: str = "UTC", mysql: bool = False) -> Iterator[LoggedSite]:
     with contextlib.ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="hsb-", dir="/tmp")))
         tool = stack.enter_context(Hasteward.at(folder, password="of the repository"))
@@ -95,9 +106,9 @@ def logged_site(*options: str, zone: str = "UTC") -> Iterator[LoggedSite]:
         (folder / "word").touch(0o600)
         (folder / "word").write_text(PASSWORD)
         (folder / "db").mkdir()
-        server = MariaDB(folder / "db", box=("env", f"TZ={zone}"), options=(*LOGGING, *options))
+        server = MySQL(folder / "db") if mysql else MariaDB(folder / "db", box=("env", f"TZ={zone}"))
         stack.callback(server.stop)
-        server.start()
+        _start(server, (*LOGGING, *options))
         word = PASSWORD.replace("\\", "\\\\").replace("'", "''")
         server.sql(f"ALTER USER root@localhost IDENTIFIED BY '{word}'; {CONTENT}", password="")
         yield LoggedSite(server, tool)

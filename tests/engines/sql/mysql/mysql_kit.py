@@ -26,7 +26,7 @@ class MySQL:
         self.folder = folder
         self.path = folder / "bin"
         self.path.mkdir()
-        for program in PROGRAMS.glob("mysql*"):
+        for program in PROGRAMS.glob("my*"):
             (self.path / program.name).symlink_to(program)
         self.socket = folder / "s"
         (folder / ".my.cnf").write_text(f"[client]\nsocket={self.socket}\n")

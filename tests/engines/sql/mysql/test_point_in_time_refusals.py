@@ -10,7 +10,6 @@ from collections.abc import Iterator
 
 import pytest
 from binlog_kit import CONTENT, LOGGING, LoggedSite, logged_site, moment
-from mysql_kit import MySQL, needs_mysql
 from own_machine import Machine
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600)]
@@ -182,18 +181,6 @@ def test_doctor_names_the_window_or_the_missing_rights(site: LoggedSite) -> None
     report = machine.run("hasteward", "doctor", *keeper, **store).stdout
     site.sql(re.findall(r"GRANT BINLOG MONITOR.*?`localhost`", " ".join(report.split()))[0])
     site.tool.said("get", "changes", *keeper)
-
-
-@pytest.mark.long
-@needs_mysql
-def test_mysql_is_refused(site: LoggedSite) -> None:
-    other = MySQL(site.tool.folder)
-    try:
-        other.start()
-        flags = ("-e", "standalone", "-c", "other", "--db-type", "mysql", "--via", " ".join(other.prefix))
-        assert "not for MySQL" in site.tool.said("restore", "--at", moment(), *flags, status=21)
-    finally:
-        other.stop()
 
 
 @pytest.mark.long

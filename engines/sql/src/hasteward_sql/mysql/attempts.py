@@ -23,9 +23,10 @@ from hasteward_sql.mysql.binlog import (
 )
 from hasteward_sql.mysql.catalog import MARK, Crossing, Schema, is_ours
 from hasteward_sql.mysql.changes import Stamps, altered_tables, changed, read_stamps
-from hasteward_sql.mysql.client import Server, one_line
+from hasteward_sql.mysql.client import Flavour, Server, one_line
 from hasteward_sql.mysql.manifest import BinlogPosition, Catalog, SpansEntry
 from hasteward_sql.mysql.sections import Opening, Stream, dumped_accounts, write_opening
+from hasteward_sql.mysql.snapshot_position import SnapshotSearch
 from hasteward_sql.mysql.source import Source, read_source, why_separately
 from hasteward_sql.mysql.split import Dumped
 
@@ -80,6 +81,7 @@ class Attempts:
     saved: dict[str, Saved] = field(default_factory=dict)
     one_moment: bool = False
     binlog: BinlogPosition | NoPosition = field(default=NoPosition("the schemas are of different moments"))
+    binlog_lock: bool = False
     #: the log after the dump, if `binlog` holds only for the tables that were not changed until then
     _log_end: Log | None = None
     _started: int | None = None
@@ -139,7 +141,7 @@ class Attempts:
             if table not in saved.empty
         ]
 
-    def _find_position(self, before: Log, remarks: bytes) -> BinlogPosition | NoPosition:
+    def _find_position(self, before: Log, report: bytes | SnapshotSearch) -> BinlogPosition | NoPosition:
         context, server = self.context, self.server
         after = read_log(context, server)
         if isinstance(after, NoPosition):
@@ -151,13 +153,18 @@ class Attempts:
             return NoPosition("accounts were changed during the dump")
         if after.ran_since(before) or self._without_snapshot():
             self._log_end = after
-        return position(before, after, remarks)
+        return position(before, after, report)
 
     def _together(self) -> None:
         context, server, source = self.context, self.server, self.source
         log = read_log(context, server, source.schemas.values())
         self._open()
-        stream = self._stream(source.uses.in_order(source.schemas), [OPTION] if isinstance(log, Log) else [])
+        search, options = None, []
+        if isinstance(log, Log) and server.flavour is Flavour.MYSQL:
+            search = SnapshotSearch(context, server, may_lock=self.binlog_lock)
+        elif isinstance(log, Log):
+            options = [OPTION]
+        stream = self._stream(source.uses.in_order(source.schemas), options, search)
         after = read_stamps(context, server)
         changes = {
             name: self._changes(name, dumped, after.get(name, {})) for name, dumped in stream.dumped.items()
@@ -167,8 +174,8 @@ class Attempts:
         if busy := [name for name in changes if changes[name]]:
             raise _ChangedError(busy, some_of([f"{name} ({some_of(changes[name])})" for name in busy]))
         self.saved = {name: self._saved(name, dumped) for name, dumped in stream.dumped.items()}
-        self.one_moment, remarks = True, bytes(stream.splitter.remarks)
-        self.binlog = self._find_position(log, remarks) if isinstance(log, Log) else log
+        self.one_moment, report = True, search or bytes(stream.splitter.remarks)
+        self.binlog = self._find_position(log, report) if isinstance(log, Log) else log
 
     def _separately(self) -> None:
         """Busy schemas come first: a broken dump that is too large to take back costs all before it."""
@@ -210,10 +217,12 @@ class Attempts:
         self._flag()
         self.opening, self.saved = write_opening(self.context, self.server, self.writer), {}
 
-    def _stream(self, names: Sequence[str], options: Sequence[str]) -> Stream:
+    def _stream(
+        self, names: Sequence[str], options: Sequence[str], search: SnapshotSearch | None = None
+    ) -> Stream:
         stream = Stream(self.context, self.server, self.writer, self.source, self.opening.accounts)
         try:
-            stream.write(names, options)
+            stream.write(names, options, search)
         except RunFailed as error:
             if self.server.scratch or not _MIGRATED.search(error.message):
                 raise

@@ -1,7 +1,7 @@
 """The position in the binary log that belongs to the rows of a dump.
 
-MariaDB tells a transaction the position of its snapshot, without a lock or a privilege. MySQL does not: its
-dump program would stop all writes to find it.
+MariaDB tells a transaction the position of its snapshot, without a lock or a privilege. For MySQL,
+`snapshot_position` finds it.
 """
 
 from __future__ import annotations
@@ -14,7 +14,9 @@ from hasteward import EngineContext, some_of
 from hasteward_sql.mysql.catalog import Schema
 from hasteward_sql.mysql.client import Flavour, Server
 from hasteward_sql.mysql.manifest import BinlogPosition
+from hasteward_sql.mysql.mysql_log import LogEnd, position_obstacle, status_sql
 from hasteward_sql.mysql.settings import LOGGED
+from hasteward_sql.mysql.snapshot_position import SnapshotSearch
 
 #: makes the dump program report the position in comments
 OPTION = "--master-data=2"
@@ -42,8 +44,7 @@ _LOCAL_ENGINES = {
 _STATE = (
     f"SHOW GLOBAL STATUS WHERE Variable_name REGEXP '^({_UNORDERED}|Slaves_running)';"
     " SHOW STATUS LIKE 'Binlog_snapshot_%';"
-    " SHOW GLOBAL VARIABLES WHERE Variable_name IN ('server_id', 'hostname', 'log_slave_updates');"
-    " DO BINLOG_GTID_POS('', 4); XA RECOVER"
+    " SHOW GLOBAL VARIABLES WHERE Variable_name IN ('server_id', 'hostname', 'log_slave_updates')"
 )
 
 
@@ -99,17 +100,20 @@ def read_log(context: EngineContext, server: Server, schemas: Iterable[Schema] =
     """Whether a dump of these `schemas` can be given `OPTION`."""
     if server.found.get(LOGGED) != "ON":
         return NoPosition("the server writes none")
-    if server.flavour is not Flavour.MARIADB or b"MariaDB" not in server.dumper_help:
+    is_mariadb = server.flavour is Flavour.MARIADB
+    if not is_mariadb and (obstacle := position_obstacle(context, server)):
+        return NoPosition(obstacle)
+    if is_mariadb and b"MariaDB" not in server.dumper_help:
         return NoPosition(f"{server.dumper} would lock the server to find it")
     if remote := _remote_tables(schemas):
         return NoPosition(f"a replay might write outside of its server, through {some_of(remote)}")
-    answer = server.attempt(context, _STATE)
+    answer = server.attempt(context, _state_sql(server))
     rows = [line.split("\t") for line in answer.stdout.decode(errors="replace").splitlines()]
     state = {row[0]: row[-1] for row in rows}
-    lacks_writes = server.galera or state.get("Slaves_running") != "0"
+    lacks_writes = server.galera or (is_mariadb and state.get("Slaves_running") != "0")
     obstacles = {
         f"the server does not tell it to {server.user}": (
-            answer.exit_status or not state.get("Binlog_snapshot_file")
+            answer.exit_status or (is_mariadb and not state.get("Binlog_snapshot_file"))
         ),
         "without log_slave_updates, the log lacks the writes of other servers": (
             lacks_writes and state.get("log_slave_updates") != "ON"
@@ -118,30 +122,52 @@ def read_log(context: EngineContext, server: Server, schemas: Iterable[Schema] =
     }
     if reason := next((reason for reason, found in obstacles.items() if found), ""):
         return NoPosition(reason)
+    if is_mariadb:
+        file, offset = state["Binlog_snapshot_file"], state["Binlog_snapshot_position"]
+    else:
+        ((file, offset, *_),) = server.table(context, status_sql(server))
     return Log(
         server_id=int(state["server_id"]),
         hostname=state["hostname"],
         counters={name: count for name, count in state.items() if name.startswith("Com_")},
-        file=state["Binlog_snapshot_file"],
-        offset=int(state["Binlog_snapshot_position"]),
+        file=file,
+        offset=int(offset),
     )
 
 
-def position(before: Log, after: Log | NoPosition, remarks: bytes) -> BinlogPosition | NoPosition:
-    """The position in the `remarks` of a dump that was made between these two readings."""
-    offset, gtid = _OFFSET.search(remarks), _GTID.search(remarks)
+def _state_sql(server: Server) -> str:
+    if server.flavour is Flavour.MARIADB:
+        return f"{_STATE}; DO BINLOG_GTID_POS('', 4); XA RECOVER"
+    # A prepared transaction that we may not see makes the replay fail at its commit.
+    return f"{_STATE}; XA RECOVER" if server.privileges.has_any(["XA_RECOVER_ADMIN"]) else _STATE
+
+
+def _snapshot_end(report: bytes | SnapshotSearch) -> LogEnd | NoPosition:
+    if isinstance(report, SnapshotSearch):
+        return report.end or NoPosition(report.reason)
+    offset, gtid = _OFFSET.search(report), _GTID.search(report)
+    if offset is None or gtid is None:
+        return NoPosition("the dump program did not report it")
+    return LogEnd(offset[1].decode(errors="replace"), int(offset[2]), gtid[1].decode())
+
+
+def position(
+    before: Log, after: Log | NoPosition, report: bytes | SnapshotSearch
+) -> BinlogPosition | NoPosition:
+    """The position of a dump between these two readings. MariaDB's `report` is the remarks of the dump."""
     if isinstance(after, NoPosition):
         return after
     if (after.server_id, after.hostname) != (before.server_id, before.hostname):
         return NoPosition("another server answered after the dump")
     if any(map(_UNPROVABLE.match, after.ran_since(before))):
         return NoPosition("a change of accounts or XA PREPARE ran during the dump")
-    if offset is None or gtid is None:
-        return NoPosition("the dump program did not report it")
+    end = _snapshot_end(report)
+    if isinstance(end, NoPosition):
+        return end
     return {
-        "file": offset[1].decode(errors="replace"),
-        "offset": int(offset[2]),
-        "gtid": gtid[1].decode(),
+        "file": end.file,
+        "offset": end.offset,
+        "gtid": end.gtids,
         "server_id": before.server_id,
         "hostname": before.hostname,
     }

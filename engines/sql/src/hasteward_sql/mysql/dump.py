@@ -53,8 +53,12 @@ def dump(
     *,
     flag_incomplete: Flag = None,
     announce: Flag = None,
+    binlog_lock: bool = False,
 ) -> DumpProof:
-    """Show the plan, then write every section to `sink`. The keywords are as in `DumpOptions`."""
+    """Show the plan, then write every section to `sink`.
+
+    `binlog_lock` allows a `write_pause`. The other keywords are as in `DumpOptions`.
+    """
     selection = selection or Selection()
     with naming_locks(context, server), locked(context, server, reading=True) as held:
         check_rights(held, server, selection)
@@ -65,24 +69,28 @@ def dump(
             return DumpProof(server.where, server.version, (), planned_only=True)
         if announce:
             announce(list(source.schemas))
-        proof = _write(held, server, sink, source, flag_incomplete)
+        proof = _write(held, server, sink, source, flag_incomplete, binlog_lock=binlog_lock)
         if held is not context:
             held.check_lease()
         return proof
 
 
-def _write(context: EngineContext, server: Server, sink: DumpSink, source: Source, flag: Flag) -> DumpProof:
+def _write(
+    context: EngineContext, server: Server, sink: DumpSink, source: Source, flag: Flag, *, binlog_lock: bool
+) -> DumpProof:
     context.reporter.emit(PhaseStarted("dump", f"dumping {counted(len(source.schemas), 'schema')}"))
     context.reporter.emit(Progress("dump", 0, about=sum(schema.size for schema in source.schemas.values())))
     writer = SectionWriter(context, sink, server.algorithm)
-    done = Attempts(context, server, writer, source, flag)
+    done = Attempts(context, server, writer, source, flag, binlog_lock=binlog_lock)
     done.run()
     write_grants(writer, done.opening.accounts)
     _warn(context, server, done.source, done.saved.values())
     catalog = _catalog(context, server, done)
     _name_rounded(context, server, [saved.schema for saved in done.saved.values()], catalog)
     if server.found.get(LOGGED) == "ON":
-        context.reporter.emit(StepDone("dump", done.record_position(catalog)))
+        text = done.record_position(catalog)
+        is_too_busy = "--binlog-lock" in catalog.get("no_position", "")
+        context.reporter.emit(Warned("dump.no_position", text) if is_too_busy else StepDone("dump", text))
     return DumpProof(server.where, server.version, writer.sections, dict(catalog))
 
 

@@ -37,8 +37,13 @@ def command(server: Server, options: Sequence[str]) -> tuple[list[str], str]:
     words = shlex.join(options).encode()
     if len(words) <= _IN_URL:
         return server.dump_words(options), server.feed
-    line = _NOT_PLAIN.sub(lambda found: b"\\0%03o" % ord(found[0]), words).decode()
+    line = as_line(shlex.join(options))
     return ["sh", "-c", _MORE_WORDS, "sh", *server.dump_words([])], f"{line}\n{server.feed}"
+
+
+def as_line(text: str) -> str:
+    """Return one line of ASCII that ``printf %b`` turns into `text`."""
+    return _NOT_PLAIN.sub(lambda found: b"\\0%03o" % ord(found[0]), text.encode()).decode()
 
 
 def fits(options: Iterable[str]) -> bool:

@@ -40,6 +40,7 @@ from hasteward_sql.mysql.inventory import title
 from hasteward_sql.mysql.quoting import account as account_sql
 from hasteward_sql.mysql.quoting import identifier, quoted
 from hasteward_sql.mysql.scanner import Scanner, Unit, scan
+from hasteward_sql.mysql.snapshot_position import SnapshotSearch
 from hasteward_sql.mysql.source import Source
 from hasteward_sql.mysql.split import END_MARKER, Dumped, Splitter
 from hasteward_sql.mysql.views import read_views, views_sql
@@ -133,7 +134,9 @@ class Stream:
     _section: ExitStack = field(default_factory=ExitStack)
     _write: Callable[[bytes], None] = field(init=False)
 
-    def write(self, names: Sequence[str], options: Sequence[str]) -> None:
+    def write(
+        self, names: Sequence[str], options: Sequence[str], search: SnapshotSearch | None = None
+    ) -> None:
         """Write all sections of these schemas. If this raises, none of them is proven."""
         context, server, source = self.context, self.server, self.source
         schemas = [source.schemas[name] for name in names]
@@ -142,16 +145,16 @@ class Stream:
         history = ["--dump-history"] * any(map(source.has_history, names))
         argv, feed = command(server, tables_options(server, schemas, source.empty, [*options, *history]))
         scanner, what = Scanner(), f"the dump of {some_of(names)}"
+
+        def receive(chunk: bytes | memoryview) -> None:
+            self._take(scanner.feed(chunk))
+
         with self._section:
-            proof = download(
-                context,
-                server.place,
-                argv,
-                lambda chunk: self._take(scanner.feed(chunk)),
-                what=what,
-                algorithm=server.algorithm,
-                feed=feed,
-            )
+            proof = search.download(argv, receive, what=what, feed=feed) if search else None
+            if proof is None:
+                proof = download(
+                    context, server.place, argv, receive, what=what, algorithm=server.algorithm, feed=feed
+                )
             self._take(scanner.end())
             self.splitter.require_end(what)
             self._end_schema()

@@ -40,9 +40,7 @@ def locked(context: EngineContext, server: Server, *, reading: bool = False) -> 
         context.reporter.emit(Warned("lock.none", text))
         yield context
         return
-    options = [*server.asking(), "--batch", "--skip-column-names", "--unbuffered", "--skip-reconnect"]
-    argv = server.words(server.client, options, password_file=FED_DESCRIPTOR)
-    with coprocess(context, server.place, argv, what="the locking session", feed=server.feed) as session:
+    with open_session(context, server, "the locking session") as session:
         _take(context, server, session, reading=reading)
 
         def check() -> None:
@@ -65,6 +63,15 @@ def locked(context: EngineContext, server: Server, *, reading: bool = False) -> 
             yield replace(context, check_lease=check)
         finally:
             stop_pinging()
+
+
+def open_session(
+    context: EngineContext, server: Server, what: str
+) -> contextlib.AbstractContextManager[Coprocess]:
+    """Start a client that answers line by line, and ends with its connection or at the first error."""
+    options = [*server.asking(), "--batch", "--skip-column-names", "--unbuffered", "--skip-reconnect"]
+    argv = server.words(server.client, options, password_file=FED_DESCRIPTOR)
+    return coprocess(context, server.place, argv, what=what, feed=server.feed)
 
 
 def _lockable(context: EngineContext, server: Server) -> bool:

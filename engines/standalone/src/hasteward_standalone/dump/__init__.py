@@ -40,6 +40,7 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
                 options.selection,
                 flag_incomplete=options.flag_incomplete,
                 announce=options.announce,
+                binlog_lock=wanted.binlog_lock,
             )
         case DbType.FILES:
             from hasteward_standalone.dump import files

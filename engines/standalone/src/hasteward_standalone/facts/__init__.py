@@ -51,6 +51,7 @@ class Choice(BaseModel):
     ownership_by_name: bool = False
     selector: str = ""
     primary_only: bool = False
+    binlog_lock: bool = False
 
     @field_validator("path", "exclude_path", "may_be_empty", "include_path")
     @classmethod
@@ -65,6 +66,8 @@ class Choice(BaseModel):
             raise ValueError("--container-login excludes --db-host and --secret-name")
         if self.auth_database and self.db_type not in {DbType.MONGO, DbType.POSTGRES}:
             raise ValueError("--auth-database is for --db-type mongo or postgres")
+        if self.binlog_lock and self.db_type not in {DbType.MYSQL, DbType.MARIADB}:
+            raise ValueError("--binlog-lock is for --db-type mysql")
         self._check_address()
         self._check_members()
         for member in self.each_host():

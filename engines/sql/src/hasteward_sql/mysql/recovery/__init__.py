@@ -1,4 +1,4 @@
-"""Point-in-time recovery of MariaDB: a whole dump, then all that the live server has logged since.
+"""Point-in-time recovery of MariaDB and MySQL: a whole dump, then all that the live server has logged since.
 
 The plan reads the logs once, to prove them and to find the last transaction. Nothing is filtered, because a
 statement can change any schema, and no error is skipped, except on the tables that are named as in doubt.
@@ -43,16 +43,24 @@ from hasteward_sql.mysql.client import Flavour, Server
 from hasteward_sql.mysql.doubted import check_doubts, describe_doubt, restored_doubts
 from hasteward_sql.mysql.gates import variables
 from hasteward_sql.mysql.manifest import DoubtEntry, catalog_of, position_of
+from hasteward_sql.mysql.mysql_log import OLDEST
 from hasteward_sql.mysql.recovery.access import ObjectName
 from hasteward_sql.mysql.recovery.accidents import changes
 from hasteward_sql.mysql.recovery.bases import dump_time, earliest, usable_dumps
 from hasteward_sql.mysql.recovery.log_events import LogEvent
 from hasteward_sql.mysql.recovery.logs import BinaryLogs, find_logs
 from hasteward_sql.mysql.recovery.memory_tables import empty_after_restart
+from hasteward_sql.mysql.recovery.mysql_events import is_transaction_id
 from hasteward_sql.mysql.recovery.overlap import ReplayStart, read_start
 from hasteward_sql.mysql.recovery.replay import replay, store
 from hasteward_sql.mysql.recovery.route import ReplayRoute, find_route, no_such_change, utc
-from hasteward_sql.mysql.recovery.server import RecoveredMariadb, check_settled, load_base, start_like
+from hasteward_sql.mysql.recovery.server import (
+    RecoveredMariadb,
+    check_settled,
+    load_base,
+    programs_on_path,
+    start_like,
+)
 from hasteward_sql.mysql.scratch import MYSQL
 from hasteward_sql.mysql.target import preview
 
@@ -66,7 +74,7 @@ def window(
     context: EngineContext, _cluster: ClusterRef, server: Server, options: RecoveryOptions
 ) -> RecoveryWindow | None:
     """From the oldest dump that the logs continue, until now."""
-    if server.flavour is not Flavour.MARIADB or server.galera:
+    if server.galera or server.release < OLDEST:
         return None
     logs = find_logs(context, server)
     _check_format(logs, force=False)
@@ -115,7 +123,8 @@ def recover(
     last = f", up to {route.gtid} of {utc(route.time)}" if route.gtid else ""
     steps = (
         Step(
-            f"start a scratch MariaDB on {_host(server)} ({human(_room(base, route))})", Reversal.REVERSIBLE
+            f"start a scratch {server.flavour} on {_host(server)} ({human(_room(base, route))})",
+            Reversal.REVERSIBLE,
         ),
         Step(f"load backup {base.snapshot_id[:8]} of {base.manifest.started} into it"),
         Step(f"replay {counted(route.transactions, 'transaction')} of the binary logs{last}"),
@@ -125,7 +134,7 @@ def recover(
         *route.doubts,
         "what a session has changed under sql_log_bin=0 is in no log, and is missing",
     ]
-    if target.time:
+    if target.time and server.flavour is Flavour.MARIADB:
         notes.append(
             f"the log has whole seconds: commits from {utc(int(target.time.timestamp()))} on are left out"
         )
@@ -210,13 +219,22 @@ def _route(
 ) -> ReplayRoute:
     with closing(_events(logs, base)) as events:
         return find_route(
-            events, options.target, catalog_of(base.manifest)["schemas"], logs.now, start.tracker
+            events,
+            options.target,
+            catalog_of(base.manifest)["schemas"],
+            logs.now,
+            start.tracker,
+            exact=logs.server.flavour is Flavour.MYSQL,
         )
 
 
 def _check_request(logs: BinaryLogs, options: RecoveryOptions) -> None:
     target = options.target
-    if target.before and not re.fullmatch(r"\d+-\d+-\d+", target.before):
+    if logs.server.flavour is Flavour.MYSQL:
+        is_id = is_transaction_id(target.before)
+    else:
+        is_id = bool(re.fullmatch(r"\d+-\d+-\d+", target.before))
+    if target.before and not is_id:
         raise no_such_change(target.before)
     if target.time and int(target.time.timestamp()) > logs.now:
         raise Refused(
@@ -226,8 +244,8 @@ def _check_request(logs: BinaryLogs, options: RecoveryOptions) -> None:
         )
     if not isinstance(logs.server.place, HostRef) and not options.scratch.programs:
         raise Untried(
-            "a MariaDB in a pod is recovered on this machine, which needs the server's programs",
-            hint="--programs /usr/sbin   # the folder with mariadbd of the same version",
+            f"a {logs.server.flavour} in a pod is recovered on this machine, which needs its programs",
+            hint="--programs /usr/sbin   # the folder with mariadbd or mysqld of the same version",
         )
 
 
@@ -266,7 +284,7 @@ def _recovered(
     context, live, catalog = logs.context, logs.server, catalog_of(base.manifest)
     # the server may have been upgraded since the dump, and its programs with it
     manifest = replace(base.manifest, server_version=live.version)
-    programs = options.scratch.programs or MYSQL.programs(manifest)
+    programs = options.scratch.programs or programs_on_path(context, live) or MYSQL.programs(manifest)
     with scratch_folder(context, programs, _room(base, route), beside=_host(live)) as location:
         try:
             scratch = start_like(

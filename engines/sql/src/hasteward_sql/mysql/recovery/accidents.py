@@ -55,9 +55,10 @@ def _logged(
         if event.kind == TABLE_MAP:
             maps[event.body[:TABLE_ID_SIZE]] = event.body
         elif ROWS.get(event.kind, "INSERT") != "INSERT":
-            names, widths = mapped_table(maps[event.body[:TABLE_ID_SIZE]])
+            table_map = maps[event.body[:TABLE_ID_SIZE]]
+            names, _ = mapped_table(table_map)
             key = (0, ROWS[event.kind], *names)
-            before, more = counts.get(key, 0), count_rows(event, widths)
+            before, more = counts.get(key, 0), count_rows(event, table_map)
             counts[key] = None if before is None or more is None else before + more
         elif event.kind in STATEMENTS:
             counts |= dict.fromkeys(_of_statement(*event.statement()[1:]))

@@ -8,11 +8,12 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from hasteward import Manifest, RecoveryOptions, RecoveryTarget, Refused, RestoreSource
-from hasteward_sql.mysql.identity import ARIA, read_identifiers
+from hasteward_sql.mysql.client import Flavour
+from hasteward_sql.mysql.identity import read_identifiers
 from hasteward_sql.mysql.manifest import ServerTime, catalog_of, has_position, position_of
-from hasteward_sql.mysql.quoting import text_literal
 from hasteward_sql.mysql.recovery.log_events import by_domain
 from hasteward_sql.mysql.recovery.logs import BinaryLogs
+from hasteward_sql.mysql.recovery.mysql_events import precedes
 from hasteward_sql.mysql.recovery.route import LogCursor, utc
 
 #: A smaller difference between two clocks cannot be told from the time that a query takes.
@@ -38,7 +39,7 @@ def earliest(logs: BinaryLogs, manifest: Manifest) -> int:
 
 def usable_dumps(logs: BinaryLogs, options: RecoveryOptions) -> Iterator[RestoreSource]:
     """Newest first, by the client's clock. Raises Refused, with the reasons, if there is none."""
-    search = _BaseSearch(logs, options, read_identifiers(logs.context, logs.server).get(ARIA))
+    search = _BaseSearch(logs, options, read_identifiers(logs.context, logs.server))
     begun = logs.begun(next(file for file, size in logs.sizes.items() if size))
     for source in options.backups():
         if search.accepts(source):
@@ -66,7 +67,7 @@ class _BaseSearch:
 
     logs: BinaryLogs
     options: RecoveryOptions
-    identifier: str | None
+    identifiers: dict[str, str]
     reasons: list[str] = field(default_factory=list)
     too_late: set[str] = field(default_factory=set)
     has_found: bool = False
@@ -75,7 +76,7 @@ class _BaseSearch:
         """Whether the logs lead from this backup to the target."""
         manifest, target = source.manifest, self.options.target
         unfit = _unfit(manifest, target)
-        reason = unfit or _foreign(self.logs, manifest, self.identifier)
+        reason = unfit or _foreign(self.logs, manifest, self.identifiers)
         if target.time and self._is_after(manifest, target.time.timestamp(), is_in_logs=not reason):
             self.too_late.add(source.snapshot_id)
             self.options.flag_later(source.snapshot_id)
@@ -112,25 +113,32 @@ def _unfit(manifest: Manifest, target: RecoveryTarget) -> str:
     if not has_position(catalog):
         reason = catalog.get("no_position")
         return "has no position in the log" + (f" ({reason})" if reason else "")
-    held = by_domain(position_of(catalog)["gtid"]).get(target.before.partition("-")[0])
-    if held and int(held.rpartition("-")[2]) >= int(target.before.rpartition("-")[2]):
+    if _holds(manifest, target.before):
         return f"holds {target.before} already"
     return ""
 
 
-def _foreign(logs: BinaryLogs, manifest: Manifest, identifier: str | None) -> str:
+def _holds(manifest: Manifest, transaction_id: str) -> bool:
+    catalog = catalog_of(manifest)
+    if catalog["flavour"] == Flavour.MYSQL:
+        return precedes(transaction_id, position_of(catalog))
+    held = by_domain(position_of(catalog)["gtid"]).get(transaction_id.partition("-")[0])
+    return held is not None and int(held.rpartition("-")[2]) >= int(transaction_id.rpartition("-")[2])
+
+
+def _foreign(logs: BinaryLogs, manifest: Manifest, identifiers: dict[str, str]) -> str:
     """File names and GTIDs repeat after RESET MASTER and on other servers. Containers change host names."""
     position = position_of(catalog_of(manifest))
     file, offset = position["file"], int(position["offset"])
-    asked = f"SELECT @@server_id, @@hostname, BINLOG_GTID_POS({text_literal(file)}, {offset})"
-    ((server_id, hostname, gtids),) = logs.server.table(logs.context, asked)
+    ((server_id, hostname),) = logs.server.table(logs.context, "SELECT @@server_id, @@hostname")
     same = bool(position["gtid"]) or hostname == position["hostname"]
-    if identifier and ARIA in manifest.identity:
-        same = identifier == manifest.identity[ARIA]
+    if comparable := identifiers.keys() & manifest.identity.keys():
+        same = all(identifiers[kind] == manifest.identity[kind] for kind in comparable)
+    same = same and catalog_of(manifest)["flavour"] == logs.server.flavour
     if not same or int(server_id) != position["server_id"]:
         return f"is of another server ({position['hostname']}, server_id {position['server_id']})"
     if not logs.sizes.get(file):
         return f"needs {file}, which was purged or removed"
-    if by_domain(gtids) != by_domain(position["gtid"]) or logs.begun(file) >= earliest(logs, manifest):
+    if not logs.has_place(file, offset, position["gtid"]) or logs.begun(file) >= earliest(logs, manifest):
         return f"does not fit {file}, which was cut or begun anew (RESET MASTER)"
     return ""

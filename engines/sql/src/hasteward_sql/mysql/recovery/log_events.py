@@ -1,4 +1,4 @@
-"""The binary format of MariaDB's log events, as far as a recovery reads it. Pure."""
+"""The binary format of log events, as far as a recovery reads it. Pure."""
 
 from __future__ import annotations
 
@@ -25,7 +25,12 @@ ENCRYPTION = 164
 #: a compressed QUERY; the row events above this number are compressed too
 COMPRESSED = 165
 STATEMENTS = frozenset({QUERY, LOAD, COMPRESSED})
-ROWS = {23: "INSERT", 24: "UPDATE", 25: "DELETE", 166: "INSERT", 167: "UPDATE", 168: "DELETE"}
+#: an UPDATE of MySQL that may have only the changed parts of JSON values
+PARTIAL_UPDATE = 39
+#: MySQL's row events, which have a header of variable length
+ROWS_V2 = {30: "INSERT", 31: "UPDATE", 32: "DELETE", PARTIAL_UPDATE: "UPDATE"}
+ROWS = {23: "INSERT", 24: "UPDATE", 25: "DELETE", 166: "INSERT", 167: "UPDATE", 168: "DELETE", **ROWS_V2}
+_ONE_BYTE_MAX = 250
 #: a table map and a row event begin with a table's id, and two bytes of flags
 TABLE_ID_SIZE = 6
 #: thread, seconds that it ran, length of the schema, error number, length of the session's variables
@@ -44,6 +49,14 @@ _INVOKER = rb"""(?sx)(?:
 """ % (_COUNTED, _COLLATIONS, _COUNTED, _COUNTED)
 
 
+class MysqlTransaction(NamedTuple):
+    """What MySQL logs about a transaction. `committed` is in seconds, and exact to the microsecond."""
+
+    id: str
+    committed: float
+    standalone: bool
+
+
 class LogEvent(NamedTuple):
     """`data` is all of it, and `body` lies between header and checksum. It ends at `end` in `file`."""
 
@@ -53,6 +66,7 @@ class LogEvent(NamedTuple):
     body: bytes
     file: str
     end: int
+    transaction: MysqlTransaction | None = None
 
     def with_body(self, body: bytes, kind: int = 0) -> bytes:
         """The `data` of a changed event."""
@@ -60,17 +74,31 @@ class LogEvent(NamedTuple):
         data = HEADER.pack(time, kind or self.kind, server, length + len(body) - len(self.body), *rest) + body
         return data + zlib.crc32(data).to_bytes(4, "little")[: length - HEADER.size - len(self.body)]
 
+    def changed(self, body: bytes, kind: int) -> LogEvent:
+        """Return another event for the same place in the log."""
+        return self._replace(kind=kind, body=body, data=self.with_body(body, kind))
+
     @property
     def gtid(self) -> str:
         """Of the event that opens a transaction."""
+        if self.transaction:
+            return self.transaction.id
         server, number, domain = struct.unpack_from("<5xI10xQI", self.data)
         return f"{domain}-{server}-{number}"
 
     @property
     def standalone(self) -> bool:
         """Of a `GTID`: whether a single statement follows, without a commit."""
+        if self.transaction:
+            return self.transaction.standalone
         _number, _domain, flags = struct.unpack_from("<QIB", self.body)
         return bool(flags & 1)
+
+    @property
+    def at_startup(self) -> bool:
+        """Of a `FORMAT`: whether the server began this file because it was started."""
+        (created,) = struct.unpack_from("<52xI", self.body)
+        return bool(created)
 
     @property
     def seconds(self) -> int:
@@ -100,6 +128,11 @@ class LogEvent(NamedTuple):
         """Of `STATEMENTS`: who ran it, if that matters to its effect."""
         found = re.match(_INVOKER, self.body[_STATEMENT.size :])
         return (found[1][1:].decode(), found[2][1:].decode()) if found else None
+
+
+def packed_number(data: bytes, at: int) -> tuple[int, int]:
+    """Return the number at `at`, and the place after it. None that we read needs more than two bytes."""
+    return (data[at], at + 1) if data[at] <= _ONE_BYTE_MAX else (data[at + 1] | data[at + 2] << 8, at + 3)
 
 
 def inflated(data: bytes) -> bytes:

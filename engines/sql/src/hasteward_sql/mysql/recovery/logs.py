@@ -1,6 +1,6 @@
 """Reads the binary logs as a replica would, so that the server decrypts them and no file is needed.
 
-``mariadb-binlog`` exits with 0 for a file that is cut or missing, so the chain is proven here.
+``mariadb-binlog`` and ``mysqlbinlog`` exit with 0 for a file that is cut, so the chain is proven here.
 """
 
 from __future__ import annotations
@@ -13,9 +13,10 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import BinaryIO
 
-from hasteward import EngineContext, Refused, RunFailed, Untried, download
+from hasteward import EngineContext, Refused, RunFailed, Untried, capture, download
 from hasteward_sql.mysql.client import Flavour, Server
-from hasteward_sql.mysql.quoting import account, option_file
+from hasteward_sql.mysql.mysql_log import OLDEST, grant_sql, omits_replicated, status_sql
+from hasteward_sql.mysql.quoting import option_file, text_literal
 from hasteward_sql.mysql.recovery.log_events import (
     ENCRYPTION,
     FORMAT,
@@ -23,22 +24,27 @@ from hasteward_sql.mysql.recovery.log_events import (
     GTID_LIST,
     HEADER,
     MAGIC,
+    ROTATE,
     LogEvent,
     by_domain,
 )
+from hasteward_sql.mysql.recovery.mysql_events import file_number, translated
 from hasteward_sql.mysql.settings import LOGGED
 
-#: Prints the log $1. With --raw the program writes only to a file of that name, so that is a link.
+#: Prints the log $1 with the program $2. With --raw that writes only to a file of that name, which is a link.
 #: It fails at options in [client] that it does not know, so it gets only those of the connection.
-_FETCH = r"""n=$1 p=mariadb-binlog; shift
+_FETCH = r"""n=$1 p=$2 o= g=client; shift 2
+[ $p = mysqlbinlog ] || g="client client-server client-mariadb"
+case $(my_print_defaults --help </dev/null) in *--show*) o=--show ;; esac
 command -v $p >/dev/null || p=mysqlbinlog
 d=$(mktemp -d) && ln -s /dev/stdout "$d/$n" || exit
 trap 'rm -rf "$d"' EXIT; trap 'exit 143' TERM
 exec 3>&1
 s=$({ {
   echo '[client]'
-  my_print_defaults client client-server client-mariadb </dev/null |
-    grep -E '^--(loose.)?(host|port|socket|protocol|password=|((skip|disable).)?ssl|tls|plugin|default.a)' |
+  my_print_defaults $o $g </dev/null |
+    grep -E -e '^--(loose.)?(get.)?server.public.key' \
+      -e '^--(loose.)?(host|port|socket|protocol|password=|((skip|disable).)?ssl|tls|plugin|default.a)' |
     sed -E 's/^--(loose.)?/loose-/; s/[\\"]/\\&/g; s/=(.*)/="\1"/'
   cat
 } | { $p --defaults-file=/dev/stdin "$@" --result-file="$d/" "$n"; echo $? >&4; } |
@@ -49,7 +55,14 @@ exit "$s"
 _CRC_RESIDUE = 0x2144DF1C
 #: the byte of a FORMAT event that is 1 if the file has checksums
 _CHECKSUM_KIND = -5
+#: MySQL counts this header in the size of an encrypted file, but not in positions
+_ENCRYPTION_HEADER = 512
 _SWITCH_ON = "in the server's option file, restart it, and make a backup"
+
+
+def log_program(server: Server) -> str:
+    """Return the name of the program that reads this server's logs."""
+    return "mariadb-binlog" if server.flavour is Flavour.MARIADB else "mysqlbinlog"
 
 
 def broken(what: str) -> Refused:
@@ -74,17 +87,28 @@ class BinaryLogs:
         with contextlib.closing(self.read(file)) as events:
             return next(events).time
 
+    def has_place(self, file: str, offset: int, gtids: str) -> bool:
+        """Return whether the file reaches `offset`, with these GTIDs where the server can tell them."""
+        if self.server.flavour is Flavour.MYSQL:
+            return offset <= self.sizes[file]
+        logged = self.server.plain(self.context, f"SELECT BINLOG_GTID_POS({text_literal(file)}, {offset})")
+        return by_domain(logged.strip()) == by_domain(gtids)
+
     def since(self, file: str) -> list[str]:
         """This file, and all later ones."""
         return [*self.sizes][[*self.sizes].index(file) :]
 
     def chain(self, first: str, offset: int, position: str) -> Generator[LogEvent]:
         """All events from a place whose GTIDs are `position`. Each file must begin where the last ended."""
-        state = by_domain(position)
+        state, previous = by_domain(position), None
         for file in self.since(first):
             with contextlib.closing(self.read(file, offset if file == first else len(MAGIC))) as events:
                 for event in events:
-                    if event.kind == GTID:
+                    if self.server.flavour is Flavour.MYSQL:
+                        if previous and event.kind == FORMAT:
+                            _check_succession(previous, event)
+                        previous = event
+                    elif event.kind == GTID:
                         gtid = event.gtid
                         state[gtid.partition("-")[0]] = gtid
                     elif event.kind == GTID_LIST and (lost := event.earlier.items() - state.items()):
@@ -95,6 +119,10 @@ class BinaryLogs:
 
     def read(self, file: str, at: int = len(MAGIC)) -> Generator[LogEvent]:
         """The format of a file, and its events from `at`, with their positions and checksums compared."""
+        with contextlib.closing(self._read(file, at)) as events:
+            yield from translated(events) if self.server.flavour is Flavour.MYSQL else events
+
+    def _read(self, file: str, at: int) -> Generator[LogEvent]:
         size, summed = self.sizes[file], None
         with self._open(file, at) as stream:
             stream.read(len(MAGIC))
@@ -117,7 +145,7 @@ class BinaryLogs:
         server = self.server
         reading, writing = os.pipe()
         options = [*server.connection(), "--read-from-remote-server", "--raw", f"--start-position={at}"]
-        argv = ["sh", "-c", _FETCH, "sh", file, *options]
+        argv = ["sh", "-c", _FETCH, "sh", file, log_program(server), *options]
         feed = server.password and option_file(server.password)
 
         def fetch() -> None:
@@ -142,15 +170,51 @@ class BinaryLogs:
             said = error.message.partition("reading packet from server: ")[2]
             if said and not said.startswith(("Lost connection", "Access denied")):
                 raise broken(f"the server cannot read {file}: {said}") from error
-            hint = f"mariadb-binlog and my_print_defaults must be installed in {server.place}"
+            hint = f"{log_program(server)} and my_print_defaults must be installed in {server.place}"
             raise Untried(error.message, hint=hint) from error
+
+
+def _check_succession(last: LogEvent, first: LogEvent) -> None:
+    """MySQL may have no GTIDs. But it numbers its files, and a running server ends each with a ROTATE."""
+    if file_number(first.file) != file_number(last.file) + 1:
+        raise broken(f"a file between {last.file} and {first.file} is missing")
+    if last.kind != ROTATE and not first.at_startup:
+        raise broken(f"{last.file} is cut at position {last.end}")
+
+
+def _require_mysqlbinlog(context: EngineContext, server: Server) -> None:
+    """MariaDB installs a program of the same name, which cannot read MySQL's events."""
+    answer = capture(context, server.place, ["sh", "-c", "mysqlbinlog --no-defaults --help"])
+    if b"--skip-gtids" not in answer.stdout:
+        release = ".".join(map(str, server.release[:2]))
+        raise Untried(
+            f"MySQL's mysqlbinlog is not installed in {server.place}; the official container image lacks it",
+            hint=f"install it there; or install MySQL {release} (server and client) on this machine, and give"
+            " the same command --via env --db-host HOST --secret-file FILE",
+        )
+
+
+def _omits_replicated(context: EngineContext, server: Server) -> bool:
+    if server.flavour is Flavour.MYSQL:
+        return omits_replicated(context, server)
+    (forwards, applied), (_, replicating) = server.table(
+        context, "SELECT @@log_slave_updates, @@gtid_slave_pos; SHOW STATUS LIKE 'Slaves_running'"
+    )
+    return forwards in {"0", "OFF"} and (bool(applied) or replicating != "0")
+
+
+def _size(row: list[str]) -> int:
+    """Return where the events end in the file of this row of SHOW BINARY LOGS."""
+    _name, size, *encrypted = row
+    return int(size) - (_ENCRYPTION_HEADER if encrypted == ["Yes"] else 0)
 
 
 def find_logs(context: EngineContext, server: Server) -> BinaryLogs:
     """Raises Refused unless the server logs all of its changes."""
-    if server.flavour is not Flavour.MARIADB or server.galera:
+    is_mysql = server.flavour is Flavour.MYSQL
+    if server.galera or server.release < OLDEST:
         raise Refused(
-            "point-in-time recovery is for MariaDB without Galera, and not for MySQL",
+            "point-in-time recovery is for MariaDB and for MySQL 8.0 or newer, both without Galera",
             hint="restore a backup instead",
             code="recovery.off",
         )
@@ -158,13 +222,13 @@ def find_logs(context: EngineContext, server: Server) -> BinaryLogs:
         raise Refused(
             "the server writes no binary log", hint=f"set log_bin {_SWITCH_ON}", code="recovery.off"
         )
-    if rights := ", ".join(server.privileges.lacks(["BINLOG MONITOR", "REPLICATION SLAVE"])):
-        user = account(*server.privileges.account or (server.user, "%"))
-        raise Untried(f"{server.user} may not read the binary logs", hint=f"GRANT {rights} ON *.* TO {user}")
-    (now, forwards, applied), (_, replicating), (_, _, *filters), *files = server.table(
-        context,
-        "SELECT UNIX_TIMESTAMP(), @@log_slave_updates, @@gtid_slave_pos; SHOW STATUS LIKE 'Slaves_running';"
-        " SHOW MASTER STATUS; SHOW BINARY LOGS",
+    monitor = "REPLICATION CLIENT" if is_mysql else "BINLOG MONITOR"
+    if missing := server.privileges.lacks([monitor, "REPLICATION SLAVE"]):
+        raise Untried(f"{server.user} may not read the binary logs", hint=grant_sql(server, missing))
+    if is_mysql:
+        _require_mysqlbinlog(context, server)
+    (now,), (_, _, *filters), *files = server.table(
+        context, f"SELECT UNIX_TIMESTAMP(); {status_sql(server)}; SHOW BINARY LOGS"
     )
     if any(filters[:2]):
         option = "binlog_do_db" if filters[0] else "binlog_ignore_db"
@@ -173,11 +237,12 @@ def find_logs(context: EngineContext, server: Server) -> BinaryLogs:
             hint=f"remove {option} {_SWITCH_ON}",
             code="recovery.log_filtered",
         )
-    if forwards in {"0", "OFF"} and (applied or replicating != "0"):
+    if _omits_replicated(context, server):
+        option = "log_replica_updates" if is_mysql else "log_slave_updates"
         raise Refused(
             "the server is or was a replica, and its binary log lacks what it has replicated",
-            hint=f"set log_slave_updates {_SWITCH_ON}",
+            hint=f"set {option} {_SWITCH_ON}",
             code="recovery.log_filtered",
         )
     ahead = int(now) - int(context.clock.now().timestamp())
-    return BinaryLogs(context, server, int(now), {row[0]: int(row[1]) for row in files}, ahead)
+    return BinaryLogs(context, server, int(now), {row[0]: _size(row) for row in files}, ahead)

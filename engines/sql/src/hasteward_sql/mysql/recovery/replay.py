@@ -11,8 +11,8 @@ from collections.abc import Iterable, Iterator
 from itertools import chain
 
 from hasteward import EngineContext, HastewardError, Progress, Refused, RunFailed, Untried, download, upload
-from hasteward_sql.mysql.client import Server
-from hasteward_sql.mysql.quoting import account, encoded
+from hasteward_sql.mysql.client import Flavour, Server
+from hasteward_sql.mysql.quoting import account, encoded, text_literal
 from hasteward_sql.mysql.recovery.log_events import (
     MAGIC,
     QUERY,
@@ -22,7 +22,8 @@ from hasteward_sql.mysql.recovery.log_events import (
     TABLE_MAP,
     LogEvent,
 )
-from hasteward_sql.mysql.recovery.logs import broken
+from hasteward_sql.mysql.recovery.logs import broken, log_program
+from hasteward_sql.mysql.recovery.mysql_replay import replayable
 from hasteward_sql.mysql.recovery.route import ReplayRoute
 from hasteward_sql.mysql.recovery.tolerance import ReplayTolerance
 
@@ -30,17 +31,20 @@ _PIECE = 1024 * 1024
 #: the flag of a statement's last row event
 _STATEMENT_END = 1
 _ALTER_EVENT = re.compile(rb"(?is)(?>(?:\s|/\*.*?\*/|(?:--\s|#)[^\n]*)*)ALTER(?=\s+EVENT\b)")
-#: $1 follows the events, if all could be printed. A second session reports progress while the server answers.
+#: $1 follows the events, if the program $2 could print them all.
+#: A second session reports progress while the server answers.
 _REPLAY = r"""cd "$TMPDIR" && exec 5<replay && rm replay || exit
-p=mariadb-binlog o= q=$1; shift
+q=$1 p=$2 o= c=; shift 2
+[ $p = mysqlbinlog ] ||
+  o='--skip-print-row-count --skip-annotate-row-events' c=--loose-skip-print-query-on-error
 command -v $p >/dev/null || p=mysqlbinlog
-case $($p --no-defaults --help) in *gtid-strict-mode*) o=--skip-gtid-strict-mode ;; esac
+case $($p --no-defaults --help) in *gtid-strict-mode*) o="$o --skip-gtid-strict-mode" ;; esac
 while [ ! -e ended ] && echo 'SELECT 1;'; do sleep 0.25; done | "$@" --unbuffered 2>/dev/null |
   while read -r l; do read -r l </proc/self/fdinfo/5; echo "$l"; done &
 {
-  $p --no-defaults $o --skip-print-row-count --skip-annotate-row-events --local-load="$TMPDIR/tmp" - \
+  $p --no-defaults $o --local-load="$TMPDIR/tmp" - \
     <&5 2>said && ! grep -q ERROR said && printf '%s\n' "$q"
-} | "$@" --binary-mode --comments --local-infile=1 --loose-skip-print-query-on-error | tail -c 200 >reached
+} | "$@" --binary-mode --comments --local-infile=1 $c | tail -c 200 >reached
 : >ended; wait
 cat reached; rm -f said ended reached tmp/SQL_LOAD*
 """
@@ -58,7 +62,11 @@ _OF_SURROUNDINGS = {3, 5, 1021, 1037, 1041, 1114, 2002, 2006, 2013}
 def store(context: EngineContext, scratch: Server, events: Iterable[LogEvent], route: ReplayRoute) -> None:
     """Raises Refused unless they are the events that the plan has read."""
     tolerance = ReplayTolerance(route.tracker, scratch.flavour)
-    tolerated = chain.from_iterable(map(tolerance.take, _planned(events, route)))
+    tolerated: Iterable[LogEvent] = chain.from_iterable(map(tolerance.take, _planned(events, route)))
+    if scratch.flavour is Flavour.MYSQL:
+        # Its session cannot tell which transaction it has replayed last, so a further event says that.
+        reached = text_literal(f"reached {route.gtid}")
+        tolerated = replayable(tolerated, scratch.release, f"SET @reached = {reached}")
     argv, chunks = ["sh", "-c", 'cat >"$TMPDIR/replay"'], _chunks(tolerated)
     try:
         upload(context, scratch.place, argv, chunks, what="storing the logs", algorithm=scratch.algorithm)
@@ -122,7 +130,10 @@ def replay(context: EngineContext, scratch: Server, route: ReplayRoute) -> None:
     client = scratch.words(
         scratch.client, [*scratch.asking(), "--batch", "-N", "--skip-reconnect"], password_file=""
     )
-    argv = ["sh", "-c", _REPLAY, "sh", _LAST.format(account(scratch.user, "localhost")), *client]
+    last = "SELECT @reached;"
+    if scratch.flavour is Flavour.MARIADB:
+        last = _LAST.format(account(scratch.user, "localhost"))
+    argv = ["sh", "-c", _REPLAY, "sh", last, log_program(scratch), *client]
     try:
         said = download(
             context, scratch.place, argv, watch, what="the replay", algorithm=scratch.algorithm
@@ -130,21 +141,31 @@ def replay(context: EngineContext, scratch: Server, route: ReplayRoute) -> None:
     except HastewardError as error:  # its message may quote a statement
         raise Untried(f"the replay broke off ({error.code})", hint="run the same command again") from None
     if not tail.endswith(f"reached {route.gtid}\n".encode()):
-        raise _failure(said, route)
+        raise _failure(said, route, log_program(scratch))
     # prepared at that moment, and so not committed
-    prepared = [row[3] for row in scratch.table(context, "XA RECOVER FORMAT='SQL'")]
-    for xid in prepared:
+    for xid in _prepared(context, scratch):
         scratch.run(context, f"XA ROLLBACK {xid}", what="rolling back a prepared transaction")
 
 
-def _failure(said: str, route: ReplayRoute) -> HastewardError:
+def _prepared(context: EngineContext, scratch: Server) -> list[str]:
+    """Return the ids of the prepared XA transactions, as SQL."""
+    if scratch.flavour is Flavour.MARIADB:
+        return [row[3] for row in scratch.table(context, "XA RECOVER FORMAT='SQL'")]
+    xids = []
+    for format_id, global_length, _, data in scratch.table(context, "XA RECOVER CONVERT XID"):
+        digits, cut = data.removeprefix("0x"), 2 * int(global_length)
+        xids.append(f"X'{digits[:cut]}', X'{digits[cut:]}', {format_id}")
+    return xids
+
+
+def _failure(said: str, route: ReplayRoute, program: str) -> HastewardError:
     errors = re.findall(r"^ERROR (\d+) \(\w+\)(?: at line \d+)?: (.*)", said, re.MULTILINE)
     number = int(errors[-1][0]) if errors else 0
     if not number or number in _OF_SURROUNDINGS:
-        cause = f"error {number}" if number else "mariadb-binlog failed"
+        cause = f"error {number}" if number else f"{program} failed"
         return Untried(
             f"the replay stopped before {route.gtid}: {cause}",
-            hint="the scratch server needs enough memory and space, and mariadb-binlog of its version",
+            hint=f"the scratch server needs enough memory and space, and {program} of its version",
         )
     text = errors[-1][1] if number in _OF_NAMES else "its text may quote a row, and is not shown"
     return Refused(

@@ -40,7 +40,7 @@ _CLOCK_SLACK = 60
 _KEPT_TABLE = re.compile(rf"({OLD_PREFIX}[^`.]{{1,200}})`?\.(?!`?{MARK})".encode())
 
 
-def utc(seconds: int) -> str:
+def utc(seconds: float) -> str:
     """A time of the log, as ``--at`` takes it."""
     return f"{datetime.fromtimestamp(seconds, UTC):%Y-%m-%d %H:%M:%S} UTC"
 
@@ -52,19 +52,22 @@ class LogCursor:
     An event has the time at which its statement began, or that of SET TIMESTAMP. A logged statement also has
     the distance from there to its real end. So `time`, the latest of all these so far, is the best lower
     bound of a commit; `own` is that of this transaction alone. Times after `now` tell nothing.
+
+    MySQL logs the time of each commit, so there `time` is `exact`.
     """
 
     now: int
     gtid: str = ""
-    time: int = 0
-    own: int = 0
+    time: float = 0
+    own: float = 0
     open: bool = False
     single: bool = False
     by_rows: bool = False
+    exact: bool = False
 
     def take(self, event: LogEvent) -> bool:
         """Returns whether `event` ends a transaction."""
-        kind, time = event.kind, event.time
+        kind, time = event.kind, float(event.time)
         ends = kind in {XID, XA_PREPARE}
         if kind == GTID:
             self.gtid = event.gtid
@@ -77,10 +80,16 @@ class LogCursor:
             self.by_rows &= ends and not self.single
         elif kind in ROWS:
             self.by_rows = True
+        if event.transaction:
+            time, self.by_rows = event.transaction.committed, False
         if self.own < time <= self.now + _CLOCK_SLACK:
             self.own, self.time = time, max(self.time, time)
         self.open &= not ends
         return ends
+
+    def is_after(self, time: float, limit: float) -> bool:
+        """Return whether a commit with this logged time may be later than `limit`."""
+        return time > limit if self.exact else time >= int(limit)
 
 
 @dataclass(slots=True)
@@ -92,7 +101,7 @@ class ReplayRoute:
 
     schemas: set[str]
     gtid: str = ""
-    time: int = 0
+    time: float = 0
     transactions: int = 0
     length: int = 0
     checksum: int = 0
@@ -119,10 +128,13 @@ def find_route(
     schemas: Iterable[str],
     now: int,
     tracker: DoubtTracker,
+    *,
+    exact: bool = False,
 ) -> ReplayRoute:
-    """Raises Refused if `events` do not lead to `target`. Its own second may be after it, and is left out."""
-    route, cursor = ReplayRoute(set(schemas), tracker=tracker, tables=tracker.doubts), LogCursor(now)
-    limit = int(target.time.timestamp()) if target.time else 2**32
+    """Raises Refused if `events` do not lead to `target`. Inexact times leave its second out."""
+    route = ReplayRoute(set(schemas), tracker=tracker, tables=tracker.doubts)
+    cursor = LogCursor(now, exact=exact)
+    limit = target.time.timestamp() if target.time else 2**32
     length, checksum, by_rows, previous = 0, 0, False, None
     try:
         for event in events:
@@ -132,7 +144,8 @@ def find_route(
             ends, previous = cursor.take(event), event
             # a new file first has to show that none is missing
             may_stop = cursor.open or ends or event.kind in {ROTATE, STOP}
-            if (may_stop and cursor.time >= limit) or (target.before and cursor.gtid == target.before):
+            is_accident = bool(target.before) and cursor.gtid == target.before
+            if is_accident or (may_stop and cursor.is_after(cursor.time, limit)):
                 break
             _follow(event, cursor, route)
             length, checksum = length + len(event.data), zlib.crc32(event.data, checksum)
@@ -195,7 +208,9 @@ def _follow(event: LogEvent, cursor: LogCursor, route: ReplayRoute) -> None:
             (route.schemas.discard if action.startswith("DROP") else route.schemas.add)(schema)
 
 
-def _doubts_of_time(events: Iterator[LogEvent], cursor: LogCursor, limit: int, by_rows: str) -> Iterator[str]:
+def _doubts_of_time(
+    events: Iterator[LogEvent], cursor: LogCursor, limit: float, by_rows: str
+) -> Iterator[str]:
     if by_rows:
         yield (
             f"{by_rows} is logged as rows, and dated by the start of its last statement: if that ran long or"
@@ -204,6 +219,6 @@ def _doubts_of_time(events: Iterator[LogEvent], cursor: LogCursor, limit: int, b
     first, earlier = cursor.gtid, 0
     with contextlib.suppress(Refused):  # what follows the stop need not be whole
         for event in islice(events, _AHEAD):
-            earlier += cursor.take(event) and 0 < cursor.own < limit
+            earlier += cursor.take(event) and cursor.own > 0 and not cursor.is_after(cursor.own, limit)
     if earlier:
         yield f"left out: {counted(earlier, 'transaction')} dated before the moment, but logged after {first}"

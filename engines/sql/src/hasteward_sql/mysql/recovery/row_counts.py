@@ -5,24 +5,28 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from functools import lru_cache
 
-from hasteward_sql.mysql.recovery.log_events import COMPRESSED, ROWS, TABLE_ID_SIZE, LogEvent, inflated
+from hasteward_sql.mysql.recovery.log_events import (
+    COMPRESSED,
+    PARTIAL_UPDATE,
+    ROWS,
+    ROWS_V2,
+    TABLE_ID_SIZE,
+    LogEvent,
+    inflated,
+    packed_number,
+)
 
 #: bytes by type of column: integers, and dates and times without a fraction
 _FIXED = {1: 1, 2: 2, 3: 4, 6: 0, 7: 4, 8: 8, 9: 3, 10: 3, 11: 3, 12: 8, 13: 1, 14: 3}
 _WITH_FRACTION = {17: 4, 18: 5, 19: 3}
 _FLOATS = (4, 5)
-_BLOBS = (140, 252, 255)
+_JSON = 245
+_BLOBS = (140, 242, _JSON, 252, 255)
 _VARCHARS = (15, 141, 253)
 _BIT = 16
 _DECIMAL = 246
 _ENUM_OR_SET = (247, 248)
 _AFTER_FLAGS = TABLE_ID_SIZE + 2
-_ONE_BYTE_MAX = 250
-
-
-def _number(data: bytes, at: int) -> tuple[int, int]:
-    """With the place after it. No count of columns needs more than two bytes."""
-    return (data[at], at + 1) if data[at] <= _ONE_BYTE_MAX else (data[at + 1] | data[at + 2] << 8, at + 3)
 
 
 def _width(kind: int, details: Iterator[int]) -> int:
@@ -48,15 +52,25 @@ def _width(kind: int, details: Iterator[int]) -> int:
 def mapped_table(body: bytes) -> tuple[tuple[str, str], Sequence[int]]:
     """Schema and name in a table map, and the width of each column."""
     schema, name, rest = body[_AFTER_FLAGS:].split(b"\0", 2)
-    columns, at = _number(rest, 0)
-    details = iter(rest[_number(rest, at + columns)[1] :])
+    columns, at = packed_number(rest, 0)
+    details = iter(rest[packed_number(rest, at + columns)[1] :])
     names = schema[1:].decode(errors="replace"), name[1:].decode(errors="replace")
     return names, [_width(kind, details) for kind in rest[at : at + columns]]
 
 
-def count_rows(event: LogEvent, widths: Sequence[int]) -> int | None:
+def _json_columns(table_map: bytes) -> int:
+    _schema, _name, rest = table_map[_AFTER_FLAGS:].split(b"\0", 2)
+    columns, at = packed_number(rest, 0)
+    return rest[at : at + columns].count(_JSON)
+
+
+def count_rows(event: LogEvent, table_map: bytes) -> int | None:
     """None if the values do not end with the event, as with the times of MariaDB 5.3."""
-    columns, at = _number(event.body, _AFTER_FLAGS)
+    _, widths = mapped_table(table_map)
+    at = _AFTER_FLAGS
+    if event.kind in ROWS_V2:
+        at += int.from_bytes(event.body[at : at + 2], "little")
+    columns, at = packed_number(event.body, at)
     images = []
     for _ in range(1 + (ROWS[event.kind] == "UPDATE")):
         present = int.from_bytes(event.body[at : (at := at + (columns + 7) // 8)], "little")
@@ -65,6 +79,10 @@ def count_rows(event: LogEvent, widths: Sequence[int]) -> int | None:
     at = rows = 0
     while at < len(data) and any(images):
         for image in images:
+            if event.kind == PARTIAL_UPDATE and image is images[1]:
+                # a byte of options; if it is 1, a bit for each JSON column follows
+                has_bits = data[at : at + 1] == b"\1"
+                at += 1 + ((_json_columns(table_map) + 7) // 8 if has_bits else 0)
             nulls = int.from_bytes(data[at : (at := at + (len(image) + 7) // 8)], "little")
             for width in image:
                 if not nulls & 1:

@@ -24,12 +24,13 @@ from hasteward import (
     ScratchLocation,
     Selection,
     Untried,
+    capture,
     keep_scratch,
     scratch_command,
 )
 from hasteward_sql.mysql.accounts import drop_sql
 from hasteward_sql.mysql.catalog import RECOVERING, account_name, read_names
-from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.client import Flavour, Server
 from hasteward_sql.mysql.dump import dump
 from hasteward_sql.mysql.gates import variables
 from hasteward_sql.mysql.manifest import DoubtEntry, catalog_of
@@ -41,6 +42,7 @@ from hasteward_sql.mysql.state import incomplete, interrupted_run, mark_table
 #: they change what a statement does, and neither the log nor the manifest has them
 _UNLOGGED = (
     "block_encryption_mode",
+    "cte_max_recursion_depth",
     "default_storage_engine",
     "explicit_defaults_for_timestamp",
     "group_concat_max_len",
@@ -48,12 +50,25 @@ _UNLOGGED = (
     "max_sp_recursion_depth",
 )
 #: our restores switch these checks off, which the log does not tell
-_LENIENT = {"innodb_strict_mode": "OFF", "system_versioning_alter_history": "KEEP"}
+_LENIENT = {
+    Flavour.MARIADB: {"innodb_strict_mode": "OFF", "system_versioning_alter_history": "KEEP"},
+    # a logged LOAD DATA is replayed from a file of the client
+    Flavour.MYSQL: {"innodb_strict_mode": "OFF", "local_infile": "ON"},
+}
 _OFFSETS = (
-    "SET time_zone = SYSTEM, max_recursive_iterations = 9999; WITH RECURSIVE days (t) AS (SELECT 2145000000"
+    "SET time_zone = SYSTEM /*M! , max_recursive_iterations = 9999 */"
+    " /*!80000 , cte_max_recursion_depth = 9999 */; WITH RECURSIVE days (t) AS (SELECT 2145000000"
     " UNION ALL SELECT t - 500000 FROM days WHERE t > 500000)"
     " SELECT t, TIMESTAMPDIFF(SECOND, '1970-01-01', FROM_UNIXTIME(t)) - t FROM days"
 )
+
+
+def programs_on_path(context: EngineContext, live: Server) -> str:
+    """Return the folder of the ``mysqld`` on the PATH, or "" unless that has the live server's version."""
+    answer = capture(context, live.place, ["sh", "-c", "command -v mysqld && mysqld --no-defaults --version"])
+    program, _, version = answer.stdout.decode(errors="replace").partition("\n")
+    is_same = live.flavour is Flavour.MYSQL and f" {live.version.partition('-')[0]}" in version
+    return program.rpartition("/")[0] if is_same else ""
 
 
 def start_like(
@@ -71,7 +86,7 @@ def start_like(
     if (zone := _zone_with(offsets)) and isinstance(place, HostRef):
         location = replace(location, place=replace(place, prefix=(*place.prefix, "env", f"TZ={zone}")))
     files = f"{location.folder}/tmp"  # noqa: S108 - inside the scratch folder
-    like = (variables(context, live, *_UNLOGGED) | _LENIENT).items()
+    like = (variables(context, live, *_UNLOGGED) | _LENIENT[live.flavour]).items()
     options = replace(options, settings=(*like, *options.settings, ("secure_file_priv", files)))
     named = "SELECT CONVERT_TZ('2020-01-01', 'UTC', 'Europe/Paris') IS NULL"
     zones = live.lines(context, named)
@@ -80,7 +95,8 @@ def start_like(
     if server.table(context, _OFFSETS) != offsets or server.lines(context, named) > zones:
         raise Untried(
             "the scratch server lacks the time zones of the live server, so it would replay other times",
-            hint="install tzdata and mariadb-tzinfo-to-sql there, and set TZ as the live server has it",
+            hint="install tzdata and mariadb-tzinfo-to-sql (mysql_tzinfo_to_sql) there,"
+            " and set TZ as the live server has it",
         )
     others = drop_sql([account_name(*pair) for pair in read_names(context, server)])
     server.run(

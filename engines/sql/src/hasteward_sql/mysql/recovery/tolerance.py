@@ -55,7 +55,7 @@ class ReplayTolerance:
             # the server would silently skip a row whose parent has other values
             body = bytearray(event.body)
             body[TABLE_ID_SIZE] |= _NO_FOREIGN_KEY_CHECKS
-            event = _changed(event, bytes(body), event.kind)
+            event = event.changed(bytes(body), event.kind)
         return [*events, event]
 
     def _release_maps(self) -> list[LogEvent]:
@@ -66,7 +66,7 @@ class ReplayTolerance:
             return maps
         self._is_tolerant = is_doubted
         mode = b"IDEMPOTENT" if is_doubted else b"STRICT"
-        return [_changed(maps[0], _BARE_HEAD + _MODE[self.flavour] + mode, QUERY), *maps]
+        return [maps[0].changed(_BARE_HEAD + _MODE[self.flavour] + mode, QUERY), *maps]
 
     def _statement(self, event: LogEvent) -> list[LogEvent]:
         head, selected, text = event.statement()
@@ -75,12 +75,8 @@ class ReplayTolerance:
         if change.verb == "ALTER" and any(parent in doubted for parent, _ in change.references):
             before = b"SET @hasteward_checks = @@foreign_key_checks, foreign_key_checks = 0"
             after = b"SET foreign_key_checks = @hasteward_checks"
-            return [_changed(event, head + before, QUERY), event, _changed(event, head + after, QUERY)]
+            return [event.changed(head + before, QUERY), event, event.changed(head + after, QUERY)]
         verb = _WITHOUT_IGNORE.match(text)
         if verb and change.access.written & doubted:
-            return [_changed(event, head + verb[0] + b" IGNORE " + text[verb.end() :], QUERY)]
+            return [event.changed(head + verb[0] + b" IGNORE " + text[verb.end() :], QUERY)]
         return [event]
-
-
-def _changed(event: LogEvent, body: bytes, kind: int) -> LogEvent:
-    return event._replace(kind=kind, body=body, data=event.with_body(body, kind))

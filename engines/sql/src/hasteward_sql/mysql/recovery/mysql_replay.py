@@ -1,0 +1,46 @@
+"""Rewrites the events of MySQL for a scratch server, which has neither a binary log nor GTIDs. Pure."""
+
+from __future__ import annotations
+
+import struct
+from collections.abc import Iterable, Iterator
+
+from hasteward_sql.mysql.quoting import encoded
+from hasteward_sql.mysql.recovery.log_events import GTID, QUERY, LogEvent
+from hasteward_sql.mysql.recovery.mysql_events import ANONYMOUS_GTID
+
+#: no flags and no GTID, the type of its order, no order, time or length, and the server's version
+_ANONYMOUS_BODY = struct.Struct("<25xB24xI")
+_LOGICAL_ORDER = 2
+_ATOMIC_COPY = b" START TRANSACTION"
+
+
+def replayable(events: Iterable[LogEvent], release: tuple[int, ...], last_sql: str) -> Iterator[LogEvent]:
+    """Yield the events as anonymous transactions, and then `last_sql`.
+
+    ``--skip-gtids`` would also drop the version. The server then has to guess whether rows have a generated
+    primary key, and guesses wrong for a table with a functional index.
+    """
+    major, minor, patch = release[:3]
+    anonymous = _ANONYMOUS_BODY.pack(_LOGICAL_ORDER, major * 10_000 + minor * 100 + patch)
+    last_query = None
+    for event in events:
+        if event.kind == GTID:
+            yield event.changed(anonymous, ANONYMOUS_GTID)
+        elif event.kind == QUERY:
+            last_query = event
+            yield from _without_atomic_copy(event)
+        else:
+            yield event
+    if last_query is not None:
+        head, _, _ = last_query.statement()
+        yield last_query.changed(head + encoded(last_sql), QUERY)
+
+
+def _without_atomic_copy(query: LogEvent) -> list[LogEvent]:
+    """Inside a logged CREATE TABLE ... SELECT, the server refuses even the comments of ``mysqlbinlog``."""
+    head, _, text = query.statement()
+    if not (text.startswith(b"CREATE TABLE ") and text.endswith(_ATOMIC_COPY)):
+        return [query]
+    create = query.changed(head + text.removesuffix(_ATOMIC_COPY), QUERY)
+    return [create, query.changed(head + b"BEGIN", QUERY)]

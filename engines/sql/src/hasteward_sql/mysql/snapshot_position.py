@@ -1,0 +1,145 @@
+"""Proves where in MySQL's binary log the snapshot of a dump lies. The server does not tell.
+
+1. Just before the dump program starts, a client beside it reads the end of the log.
+2. That client then sees that no commit is under way. A transaction is logged before it becomes visible, and
+   from before the first until after the second it owns a GTID, or is counted as anonymous.
+3. When the dump has its snapshot, a session that is already open reads the end of the log again.
+
+If the end has not moved, the snapshot holds exactly what is logged before it. Otherwise the dump program is
+started again, which costs little, because it has hardly begun.
+"""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack, suppress
+from dataclasses import dataclass, field
+from datetime import timedelta
+
+from hasteward import Coprocess, EngineContext, RunFailed, StepDone, StreamProof, download
+from hasteward_sql.mysql.client import Server, one_line
+from hasteward_sql.mysql.dumper import as_line
+from hasteward_sql.mysql.mysql_log import LogEnd, grant_sql, status_sql
+from hasteward_sql.mysql.server_lock import open_session
+from hasteward_sql.mysql.write_pause import PAUSE_SECONDS, missing_privileges, paused_writes
+
+BUSY = (
+    "the server committed during every start of the dump; back up with --binlog-lock (binlog_lock = true),"
+    f" which lets writes wait for at most {PAUSE_SECONDS} seconds"
+)
+_STILL_BUSY = "the server committed during every start of the dump, even with --binlog-lock; back up again"
+#: the limits of one round of starts
+_STARTS = 20
+_ROUND = timedelta(seconds=4)
+#: runs the commands in the first line of its input, and then the dump program
+_PROBE_FIRST = 'trap : TERM; IFS= read -r w; eval "$(printf %b "$w")" && exec "$@"'
+_COMMITTING = (
+    "SELECT LENGTH(@@GLOBAL.gtid_owned); SHOW GLOBAL STATUS LIKE 'Ongoing_anonymous_transaction_count'"
+)
+_NO_COMMIT = [b"0", b"Ongoing_anonymous_transaction_count\t0"]
+#: the dump program prints this only inside its transaction
+_HAS_SNAPSHOT = b"\n-- Current Database: "
+
+
+class _UnprovenStartError(Exception):
+    """Ends a dump program whose position is not known."""
+
+
+@dataclass(slots=True)
+class SnapshotSearch:
+    """Runs one dump. Afterwards, `end` is the position of its snapshot, or `reason` says why it has none."""
+
+    context: EngineContext
+    server: Server
+    may_lock: bool = False
+    end: LogEnd | None = None
+    reason: str = BUSY
+    _sessions: ExitStack = field(default_factory=ExitStack)
+
+    def download(
+        self, argv: Sequence[str], write: Callable[[bytes | memoryview], None], *, what: str, feed: str
+    ) -> StreamProof | None:
+        """Like `hasteward.download`. Returns None, and has written nothing, if no position can be proven."""
+        try:
+            for pause in (False, self.may_lock):
+                with self._sessions:
+                    control = self._open_sessions(pause=pause)
+                    deadline = self.context.clock.now() + _ROUND
+                    for _ in range(_STARTS):
+                        with suppress(_UnprovenStartError):
+                            return self._start(control, argv, write, what=what, feed=feed)
+                        if self.context.clock.now() > deadline:
+                            break
+        except RunFailed as error:
+            if self.end is not None:
+                raise
+            # The search must not cost the backup. If the dump itself fails, it does so again without us.
+            self.reason = one_line(error.message)
+        return None
+
+    def _open_sessions(self, *, pause: bool) -> Coprocess:
+        context, server = self.context, self.server
+        control = self._sessions.enter_context(open_session(context, server, "reading the binary log's end"))
+        control.ask("SELECT 1;")
+        if not pause:
+            return control
+        if missing := missing_privileges(server):
+            self.reason = f"the server is busy, and --binlog-lock needs: {grant_sql(server, missing)}"
+            return control
+        self.reason = _STILL_BUSY
+        text = f"the server is busy, so writes wait for at most {PAUSE_SECONDS} seconds (--binlog-lock)"
+        context.reporter.emit(StepDone("dump", text))
+        self._sessions.enter_context(paused_writes(context, server, control))
+        return control
+
+    def _start(
+        self,
+        control: Coprocess,
+        argv: Sequence[str],
+        write: Callable[[bytes | memoryview], None],
+        *,
+        what: str,
+        feed: str,
+    ) -> StreamProof:
+        server, beginning = self.server, bytearray()
+
+        def receive(chunk: bytes | memoryview) -> None:
+            if self.end is not None:
+                write(chunk)
+                return
+            beginning.extend(chunk)
+            if _HAS_SNAPSHOT in beginning:
+                write(self._prove(control, bytes(beginning)))
+
+        proof = download(
+            self.context,
+            server.place,
+            ["sh", "-c", _PROBE_FIRST, "sh", *argv],
+            receive,
+            what=what,
+            algorithm=server.algorithm,
+            feed=f"{as_line(self._probe())}\n{feed}",
+        )
+        if self.end is None:
+            raise RunFailed(f"{what} names no schema", code="dump.failed")
+        return proof
+
+    def _probe(self) -> str:
+        """Return the shell command of steps 1 and 2. printf is built in, so no process shows the password."""
+        server = self.server
+        sql = f"{status_sql(server)}; {_COMMITTING}"
+        options = [*server.asking(), "--batch", "--skip-column-names", "-e", sql]
+        client = server.words(server.client, options, password_file="/dev/stdin")  # noqa: S106 - a path
+        return f"printf %s {shlex.quote(server.feed)} | {shlex.join(client)}"
+
+    def _prove(self, control: Coprocess, beginning: bytes) -> bytes:
+        """Do step 3, and return `beginning` without the output of the probe."""
+        after = LogEnd.parse(control.ask(f"{status_sql(self.server)};"))
+        status, *committing, dumped = beginning.split(b"\n", 1 + len(_NO_COMMIT))
+        if committing != _NO_COMMIT or LogEnd.parse(status.decode(errors="replace")) != after:
+            raise _UnprovenStartError
+        self.end = after
+        with suppress(RunFailed):  # a pause may have timed out just now
+            self._sessions.close()
+        return dumped

@@ -1,0 +1,182 @@
+"""Point-in-time recovery on a real MySQL. HASTEWARD_MYSQL chooses another release than 8.4."""
+
+from __future__ import annotations
+
+import contextlib
+import re
+import subprocess
+import time
+from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+from binlog_kit import CONTENT, LOGGING, LoggedSite, logged_site, moment, stamp
+from mysql_kit import PROGRAMS, needs_mysql
+
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600), needs_mysql]
+GTIDS = ("--gtid-mode=ON", "--enforce-gtid-consistency")
+WORK = """USE a; SET sql_generate_invisible_primary_key = ON;
+CREATE TABLE docs (j JSON, k JSON, d DECIMAL(9, 2), at TIMESTAMP(3) DEFAULT NOW(3), tags JSON,
+  KEY ((CAST(tags AS UNSIGNED ARRAY))));
+INSERT INTO docs (j, d) WITH RECURSIVE s (n) AS (SELECT 1 UNION SELECT n + 1 FROM s WHERE n < 900)
+  SELECT JSON_OBJECT('n', n, 'text', REPEAT('canary', 300)), n FROM s;
+SET binlog_row_value_options = PARTIAL_JSON; UPDATE docs SET j = JSON_SET(j, '$.n', 0) WHERE d <= 700;
+FLUSH BINARY LOGS; SET binlog_transaction_compression = ON; DELETE FROM docs WHERE d > 100;
+SET sql_generate_invisible_primary_key = OFF; CREATE TABLE copy SELECT d FROM docs;
+CREATE USER app IDENTIFIED BY 'x'; GRANT SELECT ON a.* TO app; DROP USER app;
+CREATE TRIGGER twice BEFORE INSERT ON copy FOR EACH ROW SET NEW.d = NEW.d * 2; INSERT INTO copy VALUES (1);
+XA START 'x'; INSERT INTO t VALUES (2, UUID()); XA END 'x'; XA PREPARE 'x'; XA COMMIT 'x';
+XA START 'y', 'z'; INSERT INTO t VALUES (3, ''); XA END 'y', 'z'; XA PREPARE 'y', 'z'"""
+ROWS = "SELECT my_row_id, MD5(j), d, at FROM a.docs; TABLE a.copy; TABLE a.t"
+
+
+@pytest.fixture(scope="module")
+def shared() -> Iterator[LoggedSite]:
+    with logged_site(mysql=True) as site:
+        yield site
+
+
+@pytest.fixture
+def site(shared: LoggedSite) -> LoggedSite:
+    shared.sql(f"DROP DATABASE a; DROP DATABASE b; {CONTENT}")
+    return LoggedSite(shared.server, shared.tool)
+
+
+def back_up(site: LoggedSite, *flags: str) -> str:
+    output = site.said("backup", *flags)
+    moment()
+    return output
+
+
+def changes(site: LoggedSite) -> dict[tuple[str, str, int], str]:
+    listed = site.json("get", "changes", "--min-rows", "1")["changes"]
+    return {(change["action"], change["subject"], change["rows"]): change["id"] for change in listed}
+
+
+def wait_for(site: LoggedSite, query: str) -> None:
+    while site.sql(query) in {"", "0"}:
+        time.sleep(0.02)
+
+
+@contextlib.contextmanager
+def running(site: LoggedSite, statement: str) -> Iterator[None]:
+    """Run a statement in the background, and kill it afterwards."""
+    with ThreadPoolExecutor(1) as pool:
+        name = f"'{id(pool)}'"
+        ended = pool.submit(site.sql, f"DO GET_LOCK({name}, 0); {statement}")
+        wait_for(site, f"SELECT IS_USED_LOCK({name}) IS NOT NULL")
+        try:
+            yield
+        finally:
+            assert not ended.done(), ended.exception()
+            site.sql(f"KILL {site.sql(f'SELECT IS_USED_LOCK({name})')}")
+
+
+def test_a_moment_is_exact_within_its_second(site: LoggedSite) -> None:
+    flushes = site.sql("SHOW GLOBAL STATUS LIKE 'Com_flush'")
+    back_up(site)
+    assert site.sql("SHOW GLOBAL STATUS LIKE 'Com_flush'") == flushes
+    site.sql(WORK)
+    rows = site.sql(ROWS)
+    # the last DELETE runs before the moment, and is committed after it
+    then = site.sql("DELETE FROM b.t; BEGIN; DELETE FROM a.copy; SELECT UNIX_TIMESTAMP(NOW(6)); COMMIT")
+    site.sql("XA COMMIT 'y', 'z'")
+    assert {("UPDATE", "a.docs", 700), ("DELETE", "a.docs", 800)} <= changes(site).keys()
+    site.said("restore", "--database", "a", "--at", stamp(float(then)), "--yes")
+    assert site.sql(ROWS) == rows
+
+
+def test_a_transaction_without_a_gtid_is_named_by_its_place(site: LoggedSite) -> None:
+    back_up(site)
+    site.sql("INSERT INTO a.t VALUES (2, '')")
+    place = site.gtid
+    site.sql("DROP TABLE a.t")
+    back_up(site)
+    assert place in changes(site).values()
+    assert "replay 1 transaction " in site.said("restore", "--before", place, "--dry-run")
+
+
+@pytest.mark.long
+def test_a_commit_that_is_logged_but_not_visible_gives_no_position(site: LoggedSite) -> None:
+    """Without a replica, a semi-synchronous commit waits between the log and InnoDB."""
+    site.sql(
+        "INSTALL PLUGIN rpl_semi_sync_source SONAME 'semisync_source.so';"
+        " SET GLOBAL rpl_semi_sync_source_timeout = 600000, GLOBAL rpl_semi_sync_source_enabled = ON"
+    )
+    with ThreadPoolExecutor(1) as pool:
+        try:
+            pool.submit(site.sql, "INSERT INTO a.t VALUES (2, '')")
+            wait_for(
+                site, "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE LIKE '%semi-sync%'"
+            )
+            assert "back up with --binlog-lock" in back_up(site)
+        finally:
+            site.sql("SET GLOBAL rpl_semi_sync_source_enabled = OFF")
+    assert "--binlog-lock" in site.said("doctor")
+
+
+@pytest.mark.long
+def test_a_busy_server_gets_its_position_beside_a_long_query(site: LoggedSite) -> None:
+    site.sql(
+        "CREATE TABLE a.ticks (n INT AUTO_INCREMENT PRIMARY KEY); INSERT INTO a.ticks VALUES ();\n"
+        "DELIMITER //\nCREATE PROCEDURE b.tick() LOOP INSERT INTO a.ticks VALUES (); DO SLEEP(.002); END LOOP"
+    )
+    with running(site, "SELECT SLEEP(500) FROM a.ticks"), running(site, "CALL b.tick()"):
+        assert "no position" not in back_up(site, "--binlog-lock")
+        # after a FLUSH TABLES, this would wait for the long query
+        site.sql("SET lock_wait_timeout = 5; INSERT INTO a.ticks VALUES ()")
+    site.said("restore", "--database", "a", "--as", "again", "--at", moment(), "--yes")
+    assert site.sql("TABLE again.ticks") == site.sql("TABLE a.ticks")
+
+
+@pytest.mark.long
+def test_a_backup_needs_no_further_privilege(site: LoggedSite) -> None:
+    site.sql("CREATE USER keeper; GRANT SELECT, SHOW VIEW, TRIGGER, EVENT ON *.* TO keeper")
+    keeper = (*site.flags[:-2], "--db-user", "keeper")
+    output = " ".join(site.tool.said("backup", *keeper).split())
+    site.sql(re.findall(r"GRANT REPLICATION CLIENT.*?`%`", output)[0])
+    assert "position in the binary log: log." in site.tool.said("backup", *keeper)
+
+
+@pytest.mark.long
+def test_a_missing_mysqlbinlog_is_named_beforehand(site: LoggedSite) -> None:
+    program = site.server.path / "mysqlbinlog"
+    program.unlink()
+    try:
+        assert "position in the binary log: log." in back_up(site)
+        assert "mysqlbinlog is not installed" in site.said("doctor")
+        assert "--db-host HOST" in site.refusal(status=4)
+    finally:
+        program.symlink_to(PROGRAMS / "mysqlbinlog")
+
+
+@pytest.mark.long
+def test_a_file_that_is_cut_between_transactions_is_refused(site: LoggedSite) -> None:
+    back_up(site)
+    file, offset = site.gtid.split(":")
+    site.sql("INSERT INTO a.t VALUES (2, ''); FLUSH BINARY LOGS")
+    with (site.server.folder / "data" / file).open("r+b") as log:
+        log.truncate(int(offset))
+    assert f"{file} is cut" in site.refusal()
+
+
+@pytest.mark.long
+def test_gtids_lead_across_a_crash_to_a_kept_server() -> None:
+    with logged_site(*GTIDS, "--innodb-flush-log-at-trx-commit=1", mysql=True) as site:
+        back_up(site)
+        site.sql("INSERT INTO a.t VALUES (2, '')")
+        site.restart(*LOGGING, *GTIDS, crash=True)
+        site.sql(
+            "/*!80300 SET gtid_next = 'AUTOMATIC:job' */; INSERT INTO a.t VALUES (3, ''); DELETE FROM a.t"
+        )
+        gtid = changes(site)["DELETE", "a.t", 3]
+        assert site.sql(f"SELECT GTID_SUBSET('{gtid}', @@gtid_executed)") == "1"
+        back_up(site)
+        output = site.said("restore", "--before", gtid, "--database", "a", "--keep-server", "--yes")
+        try:
+            assert site.numbers() == "1,2,3"
+            login = re.findall(r"--socket=\S+ --user=\S+", output)[0].split()
+            query = [PROGRAMS / "mysql", "--no-defaults", *login, "-NBe", "SELECT COUNT(*) FROM a.t"]
+            assert subprocess.check_output(query) == b"3\n"
+        finally:
+            site.said("discard", str(site.scratch_folders[0]), "--yes")
