@@ -33,6 +33,8 @@ class Asked:
     rounds: int
     #: by place
     shapes: Mapping[str, Sequence[str]]
+    #: for MariaDB: only the restore against myloader with a buffer pool of 1 GiB
+    only_large_pool: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,10 +112,15 @@ def main(what: str, script: str, measured: Callable[[Asked], Iterable[str]], *, 
     parser.add_argument("--rounds", type=int, default=3, help="runs of each way")
     parser.add_argument("--shape", action="append", choices=SHAPES, help="only this one; may be repeated")
     parser.add_argument("--place", action="append", choices=PLACES, help="only there")
+    parser.add_argument(
+        "--large-pool",
+        action="store_true",
+        help="MariaDB: only against myloader, with a buffer pool of 1 GiB",
+    )
     parser.add_argument("--write", action="store_true", help="update the page of performance")
     chosen = parser.parse_args()
     shapes = {place: chosen.shape or PLACES[place] for place in chosen.place or PLACES}
-    asked = Asked(chosen.megabytes, chosen.rounds, shapes)
+    asked = Asked(chosen.megabytes, chosen.rounds, shapes, chosen.large_pool)
     head = (
         f"Measured {datetime.now(UTC).date()} on {machine()}; runs of each way: {asked.rounds};"
         f" restic's compression in all: {os.environ.get('RESTIC_COMPRESSION', 'auto')};"

@@ -2,7 +2,7 @@
 
 On this host the server has its default settings, with fsync. Each restore finds its databases dropped.
 
-usage: peers_mariadb.py [--megabytes N] [--rounds N] [--shape NAME] [--place NAME] [--write]
+usage: peers_mariadb.py [--megabytes N] [--rounds N] [--shape NAME] [--place NAME] [--large-pool] [--write]
 """
 
 from __future__ import annotations
@@ -126,7 +126,7 @@ def started(place: str, megabytes: int, *options: str) -> Iterator[Server]:
                 server.kill()
 
 
-def compared(on: Server, what: str, rounds: int) -> Iterator[Row]:
+def compared(on: Server, what: str, rounds: int, *, only_myloader: bool = False) -> Iterator[Row]:
     """Back up and restore in every way. mydumper cuts tables, so that both of its threads have work."""
     stored, client, variables, files = on.stored, on.client, on.variables, on.stored.folder / "files"
     options = f"--single-transaction --routines --events --databases {' '.join(on.databases)}"
@@ -148,7 +148,12 @@ def compared(on: Server, what: str, rounds: int) -> Iterator[Row]:
     if on.lab:  # the image has no mydumper
         backups.popitem()
         restores.popitem()
-    yield from in_turn(f"backup, {what}", backups, rounds, on.clean)
+    if only_myloader:
+        del backups["mariadb-dump"], restores["mariadb"]
+        for back_up in backups.values():
+            back_up()
+    else:
+        yield from in_turn(f"backup, {what}", backups, rounds, on.clean)
     yield from in_turn(f"restore, {what}", restores, rounds, on.drop)
 
 
@@ -174,6 +179,13 @@ def critical_path(on: Server) -> Iterator[Row]:
         yield f"**calculated** for {cores} cores", f"{taken.wall - shared(2) + shared(cores):.1f} s"
 
 
+def with_large_pool(asked: Asked) -> Iterator[Row]:
+    """Compare on a server whose buffer pool holds the large database."""
+    with started("host", asked.megabytes, "--innodb-buffer-pool-size=1G") as on:
+        what = f"{on.fill('large', asked.megabytes)}, buffer pool of 1 GiB"
+        yield from compared(on, what, asked.rounds, only_myloader=asked.only_large_pool)
+
+
 def measured(asked: Asked) -> Iterator[str]:
     """The lines of its part of the page."""
     if "host" in asked.shapes and not shutil.which("mydumper"):
@@ -187,10 +199,11 @@ def measured(asked: Asked) -> Iterator[str]:
                 if (place, shape) == ("host", "large"):
                     path.extend(critical_path(on))
         if place == "host" and "large" in asked.shapes[place]:
-            with started(place, asked.megabytes, "--innodb-buffer-pool-size=1G") as on:
-                what = f"{on.fill('large', asked.megabytes)}, buffer pool of 1 GiB"
-                yield from compared(on, what, asked.rounds)
+            yield from with_large_pool(asked)
 
+    if asked.only_large_pool:
+        yield from table(("on one host", *HEADS[1:]), with_large_pool(asked))
+        return
     for place in asked.shapes:
         yield from table(("in the lab" if place == "lab" else "on one host", *HEADS[1:]), rows(place))
     if path:
