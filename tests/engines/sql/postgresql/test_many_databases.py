@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from pathlib import Path
 
 import postgres_kit
 import pytest
@@ -60,3 +61,19 @@ def test_databases_that_are_created_together_are_as_they_were(
     assert loads_with_little_memory() == 4
 
     assert list(differences(before, look(server))) == []
+
+
+def test_a_standby_with_many_databases_names_its_unlogged_table(
+    oracle: Oracle, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("hasteward_sql.postgresql.collect.replica._FEW_DATABASES", 1)
+    server = oracle.server("source")
+    server.psql("CREATE UNLOGGED TABLE carts (n int)")
+    server.program("pg_ctl", "-D", server.data, "-m", "fast", "-w", "stop")
+    (Path(server.data) / "standby.signal").touch()
+    server.start()
+    keeper = oracle.keeper(server)
+
+    keeper.backup()
+
+    assert "dump.unlogged" in keeper.reporter.warnings()

@@ -7,6 +7,7 @@ logged up to 32 values ahead (SEQ_LOG_VALS), so a standby shows values that the 
 from __future__ import annotations
 
 from collections.abc import Callable, Sequence
+from contextlib import suppress
 from typing import Any
 
 from hasteward import EngineContext, RunFailed
@@ -19,6 +20,15 @@ SELECT coalesce(json_agg(ARRAY[nspname, relname] ORDER BY nspname, relname), '[]
   FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace
  WHERE c.relpersistence = 'u' AND c.relkind = 'r' AND {USER_SCHEMA}
 """  # noqa: S608 - made of constants
+#: Every unlogged table has an "init fork", a file that replicas have too. Files in tablespaces are not looked
+#: for, and a folder that cannot be listed proves nothing.
+_WITHOUT_UNLOGGED = """
+SELECT to_json(array(SELECT datname FROM pg_database
+ WHERE NOT EXISTS (SELECT FROM pg_tablespace WHERE spcname NOT IN ('pg_default', 'pg_global'))
+ AND (SELECT bool_and(right(file, 5) <> '_init') FROM pg_ls_dir('base/' || oid, true, false) file)))
+"""
+#: to connect to so many databases takes about as long as one more query
+_FEW_DATABASES = 8
 #: the status of the receiver is null for a role without pg_read_all_stats
 _REPLAY = """
 SELECT json_build_object('time', to_char(reached AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI'),
@@ -52,6 +62,10 @@ def unlogged_tables(
     excluded: Callable[[str, Name], bool] = lambda *_: False,
 ) -> list[str]:
     """``database: schema.table`` of every unlogged table whose rows are not `excluded`."""
+    if login.superuser and len(databases) > _FEW_DATABASES:
+        with suppress(RunFailed):
+            without_unlogged = set(query(context, login, _WITHOUT_UNLOGGED))
+            databases = [name for name in databases if name not in without_unlogged]
     try:
         found = query_each(context, login, _UNLOGGED, databases)
     except RunFailed:
