@@ -1,6 +1,6 @@
 """Lets MariaDB take rows that are all ASCII as bytes. Pure.
 
-Its client and its parser otherwise look for a multi-byte character at each byte, and convert it for columns of
+Its client and its parser otherwise look for a multi-byte character at each byte, and may convert it to
 latin1. The bytes mean the same only to some columns: an INET6 or a UUID would take them for its binary form,
 and UTF-16 for other characters. So a table with anything that is not listed here is loaded as text.
 """
