@@ -9,9 +9,9 @@ from collections.abc import Collection, Mapping
 from itertools import groupby
 from operator import itemgetter
 
-from hasteward import EngineContext, RunFailed, Warned
+from hasteward import EngineContext, RunFailed, SkippedObject, Warned
 from hasteward_sql.mysql.catalog import Schema, read_schemas
-from hasteward_sql.mysql.charsets import in_own_charsets
+from hasteward_sql.mysql.charsets import CODECS, in_own_charsets
 from hasteward_sql.mysql.client import Flavour, Server
 from hasteward_sql.mysql.compatibility import strip_sandbox, unwrapped
 from hasteward_sql.mysql.definitions import (
@@ -23,11 +23,12 @@ from hasteward_sql.mysql.definitions import (
 )
 from hasteward_sql.mysql.events import live_definitions
 from hasteward_sql.mysql.invalid_views import revive
-from hasteward_sql.mysql.quoting import account, identifier, qualified, script
+from hasteward_sql.mysql.quoting import account, identifier, qualified, script, use
+from hasteward_sql.mysql.rejections import object_failed, rejection_in
 from hasteward_sql.mysql.rewrite import Rewrite, definers_in
 from hasteward_sql.mysql.scanner import Kind, scan
 from hasteward_sql.mysql.sections import NO_PROGRAMS, NO_VIEWS, schema_options_sql
-from hasteward_sql.mysql.views import OUR_DROP, invalid_in, names_in, replacing, statements_in
+from hasteward_sql.mysql.views import OUR_DROP, invalid_in, names_in, replacing, statements_in, view_at
 
 #: no such table, column, schema or routine; invalid view; missing definer
 _MISSING_OBJECT = (
@@ -148,7 +149,8 @@ def activate(
 
     The schema gets the character set and comment of `like`. All that a `new` schema has is spared.
     Returns False if a view refers to something that does not exist yet, perhaps in a schema that is restored
-    later: then the schema is left without views, and `complete` creates them.
+    later, or is rejected and may be skipped:
+    then the schema is left without views, and `complete` creates them.
     """
     stored = unwrapped(strip_sandbox(marks.get("programs", NO_PROGRAMS)))
     views = _allowed(server, strip_sandbox(marks.get("views", NO_VIEWS)))
@@ -174,13 +176,23 @@ def activate(
         if rest := _without_stale_trigger(context, schema, stored, error, after=clear.count(b"\n")):
             again = {"programs": rest, "views": views}
             return activate(context, server, schema, again, like=like, spared=spared)
-        if not names_in(views) or not any(each in error.message for each in _MISSING_OBJECT):
-            raise
+        if not names_in(views) or not _lacks_object(error):
+            rejection = rejection_in(error)
+            lines_before = b"".join(statements[:-1]).count(b"\n")
+            if rejection is None or not (view := view_at(views, rejection.line - lines_before)):
+                raise
+            if not server.omissions.allowed:
+                raise object_failed(schema, "view", view, rejection.reason) from error
+            server.omissions.lists_all_views = True
     else:
         revive(context, server, schema, invalid_in(views))
         return True
     activate(context, server, schema, {"programs": stored}, spared=spared)
     return False
+
+
+def _lacks_object(error: RunFailed) -> bool:
+    return any(number in error.message for number in _MISSING_OBJECT)
 
 
 def _without_stale_trigger(
@@ -233,6 +245,23 @@ def complete(context: EngineContext, server: Server, pending: Mapping[str, bytes
     for schema, views in pending.items():
         revive(context, server, schema, invalid_in(views))
         missing = [name for name in names_in(views) if name not in found[schema].views]
-        if missing:
+        if server.omissions.lists_all_views:
+            for name in missing:
+                _create_or_skip(context, server, schema, name, each[schema, name])
+        elif missing:
             text = f"views of {schema} refer to missing objects and were not created: {', '.join(missing)}"
             context.reporter.emit(Warned("restore.views", text))
+
+
+def _create_or_skip(context: EngineContext, server: Server, schema: str, view: str, sql: bytes) -> None:
+    """Try a view by itself, to learn why the server does not create it."""
+    try:
+        server.load(context, [sql], what=f"view {schema}.{view}", schema=schema, short=True)
+    except RunFailed as error:
+        rejection = rejection_in(error)
+        if rejection is None and not _lacks_object(error):
+            raise
+        reason = rejection.reason if rejection else error.message[error.message.find("ERROR ") :]
+        *_, create = scan([sql])
+        text = create.data.decode(CODECS.get(create.dialect.charset, "utf-8"), "replace").strip()
+        server.omissions.skip(SkippedObject(schema, "view", view, reason, f"{use(schema)}; {text}"))

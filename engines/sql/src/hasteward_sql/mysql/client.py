@@ -29,6 +29,7 @@ from hasteward_sql.address import Address, Tls
 from hasteward_sql.login import connection_hint
 from hasteward_sql.mysql.privileges import Privileges
 from hasteward_sql.mysql.quoting import option_file, script
+from hasteward_sql.mysql.rejections import Omissions
 from hasteward_sql.mysql.settings import ADMINS, FIRST, FOUND, LIMIT, NAMES, RESTRICTED, For, statement
 
 #: Finds the client programs, runs the query ("$@") and prints the help of the dump program, all in one exec
@@ -178,6 +179,8 @@ class Server:
     peers: tuple[Server, ...] = ()
     #: the time that our sessions take for the present, in seconds; 0 for the real one
     timestamp: int = 0
+    #: what the restore that uses this server goes on without
+    omissions: Omissions = field(default_factory=Omissions, compare=False, repr=False)
 
     @property
     def where(self) -> str:

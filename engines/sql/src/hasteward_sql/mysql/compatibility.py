@@ -58,6 +58,15 @@ def with_autocommit(chunks: Chunks) -> Iterator[bytes]:
     return edited(chunks, change)
 
 
+_UNCHECKED = b"/*!40014 SET @OLD_UNIQUE_CHECKS=@@UNIQUE_CHECKS, UNIQUE_CHECKS=0 */;\n"
+
+
+def with_unique_checks(chunks: Chunks) -> Iterator[bytes]:
+    """A dump in which every duplicate is an error that names its key."""
+    checked = _UNCHECKED.replace(b"=0", b"=1")
+    return edited(chunks, lambda unit: checked if unit.data == _UNCHECKED else unit.data)
+
+
 #: a trigger or an event, which the dump program writes in three versioned comments
 _WRAPPED = re.compile(rb"\A/\*!\d+ CREATE\*/ /\*!\d+ (DEFINER=.*?)\*/ /\*!\d+ (.*?)\s*\*/ ?(;;+)$", re.DOTALL)
 

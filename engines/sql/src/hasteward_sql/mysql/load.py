@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Generator, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from functools import partial, reduce
 
@@ -30,6 +30,7 @@ from hasteward_sql.mysql.compatibility import (
     strip_first_sandbox,
     with_autocommit,
     with_new_row_end,
+    with_unique_checks,
 )
 from hasteward_sql.mysql.dropped import Belongings
 from hasteward_sql.mysql.events import how_to_enable
@@ -44,8 +45,10 @@ from hasteward_sql.mysql.pieces import Pieces, index_work, short_bytes
 from hasteward_sql.mysql.preamble import SelectsSchemaError, checked_head
 from hasteward_sql.mysql.quoting import identifier
 from hasteward_sql.mysql.recompute import recompute
+from hasteward_sql.mysql.rejections import rejection_in
 from hasteward_sql.mysql.rewrite import Rewrite
 from hasteward_sql.mysql.room import Room, end_statements, read_room
+from hasteward_sql.mysql.salvage import Salvage
 from hasteward_sql.mysql.scanner import Chunks
 from hasteward_sql.mysql.sections import schema_options_sql
 from hasteward_sql.mysql.sequences import advance
@@ -217,6 +220,36 @@ class _Loader:
             pieces = self._begin([item for item, _ in waiting], iter, alone=False)
             pieces.together([(item.names.live, item.names.new, data) for item, data in waiting])
 
+    def name_rejected(self, items: Sequence[Item]) -> None:
+        """After a failure: raise an error that names the rejected index or constraint, if there is one."""
+        by_schema = {item.names.new: item for item in items}
+        for pieces in self.begun:
+            for schema, rejection in pieces.rejected.items():
+                if rejection is not None:
+                    with contextlib.closing(self._read_again(by_schema[schema])) as chunks:
+                        self._salvage(items).name_object(schema, chunks, rejection)
+
+    def reload_rejected(self, items: Sequence[Item]) -> None:
+        """Load the schemas with a rejected object again, without such objects."""
+        by_schema, salvage = {item.names.new: item for item in items}, self._salvage(items)
+        for pieces in self.begun:
+            for schema, rejection in pieces.rejected.items():
+                item = by_schema[schema]
+                text = f"an object was rejected, so {item.names.live} is loaded again, table by table"
+                self.context.reporter.emit(StepDone("restore", text))
+                salvage.reload(schema, partial(self._read_again, item), rejection)
+        salvage.add_foreign_keys()
+
+    def _salvage(self, items: Sequence[Item]) -> Salvage:
+        return Salvage(self.context, self.server, {item.names.new: item.names.live for item in items})
+
+    def _read_again(self, item: Item) -> Generator[bytes | memoryview]:
+        for _, stored in self.source.read([f"tables:{item.name}"]):
+            chunks: Chunks = checked_head(stored, mend=True)
+            for adapt in _adapters(self.server, self.source, item, plain=self.plain):
+                chunks = adapt(chunks)
+            yield from chunks
+
     def _begin(self, items: Sequence[Item], adapt: Callable[[Chunks], Chunks], *, alone: bool) -> Pieces:
         before = self.begun if alone else [self.alone] if self.alone else []
         after = [piece for one in before for piece in one.last]
@@ -255,10 +288,17 @@ def _loader(
     there = read_schemas(context, server)
     created: set[str] = set()
     stop = partial(end_statements, context, server, created)
-    with Workers(context, room.sessions, stop=stop, work=work, about=size) as workers:
-        loader = _Loader(context, server, source, workers, spans, plain, created, there, shared)
-        yield loader
-        loader.flush()
+    workers = Workers(context, room.sessions, stop=stop, work=work, about=size)
+    loader = _Loader(context, server, source, workers, spans, plain, created, there, shared)
+    try:
+        with workers:
+            yield loader
+            loader.flush()
+    except RunFailed as error:
+        if rejection_in(error) and not server.omissions.allowed:
+            loader.name_rejected(items)
+        raise
+    loader.reload_rejected(items)
 
 
 def _spans(server: Server, manifest: Manifest, items: Sequence[Item], room: Room) -> dict[str, list[Span]]:
@@ -331,6 +371,9 @@ def _adapters(
         steps.append(partial(redirect_keys, targets={one.target for one in leaving}))
     if server.galera:
         steps.append(with_autocommit)
+    if server.omissions.allowed and server.flavour is Flavour.MYSQL:
+        # through its change buffer, MySQL may admit a duplicate into a unique index
+        steps.append(with_unique_checks)
     was = release(source.manifest.server_version)
     if item.entry.get("versioned") and needs_new_row_end(was, server.release):
         steps.append(with_new_row_end)

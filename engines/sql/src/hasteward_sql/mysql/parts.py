@@ -39,6 +39,17 @@ def with_definitions(chunks: Chunks, change: Callable[[bytes], bytes]) -> Iterat
     return edited(chunks, lambda unit: change(unit.data) if created(unit) else unit.data)
 
 
+def begins_table(unit: Unit) -> bool:
+    """Whether this is the heading before the definition of a table or a sequence."""
+    words, _ = heading(unit) or ("", "")
+    return words in OF_TABLE[:2]
+
+
+def ends_tables(unit: Unit) -> bool:
+    """Whether this is one of the settings that follow the last table."""
+    return unit.kind is Kind.STATEMENT and bool(_FOOT.match(unit.data))
+
+
 def _picked(chunks: Chunks, wants: Callable[[str], bool]) -> Iterator[bytes]:
     """The settings of the dump, and between them the tables that it `wants`."""
     wanted = True
@@ -48,7 +59,7 @@ def _picked(chunks: Chunks, wants: Callable[[str], bool]) -> Iterator[bytes]:
         words, name = heading(unit) or ("", "")
         if words in OF_TABLE or _OF_OTHERS.match(words):
             wanted = words in OF_TABLE and wants(name)
-        elif unit.kind is Kind.STATEMENT and _FOOT.match(unit.data):
+        elif ends_tables(unit):
             wanted = True
         return unit.data if wanted else b""
 

@@ -10,7 +10,8 @@ from __future__ import annotations
 import contextlib
 import re
 from bisect import bisect_left
-from collections.abc import Callable, Iterator, Sequence
+from collections import deque
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import partial
 from itertools import accumulate, chain
@@ -18,7 +19,9 @@ from itertools import accumulate, chain
 from hasteward import EngineContext, Feed, Piece, RunFailed, Workers
 from hasteward_sql.mysql.ascii_rows import ascii_as_bytes, takes_bytes
 from hasteward_sql.mysql.client import Flavour, Server
+from hasteward_sql.mysql.constraints import AS_THE_DUMP, LoadedTable, add_each
 from hasteward_sql.mysql.quoting import script, use
+from hasteward_sql.mysql.rejections import Rejection, rejection_in
 from hasteward_sql.mysql.room import TAGGED
 from hasteward_sql.mysql.scanner import Chunks, unquoted
 from hasteward_sql.mysql.spans import Cutter, Span, Table
@@ -29,7 +32,6 @@ _SHORT, _ALL_SHORT = 4 * MIB, 16 * MIB
 _LINE = re.compile(r"ERROR[^\n:]* at line (\d+)")
 #: Without unique_checks, MariaDB locks a table that is empty, and two sessions that try it deadlock.
 _BESIDE_OTHERS = b"SET unique_checks = 1, autocommit = 1;\n"
-_AS_THE_DUMP = b"SET foreign_key_checks = 0, sql_mode = 'NO_AUTO_VALUE_ON_ZERO', time_zone = '+00:00';\n"
 #: errors of the client for a packet that is too large; 2006 can also mean that the server was stopped
 _TOO_LARGE = ("ERROR 1153", "ERROR 2006")
 #: an index takes about a sixth as long as the rows of its table
@@ -61,6 +63,9 @@ class Pieces:
     schema: str
     adapt: Callable[[Chunks], Chunks]
     last: list[Piece] = field(default_factory=list)
+    #: The schemas whose load a rejection has ended; None for those that only shared the session. If objects
+    #: may be skipped, the remaining pieces then do nothing, and other schemas go on.
+    rejected: dict[str, Rejection | None] = field(default_factory=dict)
 
     def whole(self, chunks: Chunks, *, known: str) -> None:
         """Load a section through one session; `known` is as in `upload`."""
@@ -69,7 +74,7 @@ class Pieces:
 
     def together(self, sections: Sequence[tuple[str, str, bytes]]) -> None:
         """Load small sections through one session. Each comes with its name, and the schema to load into."""
-        names = [name for name, _, _ in sections]
+        names = {schema: name for name, schema, _ in sections}
         with self._feed(partial(self._several, names), f"tables of {self.name}") as feed:
             _put(feed, (script([use(schema)]) + data for _, schema, data in sections))
 
@@ -119,11 +124,11 @@ class Pieces:
             self.workers.advance(len(block), sent=len(block))
 
     def _tables(self, settings: bytes, feed: Feed, *, known: str = "", short: bool = False) -> None:
-        self._load(
+        self._load_tables(
             self.adapt(chain([settings] if settings else [], self._counted(feed))), known=known, short=short
         )
 
-    def _several(self, names: Sequence[str], feed: Feed) -> None:
+    def _several(self, names: Mapping[str, str], feed: Feed) -> None:
         blocks = list(feed)
         try:
             self._load(blocks, short=True)
@@ -131,15 +136,31 @@ class Pieces:
             if not (line := _LINE.search(error.message)):
                 raise
             ends = list(accumulate(block.count(b"\n") for block in blocks[:-1]))
-            failed = names[bisect_left(ends, int(line[1]))]
-            said = error.message.replace(f"tables of {self.name}", f"tables of {failed}", 1)
+            schema = list(names)[bisect_left(ends, int(line[1]))]
+            if rejection := rejection_in(error):
+                self.rejected = dict.fromkeys(names) | {schema: rejection}
+                if self.server.omissions.allowed:
+                    return
+            said = error.message.replace(f"tables of {self.name}", f"tables of {names[schema]}", 1)
             raise RunFailed(said, hint=error.hint, code=error.code) from error
         self.workers.advance(size := sum(map(len, blocks)), sent=size)
 
     def _rows(self, settings: bytes, feed: Feed) -> None:
         blocks = self._counted(feed)
         if first := next(blocks, b""):
-            self._load(chain([settings, first], blocks))
+            self._load_tables(chain([settings, first], blocks))
+
+    def _load_tables(self, chunks: Chunks, *, known: str = "", short: bool = False) -> None:
+        try:
+            if not self.rejected:
+                self._load(chunks, known=known, short=short)
+        except RunFailed as error:
+            if rejection := rejection_in(error):
+                self.rejected[self.schema] = rejection
+            if not (rejection and self.server.omissions.allowed):
+                raise
+        if self.rejected:
+            deque(chunks, maxlen=0)
 
     def _load(self, chunks: Chunks, *, known: str = "", short: bool = False) -> None:
         what = f"the tables of {self.name}"
@@ -165,16 +186,39 @@ class Pieces:
             )
             for span, table in sorted(tables, key=lambda one: -index_work(one[0]))
         ] or self.last
-        if keys := [table.adding(table.foreign_keys) for _, table in tables if table.foreign_keys]:
-            self.then(partial(self._load, [_AS_THE_DUMP, *keys], short=True), f"foreign keys of {self.name}")
+        if children := [table for _, table in tables if table.foreign_keys]:
+            self.then(partial(self._add_foreign_keys, children), f"foreign keys of {self.name}")
+
+    def _add_foreign_keys(self, tables: Sequence[Table]) -> None:
+        if self.rejected:
+            return
+        try:
+            self._load([AS_THE_DUMP, *(table.adding(table.foreign_keys) for table in tables)], short=True)
+        except RunFailed as error:
+            rejection = rejection_in(error)
+            if rejection is None:
+                raise
+            # after the settings, each table has one line
+            for table in tables[rejection.line - 2 :]:
+                self._add_each(table, table.foreign_keys)
+
+    def _add_each(self, table: Table, clauses: Sequence[bytes]) -> None:
+        add_each(
+            self.context, self.server, LoadedTable(self.schema, self.name, unquoted(table.name)), clauses
+        )
 
     def _build(self, span: Span, table: Table) -> None:
-        sql = _AS_THE_DUMP + table.adding(table.indexes).removesuffix(b";\n") + f" {TAGGED};\n".encode()
+        if self.rejected:
+            return
+        sql = AS_THE_DUMP + table.adding(table.indexes).removesuffix(b";\n") + f" {TAGGED};\n".encode()
         what = f"the indexes of {self._of(table)}"
         for attempt in range(1, _TRIES + 1):
             try:
                 self.server.load(self.context, [sql], what=what, schema=self.schema, silent=True, short=True)
             except RunFailed as error:
+                if rejection_in(error):
+                    self._add_each(table, table.indexes)
+                    break
                 if attempt == _TRIES or _DEADLOCK not in error.message:
                     hint = "with --parallel 1, indexes grow with the rows and need no temporary files"
                     raise RunFailed(error.message, hint=hint, code=error.code) from error

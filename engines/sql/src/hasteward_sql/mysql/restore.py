@@ -11,6 +11,8 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 
 from hasteward import (
+    MAY_SKIP,
+    OBJECT_FAILED,
     ClusterRef,
     EngineContext,
     HastewardError,
@@ -51,6 +53,7 @@ from hasteward_sql.mysql.placeholders import placeholder_sequences
 from hasteward_sql.mysql.quoting import identifier
 from hasteward_sql.mysql.reconcile import reconciled
 from hasteward_sql.mysql.record import Recorder, read_survey
+from hasteward_sql.mysql.rejections import Omissions
 from hasteward_sql.mysql.replicas import FILTERED
 from hasteward_sql.mysql.server_lock import locked
 from hasteward_sql.mysql.state import FAILED, filled, incomplete
@@ -76,9 +79,12 @@ def restore(
     `replicas` are the servers that must follow, as far as the caller can reach them.
     """
     source, differences = reconciled(source, options.databases)
-    server = replace(server, peers=tuple(replicas))
+    omissions = Omissions(allowed=options.may_skip)
+    server = replace(server, peers=tuple(replicas), omissions=omissions)
     doubts = [] if server.scratch else check_doubts(catalog_of(source.manifest).get("doubts", ()), options)
     target = prepare(context, cluster, server, source, options, grouped=group is not None)
+    if options.may_skip:
+        differences.append(MAY_SKIP)
     if not context.approve(replace(target.plan, notes=(*doubts, *differences, *target.plan.notes))):
         return RestoreOutcome(planned_only=True)
     with locked(context, server) as held:
@@ -96,7 +102,8 @@ def restore(
         outcome = _Restore(held, server, source, options, target, recorder, counters).run(group)
     for doubt in doubts:
         context.reporter.emit(Warned("recovery.doubt", doubt))
-    return replace(outcome, checks=(*checks, *outcome.checks, *counters.raised))
+    checks += [*outcome.checks, *counters.raised]
+    return replace(outcome, checks=tuple(checks), skipped=tuple(omissions.skipped))
 
 
 @dataclass(frozen=True, slots=True)
@@ -248,6 +255,8 @@ class _Restore:
         back = f"(hasteward undo {self.context.run.id} reverts that)"
         message = error.message + (f"; restored and live: {', '.join(live)} {back}" if live else "")
         message += f"; not restored: {', '.join(rest)}" if rest else ""
+        if error.code == OBJECT_FAILED:
+            return RunFailed(message, code="restore.partly" if live else OBJECT_FAILED).forcible()
         again = "run it again with " + " ".join(f"--database {name}" for name in rest)
         hint = again if live and rest else "run the same command again"
         return RunFailed(message, hint=hint, code="restore.partly" if live else "restore.failed")

@@ -5,11 +5,12 @@ without scheduled events.
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import Final
 
 from hasteward import (
+    OBJECT_FAILED,
     ClusterRef,
     DependencyError,
     DrillOptions,
@@ -26,9 +27,11 @@ from hasteward import (
     RunFailed,
     ScratchLocation,
     ServerKind,
+    SkippedObject,
     Unproven,
     Untried,
     capture,
+    some_of,
 )
 from hasteward_sql.mysql.accounts import split
 from hasteward_sql.mysql.catalog import PUBLIC, account_name, read_names
@@ -36,6 +39,7 @@ from hasteward_sql.mysql.client import Flavour, Server, connect, one_line, relea
 from hasteward_sql.mysql.dump import dump
 from hasteward_sql.mysql.inventory import Definition, Digests, DumpInventory, by_text
 from hasteward_sql.mysql.manifest import catalog_of
+from hasteward_sql.mysql.rejections import object_failed
 from hasteward_sql.mysql.restore import restore
 from hasteward_sql.mysql.setup import FIXED, engines, needs_time_zones, server_options
 from hasteward_sql.mysql.wording import Wordings
@@ -89,7 +93,7 @@ _UNLOADABLE: Final = r"ERROR (1064|1062|1136) "
 _HINTS: Final = {
     _UNLOADABLE: "verify it again; if this recurs with the source's own version, the backup does not load",
     r"ERROR 1298 ": "install tzdata and the server's program for time zones, or give --scratch-image IMAGE",
-    r"ERROR (1286|1524|4161) ": _PLUGIN,
+    r"ERROR (1128|1286|1524|4161) ": _PLUGIN,
     r"ERROR (1071|1118|1709) ": "--scratch-setting innodb_page_size=SIZE   # that of the source",
     r"ERROR 1584 ": "--scratch-setting init_file=FILE   # with CREATE FUNCTION ... SONAME in it",
     r"ERROR 3121 ": "--scratch-setting innodb_directories=DIR   # a DATA DIRECTORY that it may write to",
@@ -97,6 +101,19 @@ _HINTS: Final = {
         "--scratch-setting NAME=VALUE   # for encrypted or compressed tables: their plugin, and its keys"
     ),
 }
+
+
+def _hint_for(message: str) -> str:
+    return next((hint for error, hint in _HINTS.items() if re.search(error, message)), "")
+
+
+def _rejected(skipped: Sequence[SkippedObject]) -> RunFailed | Untried:
+    """Blame the backup for these objects, unless a setting of the scratch server may explain them all."""
+    texts = [object_failed(bad.database, bad.kind, bad.name, bad.reason).message for bad in skipped]
+    hints = [_hint_for(bad.reason.replace(":", " ")) for bad in skipped]
+    if all(hints) and _HINTS[_UNLOADABLE] not in hints:
+        return Untried(some_of(texts, "; "), hint=hints[0])
+    return RunFailed(some_of(texts, "; "), code=OBJECT_FAILED)
 
 
 def _release(manifest: Manifest) -> str:
@@ -116,15 +133,18 @@ class MysqlScratch:
     def restore(self, source: RestoreSource) -> RestoreOutcome:
         """Restore every schema and account."""
         context, server, manifest = self.context, self.server, source.manifest
+        # a load that goes on ends with its digests compared, which proves that the backup has the fault
+        options = RestoreOptions(keep_old=False, skip_broken=True)
         try:
-            outcome = restore(context, self.cluster, server, source, RestoreOptions(keep_old=False))
+            outcome = restore(context, self.cluster, server, source, options)
         except RunFailed as error:
             # on the way to a pod, a byte may have changed: a load that fails has no digest to compare
             sure = isinstance(server.place, HostRef) and server.release >= release(manifest.server_version)
             if sure and re.search(_UNLOADABLE, error.message):
                 raise Unproven(error.message, code="verify.unloadable") from error
-            hint = next((hint for said, hint in _HINTS.items() if re.search(said, error.message)), "")
-            raise Untried(error.message, hint=hint) from error
+            raise Untried(error.message, hint=_hint_for(error.message)) from error
+        if outcome.skipped:
+            raise _rejected(outcome.skipped)
         # a restore only warns of these, with the server's reason
         have = {PUBLIC, *(account_name(*one) for one in read_names(context, server))}
         wanted = [name for name in manifest.catalog.get("accounts", ()) if split(name)[0] != _USER]

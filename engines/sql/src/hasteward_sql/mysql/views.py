@@ -189,6 +189,17 @@ def statements_in(text: bytes) -> dict[str, bytes]:
     return found
 
 
+def view_at(text: bytes, line: int) -> str:
+    """The view whose statement or settings are in this line, counted from 1; "" if there is none."""
+    if line < 1:
+        return ""
+    for unit in scan([text]):
+        line -= unit.data.count(b"\n")
+        if line < 1 and unit.kind is not Kind.COMMENT and (name := _NAME.search(unit.data)):
+            return unquoted(name[1])
+    return ""
+
+
 def replacing(statement: bytes) -> bytes:
     """One of `statements_in` that drops its view first: if it fails, the view is missing, and not another."""
     setting, _, create = statement.partition(b"\n")

@@ -1,0 +1,233 @@
+"""Loads a schema table by table, after the server has rejected something in it.
+
+A table that is rejected is created without its indexes and constraints, gets all its rows, and then gets them
+one at a time. Every other table is loaded as it was dumped. A restore that may skip nothing comes here only
+to name the object.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Mapping
+from dataclasses import dataclass, field
+from enum import Enum, IntEnum, auto
+from itertools import chain, groupby
+
+from hasteward import EngineContext, RunFailed, Warned
+from hasteward_sql.mysql.catalog import Crossing, read_schemas
+from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.compatibility import with_unique_checks
+from hasteward_sql.mysql.constraints import CONSTRAINT, LoadedTable, add_each, alter
+from hasteward_sql.mysql.keys import read_keys, read_parents
+from hasteward_sql.mysql.parts import FOREIGN_KEY, begins_table
+from hasteward_sql.mysql.quoting import encoded, identifier, use
+from hasteward_sql.mysql.rejections import Rejection, object_failed, rejection_in
+from hasteward_sql.mysql.scanner import (
+    Chunks,
+    Unit,
+    clauses,
+    created,
+    scan,
+    tokens,
+    with_clauses,
+)
+from hasteward_sql.mysql.views import OUR_DROP
+
+#: an AUTO_INCREMENT column needs an index from the start
+_COUNTER_KEY = b"KEY `hasteward_counter`"
+_COUNTER_NEEDS_KEY = "ERROR 1075 "
+
+
+class _Progress(Enum):
+    """How far the failed load has come with a table. It creates and fills them in the order of the dump."""
+
+    PASSED = auto()
+    LAST = auto()
+    MISSING = auto()
+
+
+class _Form(IntEnum):
+    """How much of its definition a table has while it gets its rows. Each form is tried in turn."""
+
+    WHOLE = 0
+    PRIMARY_KEY = 1
+    COLUMNS = 2
+
+
+@dataclass(frozen=True, slots=True)
+class _DumpedTable:
+    """A table of a dump. `settings` precede its definition; `rows` can be read once."""
+
+    name: str
+    settings: bytes
+    definition: bytes
+    rows: Chunks
+
+    def split(self, form: _Form) -> tuple[bytes, list[bytes]]:
+        """Return the definition in this form, and the clauses that it lacks."""
+        own = clauses(self.definition)[1]
+        later = [clause for clause in own if CONSTRAINT.match(clause)]
+        if form is _Form.PRIMARY_KEY:
+            later = [clause for clause in later if not clause.startswith(b"PRIMARY KEY ")]
+        if form is _Form.WHOLE or not later:
+            return self.definition, []
+        kept = [clause for clause in own if clause not in later]
+        counters = [words[0] for words in map(tokens, kept) if b"AUTO_INCREMENT" in words]
+        for column in counters:
+            if not any(clause.startswith(b"PRIMARY KEY (" + column) for clause in kept):
+                kept.append(b"%b (%b)" % (_COUNTER_KEY, column))
+        return with_clauses(self.definition, kept), later
+
+
+def _tables_in(chunks: Chunks) -> Iterator[_DumpedTable]:
+    count = 0
+
+    def table_number(unit: Unit) -> int:
+        nonlocal count
+        count += begins_table(unit)
+        return count
+
+    head = b""
+    for number, units in groupby(scan(with_unique_checks(chunks)), table_number):
+        if number:
+            yield from _table_in(units, head)
+        else:
+            head = b"".join(unit.data for unit in units)
+
+
+def _table_in(units: Iterator[Unit], settings: bytes) -> Iterator[_DumpedTable]:
+    for unit in units:
+        if title := created(unit):
+            yield _DumpedTable(title[1], settings, unit.data, (rest.data for rest in units))
+            return
+        if not unit.data.startswith(b"DROP "):
+            settings += unit.data
+
+
+@dataclass(slots=True)
+class Salvage:
+    """Completes the schemas of one restore. `live_names` has the final name of each schema that it loads."""
+
+    context: EngineContext
+    server: Server
+    live_names: Mapping[str, str]
+    #: they are added last, when the tables that they refer to have their indexes
+    _foreign_keys: list[tuple[LoadedTable, bytes]] = field(default_factory=list)
+
+    def reload(self, schema: str, read: Callable[[], Chunks], rejection: Rejection | None) -> None:
+        """Load all tables again, because no digest proves what a failed session has received.
+
+        `read` gives the dump from its beginning. `rejection` is None if another schema ended the session.
+        """
+        retries: dict[str, _Form] = {}
+        for dumped, progress in self._with_progress(schema, read()):
+            suspected = progress is _Progress.LAST and rejection is not None and rejection.of_rows
+            self._attempt(schema, dumped, _Form.PRIMARY_KEY if suspected else _Form.WHOLE, retries)
+        while retries:
+            for dumped in _tables_in(read()):
+                if dumped.name in retries:
+                    self._attempt(schema, dumped, retries.pop(dumped.name), retries)
+
+    def name_object(self, schema: str, chunks: Chunks, rejection: Rejection) -> None:
+        """Raise an error that names the rejected object; return if there is no such object."""
+        for dumped, progress in self._with_progress(schema, chunks):
+            table = self._table(schema, dumped.name)
+            if progress is _Progress.LAST and rejection.of_rows:
+                if name := rejection.name or self._duplicate_key(table, dumped):
+                    name = name.removeprefix(f"{table.name}.")
+                    raise object_failed(table.live, "constraint", f"{table.name}.{name}", rejection.reason)
+                return
+            if progress is _Progress.MISSING:
+                self._add_keys(table, dumped, self._create(table, dumped, _Form.WHOLE))
+                self.add_foreign_keys()
+                return
+
+    def add_foreign_keys(self) -> None:
+        """The last step, after all schemas are complete."""
+        for table, clause in self._foreign_keys:
+            add_each(self.context, self.server, table, [clause])
+
+    def _table(self, schema: str, name: str) -> LoadedTable:
+        return LoadedTable(schema, self.live_names[schema], name.lower() if self.server.lower_case else name)
+
+    def _with_progress(self, schema: str, chunks: Chunks) -> Iterator[tuple[_DumpedTable, _Progress]]:
+        unseen = set(read_schemas(self.context, self.server, schema)[schema].content)
+        for dumped in _tables_in(chunks):
+            name = self._table(schema, dumped.name).name
+            if name in unseen:
+                unseen.remove(name)
+                yield dumped, _Progress.PASSED if unseen else _Progress.LAST
+            else:
+                yield dumped, _Progress.MISSING
+
+    def _duplicate_key(self, table: LoadedTable, dumped: _DumpedTable) -> str:
+        """A failed bulk insert has left the table empty. With unique_checks, MariaDB names the key."""
+        try:
+            self._send(table, chain([dumped.settings], dumped.rows))
+        except RunFailed as error:
+            rejection = rejection_in(error)
+            return rejection.name if rejection else ""
+        return ""
+
+    def _attempt(self, schema: str, dumped: _DumpedTable, form: _Form, retries: dict[str, _Form]) -> None:
+        """Load one table anew. If its rows are rejected, `retries` gets the form to try next."""
+        table = self._table(schema, dumped.name)
+        self._drop(table)
+        form = self._create(table, dumped, form)
+        try:
+            self._send(table, chain([dumped.settings], dumped.rows))
+        except RunFailed as error:
+            rejection = rejection_in(error)
+            if rejection is None or not rejection.of_rows or form is _Form.COLUMNS:
+                raise
+            retries[dumped.name] = _Form(form + 1)
+        else:
+            self._add_keys(table, dumped, form)
+
+    def _drop(self, table: LoadedTable) -> None:
+        drop = f"DROP TABLE IF EXISTS {OUR_DROP} {identifier(table.name)}"
+        what = f"emptying table {table.live}.{table.name}"
+        self.server.run(self.context, use(table.schema), "SET foreign_key_checks = 0", drop, what=what)
+        # its definition brings them again
+        self._foreign_keys = [(child, clause) for child, clause in self._foreign_keys if child != table]
+
+    def _create(self, table: LoadedTable, dumped: _DumpedTable, form: _Form) -> _Form:
+        """Create the table in the first form from `form` on that the server accepts."""
+        if form is not _Form.WHOLE:
+            self._release(table)
+        try:
+            self._send(table, [dumped.settings, dumped.split(form)[0]])
+        except RunFailed as error:
+            if rejection_in(error) is None or form is _Form.COLUMNS:
+                raise
+            return self._create(table, dumped, _Form(form + 1))
+        return form
+
+    def _release(self, parent: LoadedTable) -> None:
+        """Postpone the foreign keys into a table: while they exist, it cannot be created without indexes."""
+        incoming = [
+            Crossing(schema, child, key, parent.schema)
+            for (schema, child, key), target in read_parents(self.context, self.server).items()
+            if target == (parent.schema, parent.name) and schema in self.live_names
+        ]
+        for key in read_keys(self.context, self.server, incoming):
+            table = self._table(key.schema, key.table)
+            alter(self.context, self.server, table, encoded(f"DROP FOREIGN KEY {identifier(key.name)}"))
+            self._foreign_keys.append((table, encoded(key.clause)))
+
+    def _add_keys(self, table: LoadedTable, dumped: _DumpedTable, form: _Form) -> None:
+        definition, later = dumped.split(form)
+        self._foreign_keys += [(table, clause) for clause in later if FOREIGN_KEY.match(clause)]
+        add_each(self.context, self.server, table, [key for key in later if not FOREIGN_KEY.match(key)])
+        if _COUNTER_KEY not in definition or _COUNTER_KEY in dumped.definition:
+            return
+        try:
+            alter(self.context, self.server, table, b"DROP " + _COUNTER_KEY)
+        except RunFailed as error:
+            if _COUNTER_NEEDS_KEY not in error.message:
+                raise
+            text = f"table {table.live}.{table.name} has got the index hasteward_counter for AUTO_INCREMENT"
+            self.context.reporter.emit(Warned("restore.left_out", text))
+
+    def _send(self, table: LoadedTable, chunks: Chunks) -> None:
+        self.context.check_lease()
+        self.server.load(self.context, chunks, what=f"table {table.live}.{table.name}", schema=table.schema)
