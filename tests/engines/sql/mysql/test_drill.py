@@ -92,7 +92,7 @@ def test_the_scratch_server_is_set_up_like_the_source_and_meaning_is_compared(sp
 def test_a_server_that_cannot_take_the_backup_gives_no_verdict_and_says_what_it_needs(special: Any) -> None:
     before = list(special.repository.listed)
 
-    with pytest.raises(Untried, match=r"exited with 1: ERROR 1071 .*key was too long") as caught:
+    with pytest.raises(Untried, match=r"table app.wide .* ERROR 1118 .*Row size too large") as caught:
         special.verify(settings=(("innodb_page_size", "4k"),))
 
     assert caught.value.hint.startswith("--scratch-setting innodb_page_size=SIZE")

@@ -90,15 +90,22 @@ def entries_of(manifest: Manifest, options: RestoreOptions) -> dict[str, SchemaE
     return {schema: narrowed}
 
 
+def flavour_of(manifest: Manifest) -> Flavour:
+    """The product that the snapshot was made of."""
+    return Flavour(catalog_of(manifest).get("flavour", Flavour.MYSQL))
+
+
 def check_server(server: Server, manifest: Manifest, options: RestoreOptions) -> None:
     """Whether this server can take the snapshot."""
-    flavour = Flavour(catalog_of(manifest).get("flavour", Flavour.MYSQL))
+    flavour = flavour_of(manifest)
     if flavour is not server.flavour:
+        if options.explicit_force:
+            return
         raise Refused(
             f"the snapshot is of {flavour}, and the server in {server.where} is {server.flavour}",
-            hint=_EXPORT,
+            hint="--force converts the definitions, and its plan names what does not carry over",
             code="restore.flavour",
-        )
+        ).forcible()
     was = tuple(int(n) for n in manifest.server_version.split("-")[0].split(".")[:2] if n.isdigit())
     if server.release[:2] < was and not options.force:
         raise Refused(

@@ -237,6 +237,9 @@ class _Loader:
                 item = by_schema[schema]
                 text = f"an object was rejected, so {item.names.live} is loaded again, table by table"
                 self.context.reporter.emit(StepDone("restore", text))
+                if item.names.in_place and not self.server.scratch:
+                    text = f"anything that others have written to {item.names.live} during the load is lost"
+                    self.context.reporter.emit(Warned("restore.loaded_again", text))
                 salvage.reload(schema, partial(self._read_again, item), rejection)
         salvage.add_foreign_keys()
 

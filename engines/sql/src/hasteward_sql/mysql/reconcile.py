@@ -146,7 +146,7 @@ class _Dumped(Dumped):
 
 
 @dataclass(frozen=True, slots=True)
-class _Changed:
+class ChangedBytes:
     """Implements `SectionBytes`. The stored bytes behind it are always checked."""
 
     chunks: Chunks
@@ -172,6 +172,6 @@ class _Reconciled:
                 changed = (
                     without_views(chunks) if section.kind == "tables" else chain(chunks, [memoryview(views)])
                 )
-                yield replace(section, algorithm="", digest=""), _Changed(changed)
+                yield replace(section, algorithm="", digest=""), ChangedBytes(changed)
             else:
                 yield section, chunks

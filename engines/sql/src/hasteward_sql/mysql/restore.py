@@ -49,6 +49,7 @@ from hasteward_sql.mysql.kept_use import record_baselines
 from hasteward_sql.mysql.leftovers import drop_ours, survey_again
 from hasteward_sql.mysql.load import Item, Loading, load, remove_loaded
 from hasteward_sql.mysql.manifest import catalog_of
+from hasteward_sql.mysql.move import prepare_move
 from hasteward_sql.mysql.placeholders import placeholder_sequences
 from hasteward_sql.mysql.quoting import identifier
 from hasteward_sql.mysql.reconcile import reconciled
@@ -79,10 +80,13 @@ def restore(
     `replicas` are the servers that must follow, as far as the caller can reach them.
     """
     source, differences = reconciled(source, options.databases)
-    omissions = Omissions(allowed=options.may_skip)
+    move = prepare_move(context, server, source, options)
+    source = move.source
+    omissions = Omissions(allowed=options.may_skip, lists_all_views=bool(move.changes))
     server = replace(server, peers=tuple(replicas), omissions=omissions)
     doubts = [] if server.scratch else check_doubts(catalog_of(source.manifest).get("doubts", ()), options)
     target = prepare(context, cluster, server, source, options, grouped=group is not None)
+    differences += move.notes(target.accounts)
     if options.may_skip:
         differences.append(MAY_SKIP)
     if not context.approve(replace(target.plan, notes=(*doubts, *differences, *target.plan.notes))):
@@ -102,6 +106,8 @@ def restore(
         outcome = _Restore(held, server, source, options, target, recorder, counters).run(group)
     for doubt in doubts:
         context.reporter.emit(Warned("recovery.doubt", doubt))
+    for text in move.notes(target.accounts):
+        context.reporter.emit(Warned("restore.converted", text))
     checks += [*outcome.checks, *counters.raised]
     return replace(outcome, checks=tuple(checks), skipped=tuple(omissions.skipped))
 

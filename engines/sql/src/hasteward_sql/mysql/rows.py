@@ -7,7 +7,7 @@ values as text or in hexadecimal.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from hasteward import DumpObject
@@ -109,6 +109,12 @@ class Rows:
         for at in self._left_out:
             values[at] = None
         return hash(tuple(values))
+
+
+def values_in(rows: bytes) -> Iterator[list[bytes]]:
+    """The values of each row of one INSERT statement."""
+    for row in _ROW.findall(_plain(rows)):
+        yield _VALUE.findall(row, 1, len(row) - 1)
 
 
 def _plain(rows: bytes) -> bytes:

@@ -1,0 +1,212 @@
+"""Restores a snapshot of MySQL into MariaDB, or the reverse.
+
+The snapshot is converted once before the plan, to name each change and to refuse what cannot move. The
+ordinary restore then reads it through the same conversion.
+"""
+
+from __future__ import annotations
+
+import secrets
+import shlex
+from collections.abc import Collection, Mapping, Sequence
+from dataclasses import dataclass, field, replace
+
+from hasteward import EngineContext, Refused, RestoreOptions, RestoreSource, some_of
+from hasteward_sql.mysql.accounts import read_grants, split
+from hasteward_sql.mysql.client import Flavour, Server, release
+from hasteward_sql.mysql.definitions import only_triggers
+from hasteward_sql.mysql.dropped import triggers_of
+from hasteward_sql.mysql.gates import check_server, entries_of, flavour_of, variables
+from hasteward_sql.mysql.manifest import SchemaEntry, catalog_of
+from hasteward_sql.mysql.move.accounts import MovedAccount, moved_account
+from hasteward_sql.mysql.move.collations import nearest
+from hasteward_sql.mysql.move.conversion import Conversion
+from hasteward_sql.mysql.move.obstacles import (
+    Essential,
+    LateTimestamps,
+    essential_programs,
+    essential_table,
+    not_understood,
+)
+from hasteward_sql.mysql.move.programs import converted_programs
+from hasteward_sql.mysql.move.snapshot import ConvertedSnapshot
+from hasteward_sql.mysql.move.tables import TableConverter
+from hasteward_sql.mysql.parts import only_table
+from hasteward_sql.mysql.rights import shown_rights
+from hasteward_sql.mysql.scanner import Chunks, created, edited, scan
+from hasteward_sql.mysql.spans import SpanRecorder
+
+#: MariaDB's installation creates it for the system user of the server
+_INSTALLED = "mysql@localhost"
+_LATE_TIMESTAMPS_SINCE = (11, 5)
+
+
+@dataclass(frozen=True, slots=True)
+class ProductMove:
+    """The snapshot to restore, and what changes in it; nothing, if it is of the server's own product."""
+
+    source: RestoreSource
+    changes: Sequence[str] = ()
+    accounts: Mapping[str, MovedAccount] = field(default_factory=dict)
+
+    def notes(self, new_accounts: Collection[str]) -> list[str]:
+        """For the plan and the result of a restore that creates these accounts."""
+        moved = [account for name, account in self.accounts.items() if name in new_accounts]
+        return [*self.changes, *(note for account in moved for note in account.notes)]
+
+
+def prepare_move(
+    context: EngineContext, server: Server, source: RestoreSource, options: RestoreOptions
+) -> ProductMove:
+    """Changes nothing. Raises Refused without an explicit --force, or if something cannot move."""
+    manifest, catalog = source.manifest, catalog_of(source.manifest)
+    if flavour_of(manifest) is server.flavour:
+        return ProductMove(source)
+    entries = entries_of(manifest, options)
+    _refuse(server, {name: _only_in_mariadb(name, entry, options.table) for name, entry in entries.items()})
+    check_server(server, manifest, options)
+    version = release(manifest.server_version)
+    of_mysql_8 = server.flavour is Flavour.MARIADB and version >= (8,)
+    default = "utf8mb4_0900_ai_ci" if of_mysql_8 else "utf8mb4_general_ci"
+    conversion = Conversion(server.flavour, _read_collations(context, server), default)
+    schemas = {name: _converted_entry(conversion, name, catalog["schemas"][name]) for name in entries}
+    _Rehearsal(context, server, conversion, options, schemas, version).run(source)
+    accounts = _read_accounts(context, server, source)
+    for name in () if options.only_adds else catalog["accounts"]:
+        if name not in accounts:
+            conversion.note("roles and MariaDB's own accounts are not created", name)
+    converted = {
+        **catalog,
+        "schemas": catalog["schemas"] | schemas,
+        "accounts": list(accounts),
+        "rights": {name: account.grants for name, account in accounts.items()},
+        "tablespaces": [],
+    }
+    changes = [f"definitions are converted from {flavour_of(manifest)} to {server.flavour}; rows are not"]
+    changes += [f"{change}: {', '.join(sorted(names))}" for change, names in conversion.changes.items()]
+    manifest = replace(manifest, catalog=converted)
+    return ProductMove(
+        ConvertedSnapshot(source, source.snapshot_id, manifest, conversion, accounts), changes, accounts
+    )
+
+
+def _only_in_mariadb(schema: str, entry: SchemaEntry, table: str) -> list[str]:
+    obstacles = [f"sequence {schema}.{name} (use AUTO_INCREMENT)" for name in entry.get("sequences", ())]
+    versioned = [name for name in entry.get("versioned", ()) if table in {"", name}]
+    obstacles += [f"system-versioned table {schema}.{name} (DROP SYSTEM VERSIONING)" for name in versioned]
+    return obstacles
+
+
+def _refuse(server: Server, obstacles: Mapping[str, Sequence[str]]) -> None:
+    """Raise if any schema has obstacles."""
+    named = [obstacle for schema in obstacles for obstacle in obstacles[schema]]
+    if not named:
+        return
+    others = [f"--database {shlex.quote(schema)}" for schema in obstacles if not obstacles[schema]]
+    refusal = Refused(
+        f"{server.flavour} cannot take these: {'; '.join(named)}",
+        hint="change or drop them in the source, or in a restored copy of it, and back that up",
+        code="restore.cannot_move",
+    )
+    if others:
+        refusal.add_hint(f"or move the other schemas: add {' '.join(others)}")
+    raise refusal
+
+
+def _read_collations(context: EngineContext, server: Server) -> set[str]:
+    """MariaDB has the full name of a collation in a third column."""
+    rows = server.table(context, "SELECT * FROM information_schema.COLLATION_CHARACTER_SET_APPLICABILITY")
+    return {name.replace("utf8_", "utf8mb3_") for row in rows for name in (row[0], *row[2:3])}
+
+
+def _converted_entry(conversion: Conversion, schema: str, stored: SchemaEntry) -> SchemaEntry:
+    entry = stored.copy()
+    entry["collation"] = nearest(conversion, entry["collation"], schema)
+    entry["spans"] = []
+    entry["tables"] = {name: "InnoDB" if was == "Aria" else was for name, was in entry["tables"].items()}
+    if entry.pop("comment", ""):
+        conversion.note("schemas lose their comment", schema)
+    if entry.pop("encrypted", None):
+        conversion.note("schemas lose their DEFAULT ENCRYPTION", schema)
+    return entry
+
+
+def _read_accounts(context: EngineContext, server: Server, source: RestoreSource) -> dict[str, MovedAccount]:
+    names = catalog_of(source.manifest)["accounts"]
+    users = [name for name in names if split(name)[1] is not None and name != _INSTALLED]
+    if not users:
+        return {}
+    rights = read_grants(source, users)
+    has_native = any(
+        row[:2] == ["mysql_native_password", "ACTIVE"] for row in server.table(context, "SHOW PLUGINS")
+    )
+    return {
+        section.name: moved_account(
+            section.name,
+            b"".join(map(bytes, chunks)),
+            shown_rights(rights[section.name]),
+            into=server.flavour,
+            has_native=has_native,
+            random_hex=secrets.token_hex(20),
+        )
+        for section, chunks in source.read([f"account:{name}" for name in users])
+    }
+
+
+@dataclass(slots=True)
+class _Rehearsal:
+    """Converts what is restored without loading it. The `schemas` get the spans of the converted dump."""
+
+    context: EngineContext
+    server: Server
+    conversion: Conversion
+    options: RestoreOptions
+    schemas: Mapping[str, SchemaEntry]
+    source_version: tuple[int, ...]
+    essentials: list[Essential] = field(default_factory=list)
+    obstacles: dict[str, list[str]] = field(default_factory=dict)
+
+    def run(self, source: RestoreSource) -> None:
+        keys = [f"{kind}:{name}" for name in self.schemas for kind in ("tables", "programs", "views")]
+        for section, chunks in source.read(keys):
+            if section.kind == "tables":
+                self._tables(section.name, chunks)
+            else:
+                self._programs(section.name, b"".join(map(bytes, chunks)))
+        for essential, reason in not_understood(self.context, self.server, self.essentials).items():
+            self.obstacles[essential.schema].append(f"{essential} ({reason})")
+        _refuse(self.server, self.obstacles)
+        self._check_trust()
+
+    def _tables(self, schema: str, chunks: Chunks) -> None:
+        if self.options.table:
+            chunks = only_table(chunks, self.options.table)
+        spans, late = SpanRecorder(), LateTimestamps()
+        for unit in scan(edited(chunks, TableConverter(self.conversion, schema).converted)):
+            spans.take(unit)
+            if self.source_version >= _LATE_TIMESTAMPS_SINCE:
+                late.take(unit)
+            if title := created(unit):
+                self.essentials.append(essential_table(schema, title[1], unit.data))
+        if recorded := spans.entry():
+            self.schemas[schema].update({"head": recorded["head"], "spans": recorded["spans"]})
+        self.obstacles[schema] = [
+            f"TIMESTAMP after January 2038 in {schema}.{name} (use DATETIME)" for name in sorted(late.columns)
+        ]
+
+    def _programs(self, schema: str, text: bytes) -> None:
+        if table := self.options.table:
+            text = b"" if self.options.rename else only_triggers(text, triggers_of(self.server, text, table))
+        self.essentials += essential_programs(schema, converted_programs(self.conversion, schema, text))
+
+    def _check_trust(self) -> None:
+        """MySQL has a binary log by default, and MariaDB has none."""
+        functions = [str(essential) for essential in self.essentials if essential.needs_trust]
+        distrusting = {"log_bin": "ON", "log_bin_trust_function_creators": "OFF"}
+        if functions and variables(self.context, self.server, *distrusting) == distrusting:
+            raise Refused(
+                "the server has a binary log and would not create these, which are not declared"
+                f" DETERMINISTIC, NO SQL or READS SQL DATA: {some_of(functions)}",
+                hint="SET GLOBAL log_bin_trust_function_creators = 1   (in the server; then run this again)",
+                code="restore.functions",
+            )

@@ -1,0 +1,77 @@
+"""Words an account for the other product. Pure.
+
+Only a password of mysql_native_password means the same in both. Any other account is created locked, with a
+password that nobody knows: its views and triggers need their definer.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass
+
+from hasteward_sql.mysql.accounts import split
+from hasteward_sql.mysql.client import Flavour
+from hasteward_sql.mysql.move.conversion import TEXT, Masked
+from hasteward_sql.mysql.quoting import account
+
+_NATIVE = re.compile(
+    rb" IDENTIFIED (?:BY PASSWORD|WITH 'mysql_native_password' AS) '(\*[0-9A-F]{40})'(?! AND )"
+)
+#: what restricts an account in both products
+_RESTRICTIONS = re.compile(
+    rf" REQUIRE(?: SSL| X509|(?: AND)? (?:ISSUER|SUBJECT|CIPHER) {TEXT})+"
+    r"| WITH(?: MAX_\w+(?:_HOUR|_CONNECTIONS) \d+)+"
+    r"| PASSWORD EXPIRE(?: DEFAULT| NEVER| INTERVAL \d+ DAY)?"
+)
+_OF_ROLES = ("GRANT `", "SET DEFAULT ROLE ")
+
+
+@dataclass(frozen=True, slots=True)
+class MovedAccount:
+    """The statements for an account; `notes` say what it loses."""
+
+    create: bytes
+    grants: list[str]
+    notes: list[str]
+
+
+def moved_account(
+    name: str, create: bytes, grants: Sequence[str], *, into: Flavour, has_native: bool, random_hex: str
+) -> MovedAccount:
+    """`has_native`: the server has mysql_native_password. `random_hex` is a secret of 40 digits."""
+    user, stored, notes = account(*split(name)), Masked(create), []
+    password = _NATIVE.search(create) if has_native else None
+    if into is Flavour.MARIADB:
+        login = f"BY PASSWORD '{password[1].decode() if password else '*' + random_hex.upper()}'"
+    else:
+        login = (
+            f"WITH mysql_native_password AS '{password[1].decode()}'"
+            if password
+            else f"BY 'Aa1-{random_hex}'"
+        )
+    if not password:
+        notes.append(
+            f"account {name} is locked, because its password does not carry over:"
+            f" ALTER USER {user} IDENTIFIED BY 'PASSWORD' ACCOUNT UNLOCK;"
+        )
+    # MariaDB adds a second statement for a password that has expired
+    restrictions = _RESTRICTIONS.findall(stored.code.partition(";")[0])
+    if not password or " ACCOUNT LOCK" in stored.code:
+        restrictions.append(" ACCOUNT LOCK")
+    statement = f"CREATE USER IF NOT EXISTS {user} IDENTIFIED {login}".encode()
+    statement += stored.revealed("".join(restrictions)) + b";\n"
+    lost = _lost_grants(grants)
+    if lost:
+        notes.append(f"account {name} comes without: {'; '.join(lost)}")
+    return MovedAccount(statement, [grant for grant in grants if grant not in lost], notes)
+
+
+def _lost_grants(grants: Sequence[str]) -> list[str]:
+    """Without its partial revoke, which MariaDB lacks, a global grant would give more than it did."""
+    restricted = any(grant.startswith("REVOKE ") for grant in grants)
+    return [
+        grant
+        for grant in grants
+        if grant.startswith((*_OF_ROLES, "REVOKE ")) or (restricted and " ON *.* " in grant)
+    ]

@@ -1,0 +1,134 @@
+"""Finds what cannot move to the other product at all. Nothing is changed here."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Sequence
+from dataclasses import dataclass, field
+
+from hasteward import EngineContext
+from hasteward_sql.mysql.charsets import CODECS
+from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.constraints import CONSTRAINT
+from hasteward_sql.mysql.move.programs import SQL_MODE
+from hasteward_sql.mysql.quoting import script, text_literal
+from hasteward_sql.mysql.rejections import shortened
+from hasteward_sql.mysql.rewrite import statements
+from hasteward_sql.mysql.rows import values_in
+from hasteward_sql.mysql.scanner import (
+    NAME,
+    ROWS_END,
+    Kind,
+    Unit,
+    clauses,
+    created,
+    inserted,
+    scan,
+    unquoted,
+    with_clauses,
+)
+
+#: syntax, character set, collation, data type, function in a default or a generated column
+_NOT_UNDERSTOOD = re.compile(r"^ERROR (?:1064|1115|1273|4161|1901) \(\w+\) at line (\d+): (.*)", re.MULTILINE)
+_DECLARED = re.compile(rb"\n    (?:DETERMINISTIC|NO SQL|READS SQL DATA)\n")
+_COLUMN = re.compile(rb"(%b) (\w+)" % NAME)
+_LAST_TIMESTAMP = b"'2038-01-19 03:14:07.999999'"
+_LATE_YEAR = re.compile(rb"'2(?:03[89]|0[4-9]\d|10\d)-")
+
+
+@dataclass(frozen=True, slots=True)
+class Essential:
+    """A table or a stored program, which a restore never skips."""
+
+    kind: str
+    schema: str
+    name: str
+    sql: str
+    sql_mode: str = ""
+
+    def __str__(self) -> str:
+        return f"{self.kind} {self.schema}.{self.name}"
+
+    @property
+    def needs_trust(self) -> bool:
+        """Whether a server with a binary log takes it only with log_bin_trust_function_creators."""
+        return self.kind == "function" and not _DECLARED.search(self.sql.encode())
+
+
+def essential_table(schema: str, name: str, create: bytes) -> Essential:
+    """A table without what can be skipped."""
+    columns = [clause for clause in clauses(create)[1] if not CONSTRAINT.match(clause)]
+    return Essential("table", schema, name, with_clauses(create, columns).decode(errors="replace"))
+
+
+def essential_programs(schema: str, programs: bytes) -> list[Essential]:
+    """The triggers, routines and events of a schema."""
+    essentials, sql_mode = [], ""
+    for unit in scan([programs]):
+        if setting := SQL_MODE.match(unit.data):
+            sql_mode = setting[1].decode()
+        elif unit.data.startswith(b"CREATE DEFINER="):
+            *_, program = statements(b"DELIMITER ;;\n" + unit.data)
+            kind, name = program.title()
+            sql = unit.data.decode(CODECS.get(unit.dialect.charset, "utf-8"), "replace")
+            essentials.append(Essential(kind, schema, name, sql, sql_mode))
+    return essentials
+
+
+def not_understood(
+    context: EngineContext, server: Server, essentials: Sequence[Essential]
+) -> dict[Essential, str]:
+    """The statements that the server cannot parse, with its reasons.
+
+    They are only prepared, and in a schema in which nobody can create anything.
+    """
+    lines = []
+    for essential in essentials:
+        sql = text_literal(essential.sql.rstrip("; \n"))
+        lines.append(f"SET sql_mode = '{essential.sql_mode}', @tried = {sql}; PREPARE tried FROM @tried")
+    proof = server.load(
+        context,
+        [script([*lines, "DO 0"])],
+        what="checking the definitions",
+        schema="information_schema",
+        force=True,
+    )
+    return {
+        essentials[int(line) - 1]: shortened(text) for line, text in _NOT_UNDERSTOOD.findall(proof.said)
+    }
+
+
+@dataclass(slots=True)
+class LateTimestamps:
+    """Is shown the units of a dump. MySQL would store a TIMESTAMP after January 2038 as zero."""
+
+    #: as TABLE.COLUMN
+    columns: set[str] = field(default_factory=set)
+    _types: dict[str, bytes] = field(default_factory=dict)
+    _watched: dict[int, str] = field(default_factory=dict)
+    _rows: bytearray = field(default_factory=bytearray)
+
+    def take(self, unit: Unit) -> None:
+        """Follow the next unit."""
+        if created(unit):
+            columns = filter(None, map(_COLUMN.match, clauses(unit.data)[1]))
+            self._types = {unquoted(column[1]): column[2] for column in columns}
+        elif unit.kind is Kind.INSERT:
+            table, listed = inserted(unit)
+            names = enumerate(listed or self._types)
+            self._watched = {
+                at: f"{table}.{name}" for at, name in names if self._types.get(name) == b"timestamp"
+            }
+        elif unit.kind is Kind.ROWS and self._watched:
+            self._rows += unit.data
+            if unit.data.endswith(ROWS_END):
+                self._search(bytes(self._rows))
+                self._rows.clear()
+
+    def _search(self, rows: bytes) -> None:
+        if not _LATE_YEAR.search(rows):
+            return
+        for values in values_in(rows):
+            for at, value in enumerate(values):
+                if at in self._watched and _LATE_YEAR.match(value) and value > _LAST_TIMESTAMP:
+                    self.columns.add(self._watched[at])

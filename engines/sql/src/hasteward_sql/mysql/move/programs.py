@@ -1,0 +1,59 @@
+"""Words the stored programs and views of a dump for the other product. Pure."""
+
+from __future__ import annotations
+
+import re
+
+from hasteward_sql.mysql.client import Flavour
+from hasteward_sql.mysql.compatibility import unwrapped
+from hasteward_sql.mysql.move.collations import convert_collations, spelled_out
+from hasteward_sql.mysql.move.conversion import Conversion, Masked
+from hasteward_sql.mysql.scanner import Kind, Unit, scan
+
+SQL_MODE = re.compile(rb"/\*!\d+ SET sql_mode += '([\w,]*)'")
+#: The modes that each product lacks, and whether it behaves that way without them.
+_MODES = {
+    Flavour.MARIADB: {"TIME_TRUNCATE_FRACTIONAL": True, "NOT_USED": True},
+    Flavour.MYSQL: {
+        **dict.fromkeys(("NO_AUTO_CREATE_USER", "TIME_ROUND_FRACTIONAL"), True),
+        **dict.fromkeys(("DB2", "MAXDB", "MSSQL", "MYSQL323", "MYSQL40", "ORACLE", "POSTGRESQL"), False),
+        **dict.fromkeys(("NO_FIELD_OPTIONS", "NO_KEY_OPTIONS", "NO_TABLE_OPTIONS"), False),
+        **dict.fromkeys(
+            ("EMPTY_STRING_IS_NULL", "IGNORE_BAD_TABLE_OPTIONS", "SIMULTANEOUS_ASSIGNMENT"), False
+        ),
+    },
+}
+_RESULT = re.compile(r"\) RETURNS [^\n]*")
+_COLUMN, _PATH = r"([\w$`.]+)\s*", r"""\s*(['"]\d+['"])"""
+
+
+def converted_programs(conversion: Conversion, schema: str, text: bytes) -> bytes:
+    """The programs or views of a schema."""
+    return b"".join(_converted(conversion, schema, unit) for unit in scan([unwrapped(text)]))
+
+
+def _converted(conversion: Conversion, schema: str, unit: Unit) -> bytes:
+    if unit.kind is not Kind.STATEMENT:
+        return unit.data
+    if setting := SQL_MODE.match(unit.data):
+        modes = _known_modes(conversion, schema, setting[1].decode().split(","))
+        return unit.data.replace(setting[1], ",".join(modes).encode(), 1)
+    sql = Masked(unit.data, unit.dialect)
+    sql.code = _RESULT.sub(lambda result: spelled_out(conversion, result[0]), sql.code, count=1)
+    convert_collations(conversion, sql, schema)
+    if conversion.into is Flavour.MARIADB:
+        sql.replace(" PRESERVE DISABLE ON REPLICA ", " PRESERVE DISABLE ON SLAVE ")
+        as_text = sql.replace(f"{_COLUMN}->>{_PATH}", r"JSON_UNQUOTE(JSON_EXTRACT(\1, \2))")
+        as_json = sql.replace(f"{_COLUMN}->{_PATH}", r"JSON_EXTRACT(\1, \2)")
+        if as_text or as_json:
+            conversion.note("stored programs use JSON_EXTRACT in place of -> and ->>", schema)
+    return sql.sql
+
+
+def _known_modes(conversion: Conversion, schema: str, modes: list[str]) -> list[str]:
+    lacking = _MODES[conversion.into]
+    for mode in modes:
+        if mode in lacking:
+            effect = "which changes nothing" if lacking[mode] else "and may behave differently"
+            conversion.note(f"stored programs lose the sql_mode {mode}, {effect}", schema)
+    return [mode for mode in modes if mode not in lacking]

@@ -1,0 +1,38 @@
+"""A snapshot of one product that reads as if the other had made it."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import dataclass, replace
+
+from hasteward import Manifest, RestoreSource, Section, SectionBytes
+from hasteward_sql.mysql.move.accounts import MovedAccount
+from hasteward_sql.mysql.move.conversion import Conversion
+from hasteward_sql.mysql.move.programs import converted_programs
+from hasteward_sql.mysql.move.tables import TableConverter
+from hasteward_sql.mysql.reconcile import ChangedBytes
+from hasteward_sql.mysql.scanner import Chunks, edited
+
+
+@dataclass(frozen=True, slots=True)
+class ConvertedSnapshot:
+    """Implements `RestoreSource`. The stored bytes are checked against their digests as they pass."""
+
+    stored: RestoreSource
+    snapshot_id: str
+    manifest: Manifest
+    conversion: Conversion
+    accounts: Mapping[str, MovedAccount]
+
+    def read(self, keys: Collection[str]) -> Iterator[tuple[Section, SectionBytes]]:
+        """The converted sections."""
+        for section, chunks in self.stored.read(keys):
+            yield replace(section, algorithm="", digest=""), ChangedBytes(self._converted(section, chunks))
+
+    def _converted(self, section: Section, chunks: Chunks) -> Chunks:
+        if section.kind == "tables":
+            return edited(chunks, TableConverter(self.conversion, section.name).converted)
+        text = b"".join(map(bytes, chunks))
+        if section.kind in {"programs", "views"}:
+            return [converted_programs(self.conversion, section.name, text)]
+        return [self.accounts[section.name].create if section.kind == "account" else text]

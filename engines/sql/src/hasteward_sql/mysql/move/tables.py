@@ -1,0 +1,166 @@
+"""Words the tables of a dump for the other product. The rows pass unchanged. Pure."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import dataclass, field
+
+from hasteward_sql.mysql.catalog import NAME_CHARACTERS
+from hasteward_sql.mysql.client import Flavour
+from hasteward_sql.mysql.move.collations import convert_collations, spelled_out
+from hasteward_sql.mysql.move.conversion import NAME, TEXT, Conversion, Masked
+from hasteward_sql.mysql.parts import begins_table, ends_tables
+from hasteward_sql.mysql.quoting import encoded, identifier, script
+from hasteward_sql.mysql.scanner import Kind, Unit, clauses, created, inserted, tokens, unquoted
+
+#: A pattern, its replacement, and what the user is told; "" if only the spelling differs.
+_Rule = tuple[str, str, str]
+_ASCII = "CHARACTER SET ascii COLLATE ascii_general_ci"
+_CLAUSE_RULES: dict[Flavour, list[_Rule]] = {
+    Flavour.MYSQL: [
+        (rf"^({NAME}) uuid\b", rf"\1 char(36) {_ASCII}", "type UUID becomes CHAR(36)"),
+        (rf"^({NAME}) inet[46]\b", rf"\1 varchar(45) {_ASCII}", "types INET4 and INET6 become VARCHAR(45)"),
+        (r" CHECK \(json_valid\(", r"\g<0>", "MariaDB's JSON stays LONGTEXT with a check"),
+        (r" /\*M?!100301 COMPRESSED\*/", "", "columns are not compressed"),
+        (r" IGNORED\b", " INVISIBLE", ""),
+        (r"\b(KEY .*) USING HASH", r"\1", ""),
+    ],
+    Flavour.MARIADB: [
+        (rf"^{NAME} json\b", r"\g<0>", "type JSON becomes LONGTEXT with a check, and compares as text"),
+        (r"^CONSTRAINT .* NOT ENFORCED \*/$", "", "checks that are not enforced are left out"),
+        (r"(\) (?:VIRTUAL|STORED)) NOT NULL", r"\1", "generated columns lose NOT NULL"),
+        (r"(\) (?:VIRTUAL|STORED)) NULL", r"\1", ""),
+        (r" /\*!80003 SRID \d+ \*/", "", "spatial columns accept any SRID, and are computed in a plane"),
+        (r"/\*!80000 INVISIBLE \*/", "IGNORED", ""),
+        (r"( NOT NULL) /\*!80023 INVISIBLE \*/", r"\1", "invisible columns without a default become visible"),
+        (r"/\*!80023 INVISIBLE \*/", "INVISIBLE", ""),
+        (rf"^(?:UNIQUE )?KEY {NAME} \((?:.*,)?\(", r"\g<0>", "MariaDB has no functional indexes; skipped"),
+        (r" DEFAULT \(uuid_to_bin\(uuid\(\)\)\)", " DEFAULT (unhex(replace(uuid(),'-','')))", ""),
+        (rf"\bregexp_like\(({NAME}),(\w*{TEXT})\)", r"(\1 regexp \2)", ""),
+    ],
+}
+_NOT_ENCRYPTED = "tables lose their own setting for ENCRYPTION"
+_OPTION_RULES: dict[Flavour, list[_Rule]] = {
+    Flavour.MYSQL: [
+        (r"(ENGINE=Aria.*) ROW_FORMAT=\w+", r"\1", ""),
+        (r"(ENGINE ?= ?)Aria\b", r"\1InnoDB", "storage engine Aria becomes InnoDB"),
+        (r" (?:PAGE_CHECKSUM=\d|TRANSACTIONAL=\d|ROW_FORMAT=PAGE)", "", ""),
+    ],
+    Flavour.MARIADB: [
+        (rf" /\*!50100 TABLESPACE {NAME} \*/| TABLESPACE = {NAME}", "", "tables leave their tablespace"),
+        (rf" COMPRESSION={TEXT}", "", "tables lose their page compression"),
+        (rf" (?:/\*!\d+ )?ENCRYPTION={TEXT}(?: \*/)?", "", _NOT_ENCRYPTED),
+    ],
+}
+#: MariaDB prints the options of a storage engine with quoted names, such as `ENCRYPTED`=YES
+_ENGINE_OPTION = rf" {NAME}=(?:{TEXT}|\w+)"
+_COLUMN_CHECK = re.compile(r" (CHECK \(.*\))$")
+_DEFAULT = re.compile(rf"({NAME} (\w+).*? DEFAULT )(.+?)( ON UPDATE .*| COMMENT {TEXT}|)")
+_LITERAL = re.compile(rf"(?:\w+ ?)?{TEXT}|[-+.e\d]+|0x\w+")
+_WITHOUT_LITERAL_DEFAULT = ("text", "blob", "geometry", "point", "linestring", "polygon")
+
+
+@dataclass(slots=True)
+class TableConverter:
+    """Is shown the units of the tables of one schema.
+
+    MariaDB dumps values for generated columns, and MySQL rejects such rows. So these values go into spare
+    columns, which are dropped after the rows.
+    """
+
+    conversion: Conversion
+    schema: str
+    _table: str = ""
+    _columns: list[str] = field(default_factory=list)
+    #: the spare column for each generated column of the current table
+    _spares: dict[str, str] = field(default_factory=dict)
+    _constraint_names: set[str] = field(default_factory=set)
+
+    def converted(self, unit: Unit) -> bytes:
+        """What stands in place of this unit."""
+        if title := created(unit):
+            self._table, self._columns = title[1], []
+            return self._definition(unit.data)
+        if not self._spares:
+            return unit.data
+        table = identifier(self._table)
+        if unit.kind is Kind.INSERT:
+            names = [self._spares.get(name, name) for name in inserted(unit)[1] or self._columns]
+            return encoded(f"INSERT INTO {table} ({', '.join(map(identifier, names))}) VALUES")
+        if begins_table(unit) or ends_tables(unit):
+            drops = ", ".join(f"DROP {identifier(spare)}" for spare in self._spares.values())
+            self._spares = {}
+            return script([f"ALTER TABLE {table} {drops}"]) + unit.data
+        return unit.data
+
+    @property
+    def _subject(self) -> str:
+        return f"{self.schema}.{self._table}"
+
+    def _definition(self, create: bytes) -> bytes:
+        head, own, rest = clauses(create)
+        parts = [part for clause in own for part in self._clause(clause) if part]
+        parts += [encoded(f"{identifier(spare)} longblob") for spare in self._spares.values()]
+        options = self._by_rules(rest, _OPTION_RULES, self._subject)
+        for option in re.findall(_ENGINE_OPTION, options.code.partition("PARTITION")[0]):
+            options.code = options.code.replace(option, "")
+            shown = options.revealed(option).decode(errors="replace")
+            self.conversion.note(f"tables lose the option{shown}", self._subject)
+        return head + b",".join(b"\n  " + part for part in parts) + options.sql
+
+    def _by_rules(self, text: bytes, rules: dict[Flavour, list[_Rule]], subject: str) -> Masked:
+        sql = Masked(text)
+        sql.code = spelled_out(self.conversion, sql.code)
+        convert_collations(self.conversion, sql, self.schema)
+        for pattern, replacement, change in rules[self.conversion.into]:
+            if sql.replace(pattern, replacement) and change:
+                self.conversion.note(change, subject)
+        return sql
+
+    def _clause(self, clause: bytes) -> list[bytes]:
+        name = next((unquoted(token) for token in tokens(clause) if token.startswith(b"`")), "")
+        sql = self._by_rules(clause, _CLAUSE_RULES, f"{self._subject}.{name}")
+        if self.conversion.into is Flavour.MARIADB:
+            return [sql.sql]
+        if clause.startswith(b"`"):
+            return self._column(name, sql)
+        if clause.startswith(b"CONSTRAINT "):
+            return [self._named(name, sql.revealed(sql.code.split(" ", 2)[2]))]
+        return [sql.sql]
+
+    def _column(self, name: str, sql: Masked) -> list[bytes]:
+        """A column for MySQL, and its check as a clause of its own, which can be skipped."""
+        self._columns.append(name)
+        checks = []
+        if check := _COLUMN_CHECK.search(sql.code):
+            sql.code = sql.code[: check.start()]
+            checks.append(self._named(f"{self._table}_{name}"[:NAME_CHARACTERS], sql.revealed(check[1])))
+        if " GENERATED ALWAYS AS (" in sql.code:
+            self._spares[name] = f"hasteward_spare_{len(self._spares)}"
+            self.conversion.note("MySQL computes generated columns anew", f"{self._subject}.{name}")
+        elif default := _DEFAULT.fullmatch(sql.code):
+            before, column_type, value, after = default.groups()
+            if _needs_brackets(column_type, value):
+                sql.code = f"{before}({value}){after}"
+        return [sql.sql, *checks]
+
+    def _named(self, name: str, constraint: bytes) -> bytes:
+        """In MySQL no two tables of a schema can have constraints of one name, such as CONSTRAINT_1."""
+        free, number = name, 1
+        while free.lower() in self._constraint_names:
+            number += 1
+            suffix = f"_{number}"
+            free = name[: NAME_CHARACTERS - len(suffix)] + suffix
+        self._constraint_names.add(free.lower())
+        if free != name:
+            self.conversion.note("constraints whose name is taken get a number", f"{self._subject}.{free}")
+        return encoded(f"CONSTRAINT {identifier(free)} ") + constraint
+
+
+def _needs_brackets(column_type: str, default: str) -> bool:
+    """Whether MySQL takes this default only as an expression."""
+    if default == "NULL":
+        return False
+    if default.startswith("current_timestamp("):
+        return column_type not in {"datetime", "timestamp"}
+    return column_type.endswith(_WITHOUT_LITERAL_DEFAULT) or not _LITERAL.fullmatch(default)
