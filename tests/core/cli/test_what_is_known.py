@@ -80,6 +80,22 @@ def test_an_id_is_enough_on_its_own_host_and_another_host_gets_the_command(
 
 
 @pytest.mark.servers
+@pytest.mark.wide
+def test_the_restore_of_a_gap_leaves_out_a_directory_that_was_added_since(host: Run, config: Path) -> None:
+    config.write_text(f'backups_path = "near"\n{directory()}')
+    Path("www/large").write_bytes(bytes(30_000_000))
+    backup(host)
+    Path("www/large").unlink()
+    Path("added").mkdir()
+    Path("added/page").write_text("new")
+    config.write_text(config.read_text().replace('/www"]', f'/www", "{Path.cwd()}/added"]'))
+
+    for done in (host("backup"), host("get", "backups")):
+        (restore,) = (words for words in suggested(done) if words[0] == "restore")
+        assert f"replaces: the files in {Path.cwd()}/www" in host(*restore).out
+
+
+@pytest.mark.servers
 def test_a_directory_behind_a_prefix_is_not_taken_for_that_of_the_host(host: Run, config: Path) -> None:
     config.write_text(directory().replace('via = ""', 'via = "env"'))
     snapshot = backup(host, "--backups-path", "far")

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from hasteward.domain.prefix import command_line, host_name, is_this_machine, place_name, stays_here
+from hasteward.domain.prefix import command_line, host_name, is_place, is_this_machine, place_name, stays_here
 
 
 @pytest.mark.parametrize(
@@ -22,11 +22,18 @@ from hasteward.domain.prefix import command_line, host_name, is_this_machine, pl
         ("ssh db1 -p", "db1"),
         ("ssh -p", "ssh -p"),
         ("ssh joe@corp@db1", "db1"),
+        ("runuser -u dba --", "runuser -u dba --"),
+        ("runuser -u dba -- sh", "runuser -u …"),
         ("sudo -u dba -i", "sudo -u …"),
     ],
 )
 def test_a_place_is_named_by_its_container_or_host(prefix: str, name: str) -> None:
     assert place_name(prefix.split()) == name
+
+
+def test_the_shortened_name_in_an_older_backup_still_means_its_prefix() -> None:
+    assert is_place("runuser -u …", ["runuser", "-u", "dba", "--"])
+    assert not is_place("runuser -u web --", ["runuser", "-u", "dba", "--"])
 
 
 @pytest.mark.parametrize(

@@ -24,7 +24,8 @@ class GapData(BackupGap, Result):
     backup of the time `since` for as long as it lasts, and is open until it is `accepted`.
 
     `lost` means that an earlier backup had the data. `lastWithout` is the id of the last backup without the
-    gap, empty if there is none. `hint` says how to close it.
+    gap, empty if there is none. If directories were added since, `lastWithoutPaths` are those that it has.
+    `hint` says how to close it.
     """
 
 
@@ -42,6 +43,7 @@ def gap_facts(gaps: Sequence[BackupGap]) -> list[dict[str, Any]]:
             text=clipped(gap.text, _TEXT),
             hint=gap.hint if len(gap.hint) <= _TEXT else "",
             last_without=gap.last_without[:8],
+            last_without_paths=(),
         )
         for gap in gaps
         if not gap.accepted

@@ -20,7 +20,7 @@ from hasteward.config.tables import tables
 from hasteward.domain.capability import DumpLayout
 from hasteward.domain.errors import DependencyError, HastewardError, InvalidInput
 from hasteward.domain.identity import IdentityMatch, kinship
-from hasteward.domain.prefix import host_name
+from hasteward.domain.prefix import host_name, is_place, only_switches_account
 from hasteward.domain.tags import EXCLUDED, Snapshot, SnapshotType, tag_text, text_tag
 from hasteward.pipelines.owner import identifiers
 from hasteward.ports.host import HostRef
@@ -167,6 +167,22 @@ def _described(typed: TypedCommand, snapshot: Snapshot, member: str) -> Flags:
     return flags | names_of(snapshot)
 
 
+def _target_flags(typed: TypedCommand, snapshot: Snapshot, member: str) -> Flags:
+    """`_described`, with the account under which a database of this host was backed up.
+
+    The repository must not choose a program to run, so no other prefix is taken from it.
+    """
+    flags = _described(typed, snapshot, member)
+    is_local_database = flags.get("via") == "" and snapshot.identifiers and _is_of_this_host(snapshot)
+    if is_local_database and only_switches_account(member):
+        return flags | {"via": member}
+    return flags
+
+
+def _was_taken_from(member: str, via: HostRef) -> bool:
+    return member == str(via) or (bool(member) and is_place(member, via.prefix))
+
+
 def _is_of_this_host(snapshot: Snapshot) -> bool:
     tags, node = snapshot.tags, platform.node()
     return tags.namespace == host_name((), node) and tags.host in {"", text_tag(node)}
@@ -190,7 +206,7 @@ def source_flags(typed: TypedCommand, snapshot: Snapshot, member: str = "") -> F
 def _target(typed: TypedCommand, snapshot: Snapshot, member: str) -> Flags:
     """The only table of the snapshot's cluster, or the very server or directory that it was taken from."""
     run, named = typed.session.execution, _tables(typed, snapshot)
-    flags = _described(typed, snapshot, member)
+    flags = _target_flags(typed, snapshot, member)
     if not typed.asked.given.get("from_cluster"):
         run.notes += (f"the target is {whose(snapshot)}, because snapshot {snapshot.short_id} is of it",)
         if len(named) == 1:
@@ -208,7 +224,7 @@ def _is_source(candidate: Inputs, snapshot: Snapshot, member: str) -> bool:
     run, request = candidate.execution, candidate.cluster()
     if request.cluster.name in cluster_tables(candidate.settings.file, run):
         return False  # the name stands for another cluster here
-    if request.via and not (_is_of_this_host(snapshot) and member == str(request.via)):
+    if request.via and not (_is_of_this_host(snapshot) and _was_taken_from(member, request.via)):
         return False
     engine = run.engine(request)
     if not snapshot.identifiers:  # directories have none, but their paths say where they are
@@ -221,12 +237,12 @@ def restore_hint(typed: TypedCommand, snapshot: Snapshot, member: str = "") -> s
     """The commands that restore the snapshot, each with its target."""
     if named := _tables(typed, snapshot):
         return "\n".join(map(typed.suggest, named))
-    session, flags = typed.session, _described(typed, snapshot, member)
+    session, flags = typed.session, _target_flags(typed, snapshot, member)
     target = Inputs(typed.settings(flags | {"namespace": None}), session.execution)
     if target.via is None:
         return f"into the cluster of that name in the kubeconfig's context\n{typed.suggest(flags)}"
     if _is_of_this_host(snapshot):
-        elsewhere = member not in {"", str(target.via)}
+        elsewhere = member and not _was_taken_from(member, target.via)
         source = f"; it was taken from {member}, so add the flags that lead there" if elsewhere else ""
         return f"into {target.via}{source}\n{typed.suggest(flags)}"
     name = session.settings.text("cluster") or snapshot.tags.cluster

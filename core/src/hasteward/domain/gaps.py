@@ -15,7 +15,7 @@ from dataclasses import asdict, dataclass, replace
 from datetime import UTC, datetime
 
 from hasteward.domain.events import Gap
-from hasteward.domain.tags import Snapshot, SnapshotTags, SnapshotType
+from hasteward.domain.tags import Snapshot, SnapshotTags, SnapshotType, selection_of
 
 #: the code of a size that has collapsed
 SHRUNK = "backup.shrunk"
@@ -39,7 +39,7 @@ class BackupGap:
     as it lasts, and gets another if it comes back. It is open until it is `accepted`.
 
     `lost` means that an earlier backup had the data. `last_without` is the id of the last backup without the
-    gap, "" if there is none.
+    gap, "" if there is none. If directories were added since, `last_without_paths` are those that it has.
     """
 
     id: str
@@ -52,6 +52,7 @@ class BackupGap:
     accepted: bool = False
     last_without: str = ""
     last_without_time: datetime | None = None
+    last_without_paths: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -73,13 +74,18 @@ class StoredGap:
     good_time: int = 0
     usual: int = 0
 
-    def shown(self, accepted: Container[str], good: Snapshot | None) -> BackupGap:
-        """With what the other snapshots tell."""
+    def shown(self, accepted: Container[str], good: Snapshot | None, selection: str = "") -> BackupGap:
+        """With what the other snapshots tell. `selection` is that tag of the backup with the gap."""
         since = datetime.fromtimestamp(self.since, UTC)
         gap = BackupGap(
             self.id, self.code, self.subject, self.text, since, self.hint, self.lost, self.id in accepted
         )
-        return replace(gap, last_without=good.id, last_without_time=good.time) if good else gap
+        if good is None:
+            return gap
+        paths = {name for name in selection_of(selection) if name.startswith("/")}
+        shared_paths = paths.intersection(good.selection)
+        restorable = () if shared_paths == paths else tuple(sorted(shared_paths))
+        return replace(gap, last_without=good.id, last_without_time=good.time, last_without_paths=restorable)
 
 
 def new_gap(event: Gap, tags: SnapshotTags, time: datetime, good: Snapshot | None = None) -> StoredGap:

@@ -21,6 +21,8 @@ _WORDS = 2
 _HERE = re.compile(
     r"((\S*/)?(runuser|sudo|doas)( -\w*u \S+| -\S*)* ?)?((\S*/)?(docker|podman)([ -]compose.*)? exec .*)?"
 )
+#: only another account of this machine
+_ACCOUNT = re.compile(r"(runuser|sudo|doas)( -[Hn])* -u \w[\w.-]*( -[Hn])*( --)?")
 
 
 def command_line(prefix: Sequence[str], argv: Sequence[str]) -> list[str]:
@@ -42,8 +44,21 @@ def place_name(prefix: Sequence[str]) -> str:
     found = [container_name(prefix), _operand(prefix, "ssh", _OF_SSH).rpartition("@")[2]]
     if any(found):
         return " on ".join(filter(None, found))
+    if only_switches_account(" ".join(prefix)):
+        return " ".join(prefix)
     name = " ".join([*prefix[:_WORDS], "…"] if len(prefix) > _WORDS + 1 else prefix)
     return f"{prefix[0]} …" if may_hold_secret(name) else name  # manifests and run records keep it
+
+
+def only_switches_account(prefix: str) -> bool:
+    """Whether a prefix is as plain as ``runuser -u NAME --``. Its `place_name` is then the prefix itself."""
+    return bool(_ACCOUNT.fullmatch(prefix))
+
+
+def is_place(name: str, prefix: Sequence[str]) -> bool:
+    """Whether a stored `place_name` is that of `prefix`. Older releases shortened every long prefix."""
+    is_shortened = only_switches_account(" ".join(prefix)) and len(prefix) > _WORDS + 1
+    return name == place_name(prefix) or (is_shortened and name == " ".join([*prefix[:_WORDS], "…"]))
 
 
 def host_name(prefix: Sequence[str], this_machine: str) -> str:

@@ -240,7 +240,7 @@ def _with_gaps(
             if all(other.key != gap.key for other in stored.get(entry.manifest_id, ()))
         )
         good = sound.of_run(path, gap.good_run) or next(before, None)
-        return gap.shown(accepted, good.snapshot if good else None)
+        return gap.shown(accepted, good.snapshot if good else None, selection)
 
     def completed(entry: SnapshotEntry) -> SnapshotEntry:
         series = entry.snapshot.path, entry.snapshot.tags.identity, entry.snapshot.tags.selection

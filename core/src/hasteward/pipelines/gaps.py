@@ -168,7 +168,9 @@ class Comparison:
             self._pins += pins_for_losses(earlier, sizes, self.stored)
             self._pins += pins_for_closed_gaps(earlier, self.stored)
         by_run = {entry.snapshot.tags.run: entry.snapshot for entry in earlier.named if not entry.damaged}
-        self.gaps = tuple(gap.shown(earlier.accepted, by_run.get(gap.good_run)) for gap in self.stored)
+        self.gaps = tuple(
+            gap.shown(earlier.accepted, by_run.get(gap.good_run), self._tags.selection) for gap in self.stored
+        )
         if self.stored:
             self.baseline = "gaps"
 

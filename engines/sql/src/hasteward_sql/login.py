@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import shlex
 
 from hasteward import HostRef, Place
 
@@ -10,6 +11,8 @@ from hasteward import HostRef, Place
 _NO_LOGIN = re.compile(
     r"ERROR (?:1045|1698) |[Aa]uthentication ?[Ff]ailed|no password supplied|requires authentication"
 )
+#: the server compares the account of the operating system, and no password helps
+_OTHER_ACCOUNT = re.compile(r'Peer authentication failed for user "(\w[\w.-]*)"')
 _NO_CERTIFICATE = re.compile(
     r"client certificate|certificate (?:required|authentication)|private key|alert unknown ca|bad certificate"
 )
@@ -27,10 +30,23 @@ def login_hint(place: Place, *, given: bool) -> str:
     return f"{remedy} {option}; --db-user NAME is its user"
 
 
+def _account_hint(user: str, place: Place) -> str:
+    by_password = f"add --db-host 127.0.0.1 and {login_hint(place, given=False)}"
+    if not isinstance(place, HostRef):
+        return by_password
+    via = shlex.quote(shlex.join([*place.shown_prefix, "runuser", "-u", user, "--"]))
+    return (
+        f"the socket admits only the system account {user}: give --via {via} (without root: sudo -u {user});"
+        f" or {by_password}"
+    )
+
+
 def connection_hint(said: str, place: Place, *, given: bool) -> str:
     """The options to check after a client program has `said` this; "" if it is not about the connection."""
     if _NO_CERTIFICATE.search(said):
         return f"check --db-cert and --db-key (files in {place}; the key has mode 600 and no passphrase)"
+    if account := _OTHER_ACCOUNT.search(said):
+        return _account_hint(account[1], place)
     if _NO_LOGIN.search(said):
         return login_hint(place, given=given)
     if _NO_TLS.search(said):

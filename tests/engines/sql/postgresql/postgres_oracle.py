@@ -27,6 +27,7 @@ from postgres_kit import Postgres, conninfo, restore_from
 from hasteward import RestoreOptions
 from hasteward.domain.events import Warned
 from hasteward.ports.context import Tuning
+from hasteward_sql.postgresql.facts.quoting import literal
 
 #: an alias that no table may have as its name
 _ROW = "hasteward_row"
@@ -99,7 +100,7 @@ class Oracle:
         self.warnings = tuple(one.text for one in keeper.reporter.events if isinstance(one, Warned))
         there = self.keeper(ours)
         there.repository = keeper.repository
-        there.restore(**options)
+        advance_as_reported(plain, there.restore(**options).outcome.checks)
         keeper.restore(**options)
         wanted = look(plain)
         found = [("pg_dumpall | psql itself fails", said)]
@@ -121,7 +122,8 @@ class Oracle:
         keeper.backup()
         there = self.keeper(other)
         there.repository = keeper.repository
-        restore_from(there, RestoreOptions(from_cluster=standalone_kit.CLUSTER, **options))
+        result = restore_from(there, RestoreOptions(from_cluster=standalone_kit.CLUSTER, **options))
+        advance_as_reported(plain, result.outcome.checks)
         keeper.restore(database, rename="clone", **options)
         found = [("pg_dumpall | psql itself fails", said)]
         found += [
@@ -141,6 +143,14 @@ class Oracle:
             server.stop()
         self.servers.clear()
         shutil.rmtree(self.folder, ignore_errors=True)
+
+
+def advance_as_reported(server: Postgres, checks: Iterable[str]) -> None:
+    """Move the sequences that our restore has reported as behind their rows: psql leaves them behind."""
+    for check in checks:
+        if moved := re.match(r"(.*): sequence (.*) goes on after (-?\d+),", check):
+            print(check)
+            server.psql(f"SELECT setval({literal(moved[2])}, {moved[3]})", moved[1])
 
 
 def replay(server: Postgres, text: str) -> list[str]:

@@ -6,9 +6,9 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from hasteward import Refused
+from hasteward import HostRef, Refused
 from hasteward_sql.postgresql.recovery.history import BaseBackup, WalHistory, choose_backup, parse_lsn
-from hasteward_sql.postgresql.recovery.stanza import command_of, first_error
+from hasteward_sql.postgresql.recovery.stanza import Stanza, command_of, first_error
 
 NOON = datetime(2026, 1, 1, 12, tzinfo=UTC)
 HISTORY = WalHistory(4, "1\t0/3000100\tno recovery target specified\n\n3\t1/0\tafter LSN 0/FFFFFF00\n", 2**24)
@@ -63,3 +63,11 @@ def test_only_the_way_to_the_repository_is_taken(archive_command: str, command: 
 
 def test_an_error_quotes_no_line_of_the_configuration() -> None:
     assert first_error("missing '=' at line 3: repo1-cipher-pass secret") == "missing '=' at line 3"
+
+
+def test_pgbackrest_is_not_asked_for_the_latest_timeline() -> None:
+    """From 2.55 on it would refuse the backup if a test restore has archived a timeline of its own."""
+    backup = BaseBackup("full", datetime(2026, 1, 1, tzinfo=UTC), timeline=1, start=1, stop=2)
+    stanza = Stanza("main", ("pgbackrest",), HostRef(), "26", (backup,))
+
+    assert "--target-timeline=current" in stanza.restore(backup, "/scratch")

@@ -4,7 +4,10 @@
 
 from __future__ import annotations
 
+import os
+import shlex
 from collections.abc import Iterator, Sequence
+from pathlib import Path
 from typing import Any
 
 import postgres_kit
@@ -13,6 +16,8 @@ from postgres_kit import Postgres
 from standalone_kit import CLUSTER, PASSWORD, Death, Watched
 
 from hasteward import RunFailed, Verdict
+from hasteward.cli.main import main
+from hasteward_lab.repository import write_repository
 from hasteward_sql.postgresql.facts.quoting import literal
 from hasteward_standalone.plugin import plugin
 
@@ -67,6 +72,33 @@ def test_doctor_and_the_plan_name_a_rejected_login(
     assert "Peer authentication failed" in warning.what
     assert caught.value.hint.endswith(flag)
     assert (keeper.approval.plans, server.names()) == ([], ["shop"])
+
+
+def test_the_restore_that_ls_prints_runs_under_the_account_of_the_backup(
+    server: Postgres, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
+) -> None:
+    sudo = tmp_path / "sudo"
+    sudo.write_text(f'#!/bin/sh\nshift 3\nexec {shlex.join(server.prefix)} "$@"\n')
+    sudo.chmod(0o755)
+    write_repository(tmp_path / "repo", "test")
+    monkeypatch.setenv("RESTIC_PASSWORD", "test")
+    monkeypatch.setenv("HASTEWARD_BACKUPS_PATH", str(tmp_path / "repo"))
+    monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
+    for name in ("HOME", "XDG_CONFIG_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME"):
+        monkeypatch.setenv(name, str(tmp_path))
+    monkeypatch.delenv("KUBECONFIG", raising=False)
+    backup = "backup -e standalone -c orders --db-type postgres --via 'sudo -n -u postgres'"
+    assert (main(shlex.split(backup)), main(["ls", "-c", "orders"])) == (0, 0)
+    printed = capsys.readouterr().out.rpartition("Get it back: hasteward")[2]
+
+    assert main(shlex.split(f"{printed} --as-superuser --dry-run")) == 0
+
+
+def test_a_failed_peer_login_names_the_account(server: Postgres, keep: Any) -> None:
+    with pytest.raises(RunFailed, match="Peer authentication") as caught:
+        keep(server).backup(db_user="dba")
+
+    assert "runuser -u dba --'" in caught.value.hint
 
 
 def test_a_table_is_refused_at_the_connection_limit(server: Postgres, keeper: Any) -> None:

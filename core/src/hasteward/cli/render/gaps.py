@@ -13,7 +13,7 @@ from hasteward.domain.gaps import SHRUNK, BackupGap
 def _part(gap: BackupGap) -> str:
     """The flag that restores only what has shrunk: the other databases and paths have newer data."""
     if not gap.subject:
-        return ""
+        return "".join(f" --path {shlex.quote(path)}" for path in gap.last_without_paths)
     flag = "--path" if gap.subject.startswith("/") else "--database"
     return f" {flag} {shlex.quote(gap.subject)}"
 
