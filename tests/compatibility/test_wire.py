@@ -46,6 +46,7 @@ FIRST_RELEASED = RECORDS["985aa077"] | RELEASED
 #: An old Job refuses a request in which a new field is set, and an old workstation drops it from an event.
 #: Each is here with the reason why the commands of that release work nevertheless.
 ADDED = {
+    "BackupGap.last_without_paths": "only in results",
     "ByHand.after_loss_given": "only with --keep-after-loss",
     "ClusterRequest.own_paths": "only with --via, which never goes to a Job",
     "ClusterRequest.selection": "for_an_older_job removes it",

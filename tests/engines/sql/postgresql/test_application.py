@@ -49,6 +49,19 @@ def test_sequences_go_on_after_the_numbers_that_rows_hold(app: Postgres, keeper:
     assert app.psql("SET ROLE app; TABLE orphans", "app") == ""
 
 
+def test_a_foreign_key_that_is_skipped_keeps_its_numbers(app: Postgres, keeper: Any) -> None:
+    app.psql(
+        "CREATE TABLE a (id serial PRIMARY KEY); CREATE TABLE b (a int REFERENCES a);"
+        "SET session_replication_role = replica; INSERT INTO b VALUES (7)",
+        "app",
+    )
+    keeper.backup()
+
+    assert keeper.restore(force=True).outcome.skipped
+
+    assert app.psql("SELECT nextval('a_id_seq')", "app") == "8"
+
+
 @pytest.mark.long
 def test_verify_leaves_sequences_as_they_were_dumped(app: Postgres, keeper: Any) -> None:
     app.psql(BEHIND, "app")

@@ -33,7 +33,7 @@ from hasteward_sql.postgresql.facts.marks import new_mark
 from hasteward_sql.postgresql.facts.quoting import setting_items
 from hasteward_sql.postgresql.names import CRON, NAME_BYTES, NEW_PREFIX, OLD_PREFIX
 from hasteward_sql.postgresql.restore import copies, counts, timescale, workers
-from hasteward_sql.postgresql.restore.admission import check_admission
+from hasteward_sql.postgresql.restore.admission import check_admission, connection_notes
 from hasteward_sql.postgresql.restore.blockers import blocker_notes
 from hasteward_sql.postgresql.restore.cleanup import drop_leftovers, drop_replaced
 from hasteward_sql.postgresql.restore.empty import to_fill
@@ -212,7 +212,7 @@ def _admitted(
     needs_staging = any(item.name != item.dumped_as or item.uses(CRON) for item in target.items)
     destination = target.swap_context.destination
     vacating = check_admission(context, destination, found, options, names, needs_staging=needs_staging)
-    notes = vacancy_notes(vacating)
+    notes = vacancy_notes(vacating) + connection_notes(destination, found, options)
     for item in target.items:
         if item.live:
             notes += blocker_notes(item.live.lock_holders)

@@ -31,6 +31,16 @@ def _error(destination: Destination, rejection: Rejection) -> RunFailed:
     )
 
 
+def connection_notes(destination: Destination, server: Survey, options: RestoreOptions) -> list[str]:
+    """Return a note if the loading role may get no connection. The count is too rough for a refusal."""
+    if server.connections > 0 or not _role_hosts(destination, options):
+        return []
+    return [
+        "only the connections that are reserved for superusers seem to be left: end some sessions, or give"
+        " --as-superuser"
+    ]
+
+
 def check_table_admission(
     context: EngineContext, destination: Destination, live: LiveDatabase, options: RestoreOptions
 ) -> None:
@@ -60,9 +70,6 @@ def check_admission(
     ours. Raises RunFailed if there is no way in, or if that way was not asked for with --force.
     """
     login, hosts = destination.login, _role_hosts(destination, options)
-    if hosts and server.connections <= 0:
-        problem = "only the connections that are reserved for superusers are left"
-        raise role_rejected(destination, problem, remedy="end some sessions")
     rejection = find_rejection(context, login, hosts, staging_name(context))
     if rejection is None:
         return []

@@ -54,7 +54,7 @@ _LOCALLY = (*SETTINGS, "synchronous_commit=local")
 def drop_leftovers(held: Exclusive, planned: Collection[str], *, phase: str = "restore") -> list[str]:
     """Drop those of the `planned` names that are still leftovers, and return them."""
     left, dropped = leftovers(held.found)[0].among(planned), []
-    drops: dict[str, Callable[[], None]] = {
+    drops: dict[str, Callable[[], object]] = {
         **{loading_schema(*table): partial(drop_loading_table, held, *table) for table in left.tables},
         **{name: partial(drop_ours, held, name) for name in (*left.databases, *left.unwanted)},
         **{name: partial(held.script, drop_role(name), f"dropping role {name}") for name in left.roles},

@@ -28,6 +28,7 @@ from hasteward_sql.postgresql.facts.obstacles import beyond_load_role
 from hasteward_sql.postgresql.facts.ownership import normalized_rights
 from hasteward_sql.postgresql.facts.quoting import connect
 from hasteward_sql.postgresql.facts.statements import Edit, edited
+from hasteward_sql.postgresql.facts.table_links import links_in
 from hasteward_sql.postgresql.facts.without_rows import not_valid
 from hasteward_sql.postgresql.names import AIDS_TRIGGER, CRON
 from hasteward_sql.postgresql.restore import attempts, copies, counts, sequences, timescale
@@ -394,7 +395,8 @@ class DatabaseLoader:
         target, first = self._target, self.sections.pop("sequences", b"")
         if self.item.may_have("sequences") and not self._destination.disposable:
             # before the owners are restored, so that the rows are read as the loading role
-            first += sequences.advance(self.item.new_name).encode()
+            skipped_keys = links_in(self._skipping.failed_statements())
+            first += sequences.advance(self.item.new_name, links=skipped_keys).encode()
         text = normalized_rights(self.sections.pop("rights"))
         if self._attempts:
             first += attempts.procedure(denied=target.leave_out)

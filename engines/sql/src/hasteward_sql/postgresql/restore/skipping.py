@@ -144,6 +144,12 @@ class Skipping:
         if self._begun:
             raise Unproven("the dump ends within a statement", code="proof.short")
 
+    def failed_statements(self) -> list[str]:
+        """Return the statements that have failed so far."""
+        numbers = {failure.partition(" ")[0] for failure in self.failures}
+        failed = (attempt for attempt in self._attempts if str(attempt.number) in numbers)
+        return [attempt.statement.decode(self._codec, "replace") for attempt in failed]
+
     def omissions(self, notes: Sequence[str]) -> Omissions:
         """Return the failed objects in the order of the dump. `notes` say what else was left out."""
         errors: dict[int, tuple[str, str]] = {}
