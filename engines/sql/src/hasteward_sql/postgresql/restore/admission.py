@@ -36,8 +36,10 @@ def connection_notes(destination: Destination, server: Survey, options: RestoreO
     if server.connections > 0 or not _role_hosts(destination, options):
         return []
     return [
-        "only the connections that are reserved for superusers seem to be left: end some sessions, or give"
-        " --as-superuser"
+        (
+            "only the connections that are reserved for superusers seem to be left: end some sessions, or give"
+            " --as-superuser"
+        )
     ]
 
 
