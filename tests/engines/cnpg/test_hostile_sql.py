@@ -64,8 +64,9 @@ def hostile(primary: Server) -> Iterator[Server]:
     primary.psql("REVOKE CREATE ON SCHEMA public FROM mallory")
 
 
+@pytest.mark.parametrize("skip_broken", [False, pytest.param(True, marks=pytest.mark.long)])
 def test_nothing_of_a_hostile_database_runs_as_superuser(
-    single: LocalKubernetes, hostile: Server, dump: Dump
+    single: LocalKubernetes, hostile: Server, dump: Dump, skip_broken: bool
 ) -> None:
     ran = Ran(hostile)
     hostile.psql("SELECT pg_is_in_recovery()")
@@ -79,7 +80,7 @@ def test_nothing_of_a_hostile_database_runs_as_superuser(
     hostile.psql("ALTER DATABASE hostile RENAME TO gone")
     hostile.psql("SET session_replication_role = replica; DROP DATABASE gone WITH (FORCE)")
     ran.look()
-    restore(single, source)
+    restore(single, source, skip_broken=skip_broken)
 
     as_superuser, as_others = ran.look()
     assert as_superuser == set()

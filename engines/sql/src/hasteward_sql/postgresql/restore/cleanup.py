@@ -141,7 +141,8 @@ def _free_name(context: EngineContext, target: Target, database: LiveDatabase) -
             why = error.message
         else:
             text = f"the partly loaded {name} is kept as {item.failed_name}; hasteward discard removes it"
-            context.reporter.emit(Warned("restore.set_aside", text))
+            if not target.swap_context.destination.disposable:
+                context.reporter.emit(Warned("restore.set_aside", text))
             return True
     text = f"{name} stays, marked as incomplete ({why}); hasteward undo {context.run.id} sets it aside"
     context.reporter.emit(Warned("restore.incomplete", text))

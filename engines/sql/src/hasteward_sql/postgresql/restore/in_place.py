@@ -151,13 +151,12 @@ def _script(
             yield database.closing()
             if target.analyse:
                 yield database.widen + b"ANALYZE;\n"
-            yield b"SET search_path = pg_catalog;\n"
             yield f"\\unrestrict {key}\n".encode() if restricted else b""
         else:
             database.sections[section.kind] = b"".join(map(bytes, stored))
     if wanted:
         raise Unproven(f"the snapshot did not deliver {', '.join(sorted(wanted))}")
-    lines = [still_empty, database.rights(_within), unconverted(login)]
+    lines = ["SET search_path = pg_catalog;", still_empty, database.rights(_within), unconverted(login)]
     lines += [database.comparison(), *settings_of(item.name, item), still_empty]
     lines.append(store_record(login, held.found.superuser, target.swap_context.record))
     # the session may outlive us, with all of the script in its buffers
