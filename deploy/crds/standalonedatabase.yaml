@@ -121,3 +121,8 @@ spec:
                   type: array
                   items:
                     type: string
+                binlogLock:
+                  description: 'For a busy MySQL: let writes wait for at most 2 seconds, if a backup cannot otherwise
+                    find its position in the binary log.'
+                  type: boolean
+                  default: false

@@ -3,7 +3,10 @@
 from __future__ import annotations
 
 import contextlib
+import os
 import re
+import shlex
+import signal
 import subprocess
 import time
 from collections.abc import Iterator
@@ -11,7 +14,9 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 from binlog_kit import CONTENT, LOGGING, LoggedSite, logged_site, moment, stamp
+from local_servers import free_port
 from mysql_kit import PROGRAMS, needs_mysql
+from standalone_kit import PASSWORD
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600), needs_mysql]
 GTIDS = ("--gtid-mode=ON", "--enforce-gtid-consistency")
@@ -72,6 +77,27 @@ def running(site: LoggedSite, statement: str) -> Iterator[None]:
             site.sql(f"KILL {site.sql(f'SELECT IS_USED_LOCK({name})')}")
 
 
+@contextlib.contextmanager
+def around_each_dump(site: LoggedSite, *, before: str = "DO 0", after: str = "DO 0") -> Iterator[None]:
+    """Run statements whenever the tables are dumped. `after` waits until the position is proven."""
+    program = site.server.path / "mysqldump"
+    program.unlink()
+    program.write_text(f"""#!/bin/sh
+case "$HOME $*" in "{site.server.folder} "*--databases*) ;; *) exec {PROGRAMS}/mysqldump "$@" ;; esac
+sql() {{ MYSQL_PWD={shlex.quote(PASSWORD)} mysql -uroot -NBe "$1" </dev/null; }}
+sql {shlex.quote(before)}
+{PROGRAMS}/mysqldump "$@" || exit
+while [ "$(sql 'SHOW PROCESSLIST' | grep -c Sleep)" -gt 1 ]; do sleep 0.05; done
+sql {shlex.quote(after)}
+""")
+    program.chmod(0o755)
+    try:
+        yield
+    finally:
+        program.unlink()
+        program.symlink_to(PROGRAMS / "mysqldump")
+
+
 def test_a_moment_is_exact_within_its_second(site: LoggedSite) -> None:
     flushes = site.sql("SHOW GLOBAL STATUS LIKE 'Com_flush'")
     back_up(site)
@@ -127,6 +153,91 @@ def test_a_busy_server_gets_its_position_beside_a_long_query(site: LoggedSite) -
         site.sql("SET lock_wait_timeout = 5; INSERT INTO a.ticks VALUES ()")
     site.said("restore", "--database", "a", "--as", "again", "--at", moment(), "--yes")
     assert site.sql("TABLE again.ticks") == site.sql("TABLE a.ticks")
+
+
+@pytest.mark.long
+def test_the_lock_holds_writes_back_and_ends_without_its_run(site: LoggedSite) -> None:
+    waiting = "SELECT COUNT(*) FROM information_schema.PROCESSLIST WHERE STATE LIKE '%global read lock'"
+    write = "SET lock_wait_timeout = {}; UPDATE a.t SET n = n + 1"
+    with running(site, "SELECT SLEEP(500) FROM a.t"), around_each_dump(site, before=write.format(1)):
+        assert re.search("writes wait .* position in the binary log: log", back_up(site, "--binlog-lock"))
+        command = shlex.join(["hasteward", "backup", "--binlog-lock", *site.flags])
+        pid_file = site.tool.folder / "run.pid"
+        with ThreadPoolExecutor(1) as pool:
+            pool.submit(site.tool.shell, f"echo $$ >{pid_file}; exec {command}")
+            wait_for(site, waiting)
+            os.kill(int(pid_file.read_text()), signal.SIGKILL)
+        site.sql(write.format(5))
+        wait_for(site, "SELECT COUNT(*) = 1 FROM information_schema.PROCESSLIST WHERE STATE = 'User sleep'")
+        site.sql(write.format(5))
+
+
+@pytest.mark.long
+def test_only_a_myisam_table_that_was_written_during_the_dump_is_in_doubt(site: LoggedSite) -> None:
+    site.sql(
+        "CREATE TABLE a.still (n INT) ENGINE MyISAM; CREATE TABLE a.cache (n INT) ENGINE MEMORY;"
+        " CREATE TABLE b.hits (n INT PRIMARY KEY) ENGINE MyISAM; INSERT INTO b.hits VALUES (1)"
+    )
+    # to a replay, this looks like a row that the dump has already
+    again = "SET sql_log_bin = 0; DELETE FROM b.hits; SET sql_log_bin = 1; INSERT INTO b.hits VALUES (1)"
+    with around_each_dump(site, after=f"{again}; CREATE TABLE IF NOT EXISTS a.t (n INT)"):
+        back_up(site)
+    site.sql("INSERT INTO a.still VALUES (5); INSERT INTO a.cache VALUES (6); INSERT INTO b.t VALUES (1, '')")
+    site.sql("SET binlog_format = STATEMENT; UPDATE b.t SET x = UUID()")
+    then = moment()
+    site.sql("DELETE FROM a.still; DELETE FROM a.cache")
+    assert {"b.hits", "b.t"} <= set(re.findall(r"b\.\w+", site.refusal()))
+    site.said("restore", "--database", "a", "--at", then, "--yes")
+    assert (site.numbers("a.still"), site.numbers("a.cache")) == ("5", "6")
+
+
+@pytest.mark.long
+def test_a_restore_and_stored_programs_are_replayed(site: LoggedSite) -> None:
+    site.sql("CREATE VIEW a.v AS TABLE a.t; CREATE EVENT a.e ON SCHEDULE EVERY 1 DAY DISABLE DO DO 1")
+    back_up(site)
+    site.said("restore", "--database", "a", "--yes")
+    site.sql(
+        "ALTER EVENT a.e COMMENT 'new'; CREATE FUNCTION a.f() RETURNS INT DETERMINISTIC RETURN 1;"
+        " SET binlog_format = MIXED, @n = 4; INSERT INTO a.t VALUES (@n, NOW(6)); DROP DATABASE b"
+    )
+    content, then = site.server.content("a"), moment()
+    site.sql("DROP DATABASE a; CREATE DATABASE b")
+    site.said("restore", "--database", "a", "--at", then, "--yes")
+    assert site.server.content("a") == content
+
+
+@pytest.mark.long
+def test_a_replica_is_recovered_over_the_network(site: LoggedSite) -> None:
+    """Its logs are encrypted where the server has the keyring as a plugin, which is in 8.0."""
+    source_port, replica_port = free_port(), free_port()
+    network = ("--skip-networking=0", "--bind-address=127.0.0.1")
+    options = [*network, f"--port={replica_port}", "--server-id=8"]
+    if (PROGRAMS.parent / "lib/plugin/keyring_file.so").exists():
+        keys = site.tool.folder / "keys"
+        options += [
+            "--early-plugin-load=keyring_file.so",
+            f"--keyring-file-data={keys}",
+            "--binlog-encryption",
+        ]
+    site.restart(*LOGGING, *network, f"--port={source_port}")
+    site.sql("CREATE USER copier; GRANT REPLICATION SLAVE ON *.* TO copier")
+    file, offset = site.gtid.split(":")
+    with logged_site(*options, mysql=True) as replica:
+        replica.sql(
+            f"CHANGE REPLICATION SOURCE TO SOURCE_HOST = '127.0.0.1', SOURCE_PORT = {source_port},"
+            f" SOURCE_USER = 'copier', SOURCE_LOG_FILE = '{file}', SOURCE_LOG_POS = {offset}; START REPLICA"
+        )
+        site.sql("INSERT INTO a.t VALUES (2, '')")
+        wait_for(replica, "SELECT n FROM a.t WHERE n = 2")
+        back_up(replica)
+        replica.sql("FLUSH BINARY LOGS; FLUSH PRIVILEGES")
+        site.sql("INSERT INTO a.t VALUES (3, '')")
+        wait_for(replica, "SELECT n FROM a.t WHERE n = 3")
+        address = ("--no-container-login", "--db-host", "127.0.0.1", "--db-port", str(replica_port))
+        replica.said(
+            "restore", "--database", "a", "--as", "again", "--at", moment(), "--yes", "--force", *address
+        )
+        assert replica.numbers("again.t") == "1,2,3"
 
 
 @pytest.mark.long

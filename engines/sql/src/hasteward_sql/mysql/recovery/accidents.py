@@ -66,7 +66,7 @@ def _logged(
             for (form, action, schema, table), rows in counts.items():
                 ours = is_ours(schema) or table.startswith("hasteward_")
                 if cursor.time >= start and not ours and (rows is None or rows >= least):
-                    time = datetime.fromtimestamp(cursor.time, UTC)
+                    time = datetime.fromtimestamp(int(cursor.time), UTC)  # so --at with it leaves it out
                     subject = f"{schema}.{table}" if table else schema
                     yield form, LoggedChange(cursor.gtid, time, action, subject, rows)
             counts, maps = {}, {}

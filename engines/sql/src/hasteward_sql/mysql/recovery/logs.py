@@ -190,7 +190,7 @@ def _require_mysqlbinlog(context: EngineContext, server: Server) -> None:
         raise Untried(
             f"MySQL's mysqlbinlog is not installed in {server.place}; the official container image lacks it",
             hint=f"install it there; or install MySQL {release} (server and client) on this machine, and give"
-            " the same command --via env --db-host HOST --secret-file FILE",
+            " the same command --via env --no-container-login --db-host HOST --secret-file FILE",
         )
 
 
