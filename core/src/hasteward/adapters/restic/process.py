@@ -128,16 +128,35 @@ class ResticProcess:
 
         `tell` is called with the number of bytes that were transferred so far.
         """
-        mark, counted, since = self._work_done(), b"", time.monotonic()
-        while not self._ended.wait(min(_LOOK_SECONDS, stall_seconds)):
+        if not self.wait_until(self._ended.wait, stall_seconds, tell):
+            raise ResticStalled
+        return self.outcome()
+
+    def wait_until(
+        self,
+        ready: Callable[[float], bool],
+        stall_seconds: float,
+        tell: Callable[[int], None] = lambda _: None,
+    ) -> bool:
+        """Wait for `ready`, which blocks for at most the given seconds. Returns False if restic has stalled.
+
+        Over a slow connection restic leaves its pipes alone for minutes, while it transfers whole packs.
+        """
+        look_seconds, since = min(_LOOK_SECONDS, stall_seconds / 2), time.monotonic()
+        # nearly every wait for a pipe ends here, without the cost of reading /proc
+        if ready(look_seconds):
+            return True
+        mark, counted = self._work_done(), b""
+        tell(mark)
+        while not ready(look_seconds):
             now, done = time.monotonic(), self._work_done()
             tell(done)
             count = _COUNTED.search(_content(self._stdout, 256))
             if done - mark >= _PROGRESS_BYTES or (count and count[1] != counted):
                 mark, counted, since = done, count[1] if count else counted, now
             elif now - since >= stall_seconds:
-                raise ResticStalled
-        return self.outcome()
+                return False
+        return True
 
     def _work_done(self) -> int:
         """Bytes that restic has read and written, on disk and network; 0 if the kernel does

@@ -38,13 +38,16 @@ class DumpedFile(Iterator[memoryview]):
             raise self._failed
         if self._done:
             raise StopIteration
-        if not self._poller.poll(self._stall * 1000):
+        if not self._process.wait_until(self._readable, self._stall):
             self._failed = self._process.stall_error(self._doing, self._stall)
             raise self._failed
         count = os.readv(self._process.stdout, [self._buffer])
         if count:
             return self._view[:count]
         return self._finish()
+
+    def _readable(self, seconds: float) -> bool:
+        return bool(self._poller.poll(seconds * 1000))
 
     def _finish(self) -> memoryview:
         """Check restic's exit status, because the end of the stream alone proves nothing."""

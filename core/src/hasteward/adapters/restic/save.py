@@ -20,6 +20,7 @@ import shutil
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime
+from functools import partial
 
 from hasteward.adapters.restic import locks
 from hasteward.adapters.restic.failures import ResticExit
@@ -67,7 +68,7 @@ class ResticSaveStream:
         self._failed: HastewardError | None = None
 
     def write(self, data: bytes | memoryview) -> None:
-        """Write bytes. Raises the reason if restic has exited, or reads nothing until the stall timeout."""
+        """Write bytes. Raises the reason if restic has exited, or has stalled."""
         self._check_alive()
         if self._ended:
             raise ValueError("write after end")
@@ -97,7 +98,7 @@ class ResticSaveStream:
         self._put(memoryview(early))
 
     def _meet(self) -> None:
-        if not self._ready(self._stall):
+        if not self._process.wait_until(self._ready, self._stall):
             raise self._remember(self._process.stall_error(self._doing, self._stall))
         if not self._pipes.meet():
             raise self._died()
@@ -113,7 +114,8 @@ class ResticSaveStream:
             try:
                 count = os.write(self._pipes.data, view)
             except BlockingIOError:
-                if not self._wait_for(self._pipes.data, select.POLLOUT, self._stall):
+                writable = partial(self._wait_for, self._pipes.data, select.POLLOUT)
+                if not self._process.wait_until(writable, self._stall):
                     raise self._remember(self._process.stall_error(self._doing, self._stall)) from None
                 continue
             except BrokenPipeError:
