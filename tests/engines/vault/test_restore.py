@@ -171,15 +171,15 @@ def test_a_broken_upload_leaves_the_old_data_or_the_new(
 
 
 def test_bytes_that_are_not_the_proven_ones_are_never_installed(stage: Stage, store: FakeRepository) -> None:
-    """The end of the archive is held back until every byte from the repository has been verified."""
+    """The server is left alone until every byte from the repository has been verified."""
     data_id = next(s.id for s in store.listed if s.tags.type == "backup")
     for at in (600, 4000, len(store.files[data_id]) - 1500):
         damaged = bytearray(store.files[data_id])
         damaged[at] ^= 1
         broken = FakeRepository(listed=store.listed, files={**store.files, data_id: bytes(damaged)})
-        with pytest.raises(HastewardError):
+        with pytest.raises(Unproven):
             run(stage.fresh(), broken)
-        assert "_keep" in stage.world.calls, "every gate was passed"
+        assert "_keep" not in stage.world.calls
     assert stage.world.installed == []
 
 

@@ -41,6 +41,7 @@ from hasteward import (
 from hasteward_vault.collect import read_set
 from hasteward_vault.facts import bolt
 from hasteward_vault.facts.entries import RaftInventory, encoded
+from hasteward_vault.facts.shell import PATIENT
 from hasteward_vault.restore import as_taken
 
 #: $1 is the server's folder. `up` waits until ``status`` exits with its argument: 0 unsealed, 2 sealed.
@@ -65,6 +66,8 @@ disable_mlock = true
 listener "tcp" {
   address = "127.0.0.1:8200"
   tls_disable = true
+  http_read_timeout = "24h"
+  max_request_duration = "24h"
 }
 storage "raft" {
   path = "$d/data"
@@ -80,6 +83,7 @@ sed -n 's/^Unseal Key 1: //p' "$d/init" | "$b" write sys/unseal key=- >/dev/null
 )
 _RESTORE = (
     _TOOLS
+    + PATIENT
     + r"""
 BAO_TOKEN=$(sed -n 's/^Initial Root Token: //p' "$d/init") VAULT_TOKEN=$BAO_TOKEN
 export BAO_TOKEN VAULT_TOKEN

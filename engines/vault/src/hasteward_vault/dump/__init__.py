@@ -39,6 +39,7 @@ from hasteward_vault.facts.shell import SAVE
 from hasteward_vault.facts.token import Origin
 from hasteward_vault.plan import dump_plan
 from hasteward_vault.resources import pod_of
+from hasteward_vault.spool import Spool, temporary_spool
 
 #: a tar ends with zeroed blocks
 _END_MARKER = bytes(512)
@@ -46,20 +47,27 @@ _SECTION = "raft"
 
 
 class _Checked:
-    """A sink that also feeds the archive check."""
+    """A sink that also feeds the archive check, and holds the bytes in `spool` until `flush`."""
 
-    def __init__(self, sink: DumpSink, archive: Archive) -> None:
+    def __init__(self, sink: DumpSink, archive: Archive, spool: Spool) -> None:
         self._sink = sink
         self._archive = archive
+        self._spool = spool
 
     @property
     def position(self) -> int:
-        return self._sink.position
+        return self._sink.position + self._spool.length
 
     def write(self, data: bytes | memoryview) -> None:
         with unproven_if_damaged("the Raft snapshot"):
             self._archive.feed(data)
-        self._sink.write(data)
+        if not self._spool.add(data):
+            self.flush()
+            self._sink.write(data)
+
+    def flush(self) -> None:
+        for chunk in self._spool.drain():
+            self._sink.write(chunk)
 
 
 def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: DumpOptions) -> DumpProof:
@@ -79,19 +87,22 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     pod = pod_of(cluster, member.name, evidence.stateful_set.container)
     end_orphans(context, pod)
     archive = Archive()
-    writer = SectionWriter(context, _Checked(sink, archive), Algorithm.SHA256)
-    _stream(writer, pod, allowed, invalid=bool(evidence.invalid_token))
-    with unproven_if_damaged(f"the Raft snapshot of {pod}"):
-        meta = archive.conclude()
-    if status.applied is not None and meta.index < status.applied:
-        raise Unproven(
-            f"the snapshot ends at Raft entry {meta.index}, but {member.name} had already applied"
-            f" {status.applied} before",
-            code="proof.stale",
-        )
-    if not doubt:
-        _still_leads(context, cluster, member)
-    else:
+    with temporary_spool() as spool:
+        checked = _Checked(sink, archive, spool)
+        writer = SectionWriter(context, checked, Algorithm.SHA256)
+        _stream(writer, pod, allowed, invalid=bool(evidence.invalid_token))
+        with unproven_if_damaged(f"the Raft snapshot of {pod}"):
+            meta = archive.conclude()
+        if status.applied is not None and meta.index < status.applied:
+            raise Unproven(
+                f"the snapshot ends at Raft entry {meta.index}, but {member.name} had already applied"
+                f" {status.applied} before",
+                code="proof.stale",
+            )
+        if not doubt:
+            _still_leads(context, cluster, member)
+        checked.flush()
+    if doubt:
         text = f"{member.name} may lack recent data: {doubt}"
         context.reporter.emit(Gap("dump.not_proven_newest", text, hint=f"hasteward triage {cluster.flags}"))
     catalog = _catalog(evidence, analysis, member, meta)

@@ -121,10 +121,14 @@ say snapshot w token capabilities sys/storage/raft/snapshot
 """
 )
 
+#: By default the CLI gives a whole snapshot one minute. The stall timeout ends a transfer that hangs.
+PATIENT = "export BAO_CLIENT_TIMEOUT=24h VAULT_CLIENT_TIMEOUT=24h\n"
+
 #: writes the snapshot, uncompressed, to standard output (`-` would create a file of that name)
 SAVE = (
     _PROGRAM
     + _LOGIN
+    + PATIENT
     + r"""
 exec 4>&1
 s=$( { { w operator raft snapshot save /dev/stdout 3>&- 4>&-; echo $? >&3; } \
@@ -140,6 +144,7 @@ exit $z
 KEEP = (
     _PROGRAM
     + _LOGIN
+    + PATIENT
     + r"""
 umask 077
 rm -f "$1.part"
@@ -159,6 +164,7 @@ exec rm -f "$1"
 RESTORE = (
     _PROGRAM
     + _LOGIN
+    + PATIENT
     + r"""
 w operator raft snapshot restore $1 /dev/stdin
 """

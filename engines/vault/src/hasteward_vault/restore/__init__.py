@@ -42,6 +42,7 @@ from hasteward_vault.facts.lifetime import NEW_TOKEN
 from hasteward_vault.facts.shell import KEEP, RESTORE
 from hasteward_vault.restore.gates import Target, prepare
 from hasteward_vault.restore.kept import delete_file
+from hasteward_vault.spool import temporary_spool
 
 _SECTION = "raft"
 _POLL_SECONDS = 0.5
@@ -60,15 +61,17 @@ def restore(
         return RestoreOutcome(planned_only=True)
     restores_on_lease(context, cluster).require_unchanged(restores)
     end_orphans(context, planned.pod)
-    # the question may have been open for long
-    target = prepare(context, cluster, source, options)
-    if (target.leader, target.differences) != (planned.leader, planned.differences):
-        raise outdated(f"leader, id or seal of {cluster} have changed")
-    kept = _keep(context, target)
-    record_on_lease(context, cluster, restores.swapped(context.run.id, context.run.job))
-    context.check_lease()
-    context.reporter.emit(PhaseStarted("restore", f"installing the snapshot through {target.leader}"))
-    _install(context, target, source)
+    with temporary_spool() as spool:
+        snapshot = spool.read_ahead(as_taken(source))
+        # the question may have been open for long
+        target = prepare(context, cluster, source, options)
+        if (target.leader, target.differences) != (planned.leader, planned.differences):
+            raise outdated(f"leader, id or seal of {cluster} have changed")
+        kept = _keep(context, target)
+        record_on_lease(context, cluster, restores.swapped(context.run.id, context.run.job))
+        context.check_lease()
+        context.reporter.emit(PhaseStarted("restore", f"installing the snapshot through {target.leader}"))
+        _install(context, target, snapshot)
     context.reporter.emit(StepDone("restore", "the server has installed the snapshot"))
     check = _wait(context, cluster, target)
     return RestoreOutcome(
@@ -103,14 +106,14 @@ def _delete_kept(context: EngineContext, target: Target) -> None:
             delete_file(context, target.pod, target.kept)
 
 
-def _install(context: EngineContext, target: Target, source: RestoreSource) -> None:
+def _install(context: EngineContext, target: Target, snapshot: Iterable[bytes]) -> None:
     argv = script(RESTORE, *target.access.arguments_beside_data, "-force" if target.differences else "")
     try:
         upload(
             context,
             target.pod,
             argv,
-            as_taken(source),
+            snapshot,
             what="the installation of the snapshot",
             algorithm=Algorithm.SHA256,
             feed=target.access.feed,
