@@ -81,6 +81,7 @@ _SERVER_FACTS = (
 _PACKET = "--max-allowed-packet=1G"
 #: option files are read for the connection; their other options must not hide errors or change an answer
 _UNSET = ("--skip-force", "--skip-safe-updates", "--skip-show-warnings", "--skip-table")
+_DUMPER_VERSION = re.compile(rb" (\d+\.\d+\.\d+)(?:-\d+)?-MariaDB")
 #: the default host in the help of the dump program, taken from its option files
 _HOST = re.compile(rb"^host +(?!\(No default value\))(\S+)", re.MULTILINE)
 
@@ -263,12 +264,14 @@ class Server:
         """Like `asking`, for the dump program. If MariaDB's has no --init-command, it accepts one in the
         connection string for --host.
         """
-        begin = statement(self.found, For.DUMPING)
+        has_option = b"init-command" in self.dumper_help
+        by_host = self._takes_connection_string()
+        begin = statement(self.found, For.DUMPING, timeouts=has_option or by_host)
         if not begin:
             return []
-        if b"init-command" in self.dumper_help:
+        if has_option:
             return [f"--init-command={begin}"]
-        if self.flavour is Flavour.MARIADB:
+        if by_host or self.flavour is Flavour.MARIADB:
             if host := self._host():
                 return [f"--host=host={host};init-command={{{begin}}}"]
             # without a host it uses the socket; clients since 11.4 verify certificates when a host is named
@@ -279,6 +282,12 @@ class Server:
             hint="set them with SET GLOBAL while the backup runs, or install a newer mysqldump",
             code="dump.settings",
         )
+
+    def _takes_connection_string(self) -> bool:
+        """Whether the dump program is MariaDB's, of a release with Connector/C 3.3 or newer."""
+        version = _DUMPER_VERSION.search(self.dumper_help)
+        numbers = release(version[1].decode()) if version else ()
+        return numbers >= (10, 11) or (10, 6, 12) <= numbers < (10, 7)
 
     def _host(self) -> str:
         """The host that the dump program connects to; "" for the socket."""

@@ -17,8 +17,9 @@ _HARMFUL = (
 )
 _SWITCHED_ON = re.compile(rb"^(%b) +(?:TRUE|[12])$" % _HARMFUL, re.MULTILINE)
 #: Without these a dump loses engines and AUTO_INCREMENT, shifts times, or cannot be proven or loaded.
+#: Without the last, it fails if the repository is slow.
 _SWITCHED_OFF = re.compile(
-    rb"^(create-options|tz-utc|set-charset|quote-names|comments) +FALSE$", re.MULTILINE
+    rb"^(create-options|tz-utc|set-charset|quote-names|comments|network-timeout) +FALSE$", re.MULTILINE
 )
 _WHERE = re.compile(rb"^where +(?!\(No default value\))\S", re.MULTILINE)
 _IGNORED = re.compile(rb"^ignore-table([-_]data)?=(.*?) ?$", re.MULTILINE)

@@ -57,12 +57,29 @@ _WANTED = (
     _Setting("system_versioning_alter_history", "KEEP", For.WRITING),
     _Setting("alter_algorithm", "DEFAULT", For.WRITING),
 )
+#: seconds; the default of wait_timeout
+_PATIENT = "28800"
+#: A session waits while the repository is slow. These change no content, so a dump program that cannot set
+#: them runs without. mariadb-dump resets wait_timeout, but the timeout of its transaction takes precedence.
+_TIMEOUTS = (
+    _Setting("net_write_timeout", _PATIENT, For.DUMPING),
+    _Setting("wait_timeout", _PATIENT),
+    _Setting("idle_readonly_transaction_timeout", _PATIENT, For.DUMPING),
+    _Setting("idle_readonly_transaction_timeout", "0", For.ASKING | For.WRITING),
+    _Setting("idle_write_transaction_timeout", "0", For.WRITING),
+    _Setting("idle_transaction_timeout", "0", For.ASKING | For.WRITING),
+)
 #: Otherwise a write-set also carries the text of its statement, and for a table with a default from a
 #: sequence that of all earlier statements of the session.
 _IN_GALERA = _Setting("binlog_annotate_row_events", "OFF", For.WRITING)
 #: only read: how many connections the user may open, and whether there is a binary log
 CONNECTIONS, LOGGED = "max_user_connections", "log_bin"
-NAMES = (*(setting.name for setting in _WANTED), _IN_GALERA.name, CONNECTIONS, LOGGED)
+NAMES = (
+    *dict.fromkeys(setting.name for setting in _WANTED + _TIMEOUTS),
+    _IN_GALERA.name,
+    CONNECTIONS,
+    LOGGED,
+)
 #: in MySQL, a session can set these only with one of the privileges `ADMINS`
 RESTRICTED = ("innodb_strict_mode", "sql_require_primary_key")
 ADMINS = ("SUPER", "SYSTEM_VARIABLES_ADMIN", "SESSION_VARIABLES_ADMIN")
@@ -73,11 +90,16 @@ FOUND = "@hasteward_found"
 FIRST = f"SET {FOUND} = @@{LIMIT}, SESSION {LIMIT} = {_UNLIMITED}"
 
 
-def statement(have: Mapping[str, str], purpose: For, *, galera: bool = False) -> str:
+def statement(have: Mapping[str, str], purpose: For, *, galera: bool = False, timeouts: bool = True) -> str:
     """One SET statement for the variables that differ from what `purpose` needs; "" if none does."""
+    settings = list(_WANTED)
+    if timeouts:
+        settings += _TIMEOUTS
+    if galera:
+        settings.append(_IN_GALERA)
     parts = [
         f"SESSION {setting.name} = {setting.sql or setting.value}"
-        for setting in ((*_WANTED, _IN_GALERA) if galera else _WANTED)
+        for setting in settings
         if purpose & setting.wanted and have.get(setting.name, setting.value) != setting.value
     ]
     return f"SET {', '.join(parts)}" if parts else ""
