@@ -10,6 +10,7 @@ import time
 from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -246,7 +247,7 @@ def session(server: Postgres, name: str, sql: str) -> Iterator[str]:
 @pytest.mark.servers
 @pytest.mark.wide
 @pytest.mark.parametrize(
-    "tuning", [Tuning(lock_seconds=1), Tuning(stall_seconds=8)], ids=["timeout", "stall"]
+    "tuning", [Tuning(lock_seconds=0.2), Tuning(stall_seconds=8)], ids=["timeout", "stall"]
 )
 def test_a_backup_that_waits_for_a_lock_names_the_lock_the_table_and_the_session(
     app: Any, keeper: Any, tuning: Tuning
@@ -265,6 +266,21 @@ def test_a_backup_that_waits_for_a_lock_names_the_lock_the_table_and_the_session
     )
     assert "holds AccessExclusiveLock on table public.t (" in caught.value.message
     assert f"pg_terminate_backend({pid})" in caught.value.hint
+
+
+@pytest.mark.servers
+@pytest.mark.wide
+def test_a_backup_waits_for_a_lock_again_after_it_has_named_the_session(app: Any, keeper: Any) -> None:
+    keeper.tuning = Tuning(lock_seconds=0.2)
+    with contextlib.ExitStack() as migration:
+        pid = migration.enter_context(session(app, "migration", "BEGIN; LOCK t"))
+
+        def end_when_named(event: object) -> None:
+            if f"session {pid} " in str(event):
+                migration.close()
+
+        keeper.reporter = SimpleNamespace(emit=end_when_named)
+        assert b"COPY public.t" in keeper.repository.files[keeper.backup().snapshot]
 
 
 @pytest.mark.servers

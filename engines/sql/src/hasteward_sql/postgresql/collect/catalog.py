@@ -32,6 +32,8 @@ CONFIGURATION = f"""
  FROM pg_settings s WHERE name = ANY ('{{{",".join(RECORDED)}}}')) c(name, value) WHERE value IS NOT NULL)
 """  # noqa: S608  constants
 
+#: for a row `v` of pg_available_extension_versions; PostgreSQL 12 lacks the column
+TRUSTED_V = """to_jsonb(v) @> '{"trusted": true}'"""
 #: the size of database `d`; null if we may not ask for it
 BYTES_OF_D = "CASE WHEN has_database_privilege(d.oid, 'CONNECT') THEN pg_database_size(d.oid) END"
 #: Not what the restore of a table leaves if it is killed: the schema that it loads into, and the privileges

@@ -41,6 +41,7 @@ U = TypeVar("U")
 _LOOPBACK = "127.0.0.1"
 _CONNECT_SECONDS = 10
 _STATEMENT_SECONDS = 20
+_IDLE_SESSION_TIMEOUT_FROM = 14
 _TRANSACTION_TIMEOUT_FROM = 17
 #: Settings that could stop a load, whoever has set them. The dump's content gets only these, because it must
 #: be interpreted with the settings of the server, of the database and of the dump itself.
@@ -50,7 +51,6 @@ LOAD_SETTINGS: Final = (
     "statement_timeout=0",
     "lock_timeout=0",
     "idle_in_transaction_session_timeout=0",
-    "idle_session_timeout=0",
     "array_nulls=on",
     "transform_null_equals=off",
 )
@@ -141,7 +141,10 @@ class Login:
     @property
     def settings(self) -> tuple[str, ...]:
         """Like `LOAD_SETTINGS`, but those for which an older server would refuse the connection."""
-        return ("transaction_timeout=0",) if self.major and self.major >= _TRANSACTION_TIMEOUT_FROM else ()
+        major = self.major or _IDLE_SESSION_TIMEOUT_FROM
+        if major >= _TRANSACTION_TIMEOUT_FROM:
+            return ("idle_session_timeout=0", "transaction_timeout=0")
+        return ("idle_session_timeout=0",) if major >= _IDLE_SESSION_TIMEOUT_FROM else ()
 
     def with_password(self, chunks: Iterable[bytes | memoryview]) -> Iterator[bytes | memoryview]:
         """The password, if any, followed by `chunks`: what a program reads from standard input."""

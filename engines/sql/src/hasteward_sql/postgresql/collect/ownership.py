@@ -8,7 +8,14 @@ separately, so that an unprivileged role can load the content.
 
 from __future__ import annotations
 
-from hasteward_sql.postgresql.collect.catalog import COUNTS, FIRST_OWN_OID, LASTING_GRANT, SIZES, USER_SCHEMA
+from hasteward_sql.postgresql.collect.catalog import (
+    COUNTS,
+    FIRST_OWN_OID,
+    LASTING_GRANT,
+    SIZES,
+    TRUSTED_V,
+    USER_SCHEMA,
+)
 from hasteward_sql.postgresql.collect.extension_tables import MEMBERS
 from hasteward_sql.postgresql.names import AIDS_TRIGGER
 
@@ -219,8 +226,8 @@ _EXTENSIONS = f"""
 _LACKS = f"""
 (SELECT json_build_object('user', rolname, 'createdb', used AND NOT rolcreatedb,
  'database', used AND NOT pg_has_role(datdba, 'USAGE'),
- 'extensions', array(SELECT DISTINCT name FROM pg_available_extension_versions
-   WHERE used AND installed AND superuser AND NOT trusted ORDER BY 1),
+ 'extensions', array(SELECT DISTINCT name FROM pg_available_extension_versions v
+   WHERE used AND installed AND superuser AND NOT {TRUSTED_V} ORDER BY 1),
  'owners', array(SELECT o.rolname FROM pg_roles o WHERE used AND NOT o.rolsuper
    AND NOT pg_has_role(o.oid, 'USAGE') AND o.oid IN (SELECT refobjid FROM pg_shdepend
      WHERE dbid = d.oid AND deptype = 'o') ORDER BY 1))

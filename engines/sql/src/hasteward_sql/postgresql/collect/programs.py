@@ -9,7 +9,9 @@ from hasteward import DependencyError, EngineContext, Refused, capture
 from hasteward_sql.postgresql.collect.client import Login, psql
 from hasteward_sql.postgresql.facts.release import Release
 
-OLDEST = 14
+OLDEST = 12
+#: No older psql has \restrict, which a restore needs.
+_PREFERRED_FROM = 130022
 _IS_WRAPPER = """trap 'exit 143' TERM
 w() { p=$(command -v "$1"); case $(exec readlink -f "$p") in */pg_wrapper) ;; *) false ;; esac; }
 """
@@ -38,13 +40,14 @@ _VERSION = re.compile(r"\) ((\d+)(?:\.(\d+))?.*)")
 def choose_programs(context: EngineContext, login: Login, major: int = 0) -> tuple[str, Release, int]:
     """The folder of programs that can dump a server of version `major`, the release of its psql, and the
     major version of its pg_dump. Those on the PATH ("") are preferred, then the oldest that are new enough.
+    Programs older than `_PREFERRED_FROM` are the last choice.
     """
     wanted = max(major, OLDEST)
     found = _installed(context, login, "")
-    if not found or found[0][2] < wanted:
+    if not found or found[0][2] < wanted or found[0][1].number < _PREFERRED_FROM:
         found += sorted(_installed(context, login, "all"), key=lambda one: one[2])
     if fit := [one for one in found if one[2] >= wanted]:
-        return fit[0]
+        return min(fit, key=lambda programs: programs[1].number < _PREFERRED_FROM)
     if not found:
         raise DependencyError(
             f"there is no psql in {login.place}",

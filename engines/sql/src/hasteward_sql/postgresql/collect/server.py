@@ -30,7 +30,6 @@ FROM pg_roles r WHERE r.rolname = current_user
 _POOLER = "unsupported startup parameter"
 #: the server, or a pooler, does not let this user into this database
 _CLOSED = re.compile(r'pg_hba\.conf|denied for database|database ".*" does not exist|no such database')
-_TOO_OLD = 'unrecognized configuration parameter "idle_session_timeout"'
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,16 +58,11 @@ class Server:
 def connect(context: EngineContext, login: Login) -> Server:
     """Connect to the server of `login`. Raises DependencyError, Refused or RunFailed."""
     folder, client, dumps = choose_programs(context, login)
-    login = replace(login, programs=folder)
+    # until the version is known, only settings that every version has are sent
+    login = replace(login, programs=folder, major=OLDEST)
     try:
         login, facts = _log_in(context, login)
     except RunFailed as error:
-        if _TOO_OLD in error.message:
-            raise Refused(
-                f"the server in {login} is older than PostgreSQL {OLDEST}; hasteward does not support it",
-                hint="pg_dumpall, piped into restic by hand, until the server is upgraded",
-                code="sql.too_old",
-            ) from error
         hint = connection_hint(error.message, login.place, given=bool(login.password))
         closed = _CLOSED.search(error.message)
         if not (other := _log_in_elsewhere(context, login) if closed or not hint else None):
@@ -77,6 +71,12 @@ def connect(context: EngineContext, login: Login) -> Server:
             raise RunFailed(error.message, hint=hint, code=error.code) from error
         login, facts = other
     release = Release(str(facts["version"]), int(facts["number"]))
+    if release.major < OLDEST:
+        raise Refused(
+            f"the server in {login} is older than PostgreSQL {OLDEST}; hasteward does not support it",
+            hint="pg_dumpall, piped into restic by hand, until the server is upgraded",
+            code="sql.too_old",
+        )
     if dumps < release.major:
         folder, client, _ = choose_programs(context, login, release.major)
     return Server(

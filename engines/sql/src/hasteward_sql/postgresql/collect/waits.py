@@ -85,6 +85,8 @@ def with_what_it_waited_for(
         cause = f"it waited for a lock{f' in database {database}' if database else ''}: "
         cause += "; ".join(map(_lock, locks))
         hint = f"run this again when that transaction has ended; {_ending(locks[0])}"
+        if not commits:
+            hint += "; --stall-timeout waits longer"
     else:
         return error
     return type(error)(f"{cause} ({error.message})", hint=hint, code=error.code)

@@ -77,6 +77,7 @@ def write(
     _write_globals(writer, found)
     _warn_of_globals(context, found)
     login, major, width = source.login, source.release.major, 1
+    login = replace(login, major=major)
     if len(choice.databases) > _FEW:
         login = without_wrapper(context, login, major)
         width = _width(context, login)

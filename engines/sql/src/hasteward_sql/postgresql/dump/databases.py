@@ -32,7 +32,7 @@ from hasteward_sql.postgresql.collect.waits import with_what_it_waited_for
 from hasteward_sql.postgresql.dump import gaps
 from hasteward_sql.postgresql.dump.catalog import content_entry, database_entry
 from hasteward_sql.postgresql.dump.create import Creation
-from hasteward_sql.postgresql.dump.failures import explained, migration, no_second_session
+from hasteward_sql.postgresql.dump.failures import explained, is_lock_timeout, migration, no_second_session
 from hasteward_sql.postgresql.dump.incomplete import without_load
 from hasteward_sql.postgresql.dump.selection import Choice
 from hasteward_sql.postgresql.dump.sql import connect_sql, sequences_sql
@@ -116,6 +116,8 @@ class DatabaseWriter:
         self._statements = catalog_statements(source.release.major, superuser=source.login.superuser)
         self._running: dict[str, tuple[ExitStack, Download]] = {}
         self._changes = Counter[str]()
+        # A wait for a lock takes a minute. Between two waits, pg_dump frees the tables that it has locked.
+        self._lock_waits_left = int(context.tuning.stall_seconds // 60) - 1
         self._one_session: set[str] = set()
         self._room = _SPAN_BYTES
         self.gone: list[str] = []
@@ -153,6 +155,10 @@ class DatabaseWriter:
                     return None
                 if migration(error) and not self._keeps_changing(name):
                     self._count_change(error, name, torn=torn)
+                elif not torn and is_lock_timeout(error) and self._lock_waits_left > 0:
+                    self._lock_waits_left -= 1
+                    cause = self._explained(error, name).message
+                    self._warn("dump.again", f"the dump of database {name} begins again; {cause}")
                 elif torn or alone or not denied:
                     raise self._explained(error, name) from error
                 elif self._width > 1:

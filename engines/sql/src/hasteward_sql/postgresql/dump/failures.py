@@ -19,6 +19,7 @@ _VANISHED = re.compile(r"(?:cache lookup failed|could not open relation with OID
 #: On a standby, replay can wait for our snapshot while it holds a lock that pg_dump has yet to take.
 _NO_SECOND_SESSION = re.compile(
     r"(?:connection to server .* failed|query_wait_timeout|idle transaction timeout|conflict with recovery"
+    r"|connection to database .* failed|too many (?:connections|clients)|remaining connection slots"
     r"|permission denied for function pg_export_snapshot|/dev/fd/[05]|SET TRANSACTION SNAPSHOT).*"
 )
 
@@ -26,6 +27,11 @@ _NO_SECOND_SESSION = re.compile(
 def migration(error: HastewardError) -> str:
     """What was changed under the dump, if that is why it has failed; otherwise ""."""
     return _cause(_CHANGED, error) or _cause(_VANISHED, error)
+
+
+def is_lock_timeout(error: HastewardError) -> bool:
+    """Whether pg_dump has given up waiting for a locked table."""
+    return "due to statement timeout" in error.message and "LOCK TABLE" in error.message
 
 
 def no_second_session(error: HastewardError) -> str:

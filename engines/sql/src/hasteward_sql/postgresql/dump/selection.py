@@ -38,7 +38,8 @@ SELECT coalesce(json_agg(json_build_object('oid', c.oid, 'schema', nspname, 'nam
 _TABLES = f"{_ALL_TABLES} AND {_OWN}"
 #: pg_dump never dumps their rows
 _OF_EXTENSIONS = f"{_ALL_TABLES} AND NOT ({_OWN} OR {_CONFIG})"
-_READS_ALL = "SELECT to_json(pg_has_role('pg_read_all_data', 'USAGE'))"
+_READS_ALL = "SELECT to_json(pg_has_role(to_regrole('pg_read_all_data')::oid, 'USAGE') IS TRUE)"
+_READS_ALL_FROM = 14
 _KEYS = """
 SELECT coalesce(json_agg(json_build_object('name', conname, 'table', conrelid, 'into', confrelid)
  ORDER BY conname), '[]') FROM pg_constraint WHERE contype = 'f' AND conparentid = 0 AND convalidated
@@ -207,7 +208,7 @@ def _within_reach(
                 readable.append(name)
                 unseen += [f"{what} in database {name}" for what in reach["hidden"]]
                 continue
-            why, remedy = _denial(login.user, name, reach)
+            why, remedy = _denial(login, name, reach)
             if ours:
                 raise Refused(
                     f"database {name} cannot be dumped whole: {why}",
@@ -225,8 +226,9 @@ def _within_reach(
     return replace(choice.only(readable), unseen=tuple(unseen))
 
 
-def _denial(user: str, database: str, reach: Mapping[str, Any] | None) -> tuple[str, str]:
+def _denial(login: Login, database: str, reach: Mapping[str, Any] | None) -> tuple[str, str]:
     """Why the user cannot dump it, and the remedy."""
+    user = login.user
     role = identifier(user)
     if reach is None:
         grant = f"GRANT CONNECT ON DATABASE {identifier(database)} TO {role}"
@@ -237,6 +239,8 @@ def _denial(user: str, database: str, reach: Mapping[str, Any] | None) -> tuple[
         remedy = f"ALTER ROLE {role} BYPASSRLS; or leave out the rows under row security: {flags}"
     elif all(what.startswith("large object ") for what in reach["denied"]):
         remedy = f"GRANT SELECT ON {denied[0].upper()} TO {role} (and on each other one)"
+    elif login.major and login.major < _READS_ALL_FROM:
+        remedy = f"grant {role} SELECT on them and USAGE on their schemas (row security needs BYPASSRLS)"
     else:
         remedy = f"GRANT pg_read_all_data TO {role} (row security needs BYPASSRLS)"
     return f"{user} may not read all of {some(denied)}", remedy

@@ -42,7 +42,8 @@ r=$(T; : | {
  } >&3
 }) && exit "${r:-1}"
 """
-_END = f"\\gset\n\\if :same\n\\echo true\n\\else\n\\warn {CHANGED} :changed\n\\endif\n"
+#: psql 12 has no \warn
+_END = f"\\gset\n\\if :same\n\\echo true\n\\else\n\\o |cat >&2\n\\qecho {CHANGED} :changed\n\\o\n\\endif\n"
 
 
 def content_argv(database: str, encoding: str) -> list[str]:

@@ -23,8 +23,8 @@ FROM pg_stat_archiver, pg_current_wal_lsn() lsn, left(pg_walfile_name(lsn), 8) t
 #: a transaction with an id writes a commit record, though it changes nothing
 _MARK = """
 SET synchronous_commit = local;
-SELECT pg_current_xact_id() \\gset
-SELECT pg_current_xact_id(), clock_timestamp() AS moment, pg_sleep(0.001) \\gset
+SELECT txid_current() \\gset
+SELECT txid_current(), clock_timestamp() AS moment, pg_sleep(0.001) \\gset
 SELECT :'moment', failed_count, pg_walfile_name(pg_switch_wal() - 1) FROM pg_stat_archiver;
 """
 _ARCHIVER = """

@@ -79,6 +79,7 @@ from hasteward_sql.postgresql.restore.target import (
     Target,
 )
 from hasteward_sql.postgresql.restore.unlogged import check_unlogged, unlogged_notes
+from hasteward_sql.postgresql.restore.upgrade import for_newer_version
 from hasteward_sql.postgresql.restore.vacancy import vacancy_notes, vacated
 
 
@@ -200,6 +201,8 @@ def prepare(
     if not empty and not destination.disposable:
         target, of_admission = _admitted(context, target, found, options)
         notes += of_admission
+    target, upgrade_notes = for_newer_version(context, target, source, found)
+    notes += upgrade_notes
     notes += [f"role {row['member']} becomes a member of {row['role']}" for row in target.grants]
     return replace(target, plan=_plan(target, source, found, [*notes, *of_grants, *of_server]))
 

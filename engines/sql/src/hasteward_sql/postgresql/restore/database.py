@@ -29,6 +29,7 @@ from hasteward_sql.postgresql.facts.ownership import normalized_rights
 from hasteward_sql.postgresql.facts.quoting import connect
 from hasteward_sql.postgresql.facts.statements import Edit, edited
 from hasteward_sql.postgresql.facts.table_links import links_in
+from hasteward_sql.postgresql.facts.upgrade import Upgrade, lost_privileges
 from hasteward_sql.postgresql.facts.without_rows import not_valid
 from hasteward_sql.postgresql.names import AIDS_TRIGGER, CRON
 from hasteward_sql.postgresql.restore import attempts, copies, counts, sequences, timescale
@@ -398,6 +399,7 @@ class DatabaseLoader:
             skipped_keys = links_in(self._skipping.failed_statements())
             first += sequences.advance(self.item.new_name, links=skipped_keys).encode()
         text = normalized_rights(self.sections.pop("rights"))
+        text = Upgrade(target.source_major, self._destination.server.major).rights(text, self.item.new_name)
         if self._attempts:
             first += attempts.procedure(denied=target.leave_out)
             text = b"".join(edited([text], attempts.public_first))
@@ -423,6 +425,9 @@ class DatabaseLoader:
 
     def _take_report(self, output: str) -> None:
         self.advanced += [f"{self.name}: {line}" for line in sequences.advanced(output, self.item.new_name)]
+        for cause in lost_privileges(output, self.item.new_name):
+            text = f"{self.name}: privileges are left out, because in this version {cause}"
+            self._context.reporter.emit(Warned("restore.left_out", text))
         if self._attempts:
             self._notes.extend(attempts.reported(output, self.item.new_name))
         if self._target.may_skip:

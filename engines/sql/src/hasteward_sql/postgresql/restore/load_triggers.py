@@ -209,6 +209,8 @@ END
 #: superuser, or of a role that could become one, are transferred to the loading role meanwhile, and so are
 #: their functions that are SECURITY DEFINER or have an ACL. One statement each: each locks its object.
 #: The database goes to its owner meanwhile, who may have rights only as pg_database_owner; it stays closed.
+#: Before PostgreSQL 14 no role reads all data, so the loading role keeps such an owner's relations and
+#: schemas, which it has created, until then.
 _LENT = f"""
 INSERT INTO {SCHEMA}.lent (there, back)
 WITH o AS (SELECT r.oid, r.rolname,
@@ -217,6 +219,7 @@ WITH o AS (SELECT r.oid, r.rolname,
     (SELECT refobjid FROM pg_shdepend WHERE deptype = 'o' AND refclassid = 'pg_authid'::regclass
       AND dbid = (SELECT oid FROM pg_database WHERE datname = current_database()))))
 SELECT 'GRANT pg_read_all_data TO $quoted', 'REVOKE pg_read_all_data FROM $quoted'
+  WHERE to_regrole('pg_read_all_data') IS NOT NULL
 UNION ALL SELECT format('GRANT %I TO $quoted', rolname), format('REVOKE %I FROM $quoted', rolname)
   FROM o WHERE NOT above
 UNION ALL SELECT format('ALTER DATABASE %1$I OWNER TO %2$I; REVOKE CONNECT ON DATABASE %1$I FROM %2$I;'
@@ -231,6 +234,14 @@ UNION ALL SELECT format('ALTER %s OWNER TO $quoted', what), format('ALTER %s OWN
       WHERE oid >= 16384 AND (prosecdef OR proacl IS NOT NULL) AND pronamespace <> '{SCHEMA}'::regnamespace
       AND NOT EXISTS (SELECT FROM pg_depend
         WHERE classid = 'pg_proc'::regclass AND objid = p.oid AND deptype = 'e')
+    UNION ALL SELECT owner, what FROM (
+      SELECT tableoid, oid, relowner, format('TABLE %s', oid::regclass) FROM pg_class
+        WHERE relkind IN ('r', 'p', 'v') AND relpersistence <> 't' AND oid >= 16384
+        AND relnamespace <> '{SCHEMA}'::regnamespace
+      UNION ALL SELECT tableoid, oid, nspowner, format('SCHEMA %I', nspname) FROM pg_namespace
+        WHERE nspname !~ '^pg_' AND nspname NOT IN ('information_schema', '{SCHEMA}')
+      ) readable(class, id, owner, what) WHERE to_regrole('pg_read_all_data') IS NULL
+      AND NOT EXISTS (SELECT FROM pg_depend WHERE classid = class AND objid = id AND deptype = 'e')
   ) t(owner, what) ON t.owner = o.oid WHERE above;
 """
 

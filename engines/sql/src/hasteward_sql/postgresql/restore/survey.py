@@ -8,7 +8,7 @@ from typing import Any
 
 from hasteward import Captured, EngineContext, HastewardError
 from hasteward_sql.parallel import Machine, machine_of, machine_question, read_machine, sessions, sort_memory
-from hasteward_sql.postgresql.collect.catalog import BYTES_OF_D
+from hasteward_sql.postgresql.collect.catalog import BYTES_OF_D, TRUSTED_V
 from hasteward_sql.postgresql.collect.client import Login, Query, json_query, run_each
 from hasteward_sql.postgresql.collect.lock import HOLDERS
 from hasteward_sql.postgresql.collect.waits import STANDBYS, missing_standby
@@ -63,7 +63,7 @@ SELECT json_build_object(
  'roles', (SELECT json_object_agg(rolname, shobj_description(oid, 'pg_authid')) FROM pg_roles),
  'superuser', pg_get_userbyid(10),
  'createdb', (SELECT rolsuper OR rolcreatedb FROM pg_roles WHERE rolname = user),
- 'extensions', (SELECT coalesce(json_object_agg(v.name, v.trusted OR NOT v.superuser), '{}')
+ 'extensions', (SELECT coalesce(json_object_agg(v.name, $trusted OR NOT v.superuser), '{}')
     FROM pg_available_extension_versions v JOIN pg_available_extensions e
     ON e.name = v.name AND e.default_version = v.version),
  'memberships', (SELECT coalesce(json_agg(json_build_array(g.rolname, u.rolname)), '[]')
@@ -95,6 +95,7 @@ SELECT json_build_object(
  'committed', CASE WHEN current_setting('track_commit_timestamp') = 'on'
     THEN (SELECT timestamp FROM pg_last_committed_xact()) END)
 """.replace("$kept", KEPT_OF_D)
+    .replace("$trusted", TRUSTED_V)
     .replace("$standbys", STANDBYS)
     .replace("$is_replica", IS_REPLICA)
 )

@@ -72,6 +72,7 @@ FROM (SELECT {0}::pg_lsn AS at) p
 LEFT JOIN pg_stat_replication s ON {1}
 GROUP BY p.at
 """
+_DROP_FORCE_FROM = 13
 
 
 class SwapUnknown(RunFailed):
@@ -103,6 +104,10 @@ def drop_database(
         raise ValueError(f"{name} is a user's name")
     what = f"dropping {name}"
     script = f"DROP DATABASE IF EXISTS {identifier(name)} WITH (FORCE);\n"
+    if login.major and login.major < _DROP_FORCE_FROM:
+        sessions = f"FROM pg_stat_activity WHERE datname = {literal(name)} AND usesysid IS NOT NULL"
+        script = f"SELECT pg_terminate_backend(pid) {sessions};\n"
+        script += f"DROP DATABASE IF EXISTS {identifier(name)};\n"
     try:
         run_as_superuser(context, login, script, what, settings=settings)
     except RunFailed as error:
