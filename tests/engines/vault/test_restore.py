@@ -7,7 +7,7 @@ from typing import Any
 import pytest
 from vault_kit import CLUSTER, ENGINE, TOKEN, Stage, World
 
-from hasteward.domain.errors import HastewardError, Refused, RunFailed
+from hasteward.domain.errors import HastewardError, Refused, RunFailed, Unproven
 from hasteward.domain.events import Warned
 from hasteward.domain.plan import Plan
 from hasteward.pipelines.backup import BackupOptions, backup

@@ -28,6 +28,7 @@ OWN_PROGRAMS = (
     "sh",
 )
 CONTENT = r"""
+CREATE ROLE reader LOGIN PASSWORD 'x';
 SET password_encryption = md5;
 CREATE ROLE app LOGIN CREATEROLE PASSWORD 'x' IN ROLE pg_monitor;
 ALTER ROLE app SET operator_precedence_warning = on;
@@ -144,6 +145,10 @@ class TestOldServers:
         mover.via = HostRef(old.prefix)
         mover.verify(programs=str(old.programs))
         assert "1\ta\n" in exported(mover, "shop", table="orders")
+
+    def test_a_backup_needs_no_superuser(self, mover: Steward) -> None:
+        Path(str(mover.options["secret_file"])).write_text("x")
+        mover.backup(db_user="reader", databases=("closed",))
 
     def test_the_way_back_needs_a_safe_psql(self, old: Postgres, mover: Steward) -> None:
         before = old.content("shop")["shop"]

@@ -94,8 +94,9 @@ _WITHOUT = (
     _in_schema("'TEXT SEARCH CONFIGURATION'", "pg_ts_config", "cfg"),
     _without_schema("PUBLICATION", "pg_publication", "pub"),
     _without_schema("EVENT TRIGGER", "pg_event_trigger", "evt", where=_USER_TRIGGER),
-    _without_schema("SUBSCRIPTION", "pg_subscription", "sub", where=_DUMPED_SUBSCRIPTION),
 )
+#: before PostgreSQL 14, only a superuser may read the oid of a subscription
+_SUBSCRIPTIONS = _without_schema("SUBSCRIPTION", "pg_subscription", "sub", where=_DUMPED_SUBSCRIPTION)
 _HEAD = f"WITH {_SPACES}, {_MEMBERS}, t(kind, class, id, owner, acl, own) AS ("
 #: A procedure is named with its OUT parameters too, because two procedures may differ in those alone. A large
 #: object may have been unlinked since the snapshot.
@@ -201,7 +202,8 @@ _SUPERUSERS = (
     " lanname) FROM pg_transform t JOIN pg_language l ON l.oid = trflang",
     _named("foreign-data wrapper", "pg_foreign_data_wrapper", "fdwname"),
     _named("publication", "pg_publication", "pubname", "puballtables"),
-    _named("subscription", "pg_subscription", "subname", _DUMPED_SUBSCRIPTION),
+    f"SELECT 'pg_subscription'::regclass, {FIRST_OWN_OID}, format('subscription %I', subname)"
+    f" FROM pg_subscription WHERE {_DUMPED_SUBSCRIPTION}",
     _user_mappings("without a password", "password_required=(false|off)"),
     _user_mappings("with a certificate", "sslcert=|sslkey="),
     "SELECT 'pg_class'::regclass, ftrelid, format('foreign table %s (file_fdw)', ftrelid::regclass)"
@@ -253,8 +255,9 @@ def _objects(branches: tuple[str, ...]) -> str:
 def statements(major: int, *, superuser: bool = False) -> dict[str, str]:
     """The statements by what they return. A `superuser` is not asked what it lacks."""
     newer = (_SCHEMA_PUBLICATIONS,) if major >= _PUBLICATION_SCHEMAS_FROM else ()
+    subscriptions = (_SUBSCRIPTIONS,) if superuser else ()
     return {
-        "owners": _objects(_WITH_RIGHTS + _WITHOUT) + _OWNERS,
+        "owners": _objects(_WITH_RIGHTS + _WITHOUT + subscriptions) + _OWNERS,
         "rights": _objects(_WITH_RIGHTS) + _RIGHTS,
         "superuser": _superusers(_SUPERUSERS + newer, "NULL" if superuser else _LACKS),
     }
