@@ -274,8 +274,8 @@ class Server:
         if by_host or self.flavour is Flavour.MARIADB:
             if host := self._host():
                 return [f"--host=host={host};init-command={{{begin}}}"]
-            # without a host it uses the socket; clients since 11.4 verify certificates when a host is named
-            return [f"--host=init-command={{{begin}}}", "--skip-ssl-verify-server-cert"]
+            # without a host it uses the socket
+            return [f"--host=init-command={{{begin}}}"]
         raise Refused(
             f"the server gives every session settings that change a dump, and {self.dumper} cannot change"
             f" them: {begin}",

@@ -16,6 +16,7 @@ from hasteward import (
 )
 from hasteward_sql.postgresql.collect.admission import usual_role_hosts
 from hasteward_sql.postgresql.collect.checks import restore_checks
+from hasteward_sql.postgresql.restore.replay import restricts
 from hasteward_standalone.collect import place
 from hasteward_standalone.collect.files import measure
 from hasteward_standalone.collect.primary import find_server
@@ -71,6 +72,9 @@ def _postgresql(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> 
     login = server.login
     yield Check("database", f"PostgreSQL {server.release.text} answers to {login.user}")
     yield check_programs(context, login.place, posixpath.join(login.programs, "pg_dump"))
+    if not restricts(server.client.number):
+        text = f"psql {server.client.text} has no \\restrict, so a restore here needs --as-superuser"
+        yield Check("restore", text, Verdict.WARNING, f"install a current psql in {login.place}")
     yield from restore_checks(context, login, usual_role_hosts(login))
 
 
