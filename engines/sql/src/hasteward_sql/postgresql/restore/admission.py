@@ -37,8 +37,8 @@ def connection_notes(destination: Destination, server: Survey, options: RestoreO
         return []
     return [
         (
-            "only the connections that are reserved for superusers seem to be left: end some sessions, or give"
-            " --as-superuser"
+            "only the connections that are reserved for superusers seem to be left: end some sessions,"
+            " or give --as-superuser"
         )
     ]
 
