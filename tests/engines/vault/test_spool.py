@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from hasteward_vault.spool import Spool
+from hasteward_vault.collect.spool import Spool
 
 
 @pytest.mark.parametrize("room", [0, 3, 5])

@@ -31,6 +31,7 @@ from hasteward import (
 from hasteward_vault.analyse import Analysis, Uncertainty, analyse, raft_of, status_of
 from hasteward_vault.collect import collect
 from hasteward_vault.collect.ask import script
+from hasteward_vault.collect.spool import Spool, temporary_spool
 from hasteward_vault.collect.token import Access, access
 from hasteward_vault.evidence import Evidence, MemberEvidence
 from hasteward_vault.facts.archive import Archive, Meta, unproven_if_damaged
@@ -39,7 +40,6 @@ from hasteward_vault.facts.shell import SAVE
 from hasteward_vault.facts.token import Origin
 from hasteward_vault.plan import dump_plan
 from hasteward_vault.resources import pod_of
-from hasteward_vault.spool import Spool, temporary_spool
 
 #: a tar ends with zeroed blocks
 _END_MARKER = bytes(512)

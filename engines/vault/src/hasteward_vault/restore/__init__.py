@@ -36,13 +36,13 @@ from hasteward import (
 from hasteward_vault.analyse import Analysis, analyse, lacks_token, status_of
 from hasteward_vault.collect import collect
 from hasteward_vault.collect.ask import script
+from hasteward_vault.collect.spool import temporary_spool
 from hasteward_vault.evidence import Evidence
 from hasteward_vault.facts.archive import Archive, unproven_if_damaged
 from hasteward_vault.facts.lifetime import NEW_TOKEN
 from hasteward_vault.facts.shell import KEEP, RESTORE
 from hasteward_vault.restore.gates import Target, prepare
 from hasteward_vault.restore.kept import delete_file
-from hasteward_vault.spool import temporary_spool
 
 _SECTION = "raft"
 _POLL_SECONDS = 0.5
