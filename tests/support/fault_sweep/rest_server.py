@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import threading
+import time
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
@@ -11,6 +12,7 @@ from pathlib import Path
 from urllib.parse import urlsplit
 
 Step = tuple[str, str, int]
+_PIECE = 64 * 1024
 
 
 @dataclass
@@ -52,6 +54,8 @@ class Backend:
         #: files that exist but are answered with `unreadable_code`
         self.unreadable: frozenset[str] = frozenset()
         self.unreadable_code = 500
+        #: seconds between two pieces of an answer
+        self.pause = 0.0
         self.log: list[tuple[str, str, int]] = []
         #: the credentials that requests presented
         self.shown: set[str] = set()
@@ -169,4 +173,7 @@ class _Handler(BaseHTTPRequestHandler):
         self.send_header("Content-Length", str(len(body)))
         self.end_headers()
         if self.command != "HEAD":
-            self.wfile.write(body)
+            for start in range(0, len(body), _PIECE):
+                if start:
+                    time.sleep(self.home.pause)
+                self.wfile.write(body[start : start + _PIECE])
