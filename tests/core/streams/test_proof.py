@@ -147,3 +147,11 @@ def test_what_is_held_back_can_be_looked_at_before_the_end(size: int) -> None:
 
     assert list(hold.feed(memoryview(data))) == []
     assert hold.tail() == data[-TRAILER_LENGTH:]
+
+
+def test_only_the_prompt_beginning_is_passed_on_at_once() -> None:
+    hold, data = TrailerHold(prompt=3), bytes(range(TRAILER_LENGTH + 9))
+
+    assert [bytes(piece) for piece in hold.feed(memoryview(data[:-5]))] == [data[:4]]
+    assert list(hold.feed(memoryview(data[-5:]))) == []
+    assert b"".join(hold.end()) == data[4:]

@@ -167,8 +167,10 @@ def _drain(stream: ExecStream, ending: _Ending, stdout: Callable[[memoryview], b
 class _Receiver:
     """Separates the data from the trailer, and computes the digest of the data."""
 
-    def __init__(self, write: _Write, digest: Digest | TailDigest | None, nonce: str) -> None:
-        self._hold = TrailerHold()
+    def __init__(
+        self, write: _Write, digest: Digest | TailDigest | None, nonce: str, prompt: int = 0
+    ) -> None:
+        self._hold = TrailerHold(prompt=prompt)
         self._write = write
         self._digest = digest
         self._nonce = nonce
@@ -231,6 +233,7 @@ def download(
     memory_limit: int = 0,
     feed: str = "",
     digest: TailDigest | None = None,
+    prompt: int = 0,
 ) -> StreamProof:
     """Run a command in `pod` and pass its output to `write`; returns the proof.
 
@@ -238,11 +241,13 @@ def download(
     secrets: they are then in no argument, environment variable or file. `digest` replaces the default one,
     for callers that need more than the digest; it must be new and use `algorithm`. Raises RunFailed if the
     command failed, Unproven if the output is not provably complete, and whatever `write` raises.
+
+    Output is collected into large pieces, except its first `prompt` bytes.
     """
     with start_download(
         context, pod, argv, what=what, algorithm=algorithm, memory_limit=memory_limit, feed=feed
     ) as started:
-        return started.finish(write, digest or TailDigest(algorithm))
+        return started.finish(write, digest or TailDigest(algorithm), prompt=prompt)
 
 
 class Download:
@@ -252,10 +257,10 @@ class Download:
         self.place, self.what = place, what
         self._stream, self._nonce = stream, nonce
 
-    def finish(self, write: _Write, digest: TailDigest) -> StreamProof:
+    def finish(self, write: _Write, digest: TailDigest, *, prompt: int = 0) -> StreamProof:
         """Pass all its output to `write`. Returns and raises as `download` does."""
         what, pod = self.what, self.place
-        receiver, ending = _Receiver(write, digest, self._nonce), _Ending()
+        receiver, ending = _Receiver(write, digest, self._nonce, prompt), _Ending()
         _drain(self._stream, ending, receiver.take)
         tail = receiver.end()
         trailer = _conclude(what, pod, length=receiver.length, tail=tail, nonce=self._nonce, ending=ending)

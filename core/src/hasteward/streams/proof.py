@@ -145,10 +145,11 @@ class TrailerHold:
     """Passes a stream on, but always holds back as many bytes as a trailer has.
 
     Frames of 32 KiB are collected into larger pieces, because digesting and writing each frame by itself
-    would double the cost. Large chunks are passed on without a copy.
+    would double the cost. Large chunks are passed on without a copy, and the first `prompt` bytes at once.
     """
 
-    def __init__(self, piece: int = PIECE_BYTES) -> None:
+    def __init__(self, piece: int = PIECE_BYTES, *, prompt: int = 0) -> None:
+        self._prompt = prompt
         self._view = memoryview(bytearray(piece + TRAILER_LENGTH))
         self._size = 0
         self._worth = piece // 4 + TRAILER_LENGTH
@@ -167,9 +168,11 @@ class TrailerHold:
             self._view[self._size : self._size + len(part)] = part
             self._size += len(part)
             chunk = chunk[len(part) :]
-            if self._size == len(self._view):
-                yield self._view[:-TRAILER_LENGTH]
-                self._view[:TRAILER_LENGTH] = self._view[-TRAILER_LENGTH:]
+            ready = self._size - TRAILER_LENGTH
+            if self._size == len(self._view) or (self._prompt > 0 and ready > 0):
+                yield self._view[:ready]
+                self._prompt -= ready
+                self._view[:TRAILER_LENGTH] = self.tail()
                 self._size = TRAILER_LENGTH
 
     def tail(self) -> bytes:

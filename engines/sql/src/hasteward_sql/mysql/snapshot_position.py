@@ -40,6 +40,7 @@ _COMMITTING = (
 _NO_COMMIT = [b"0", b"Ongoing_anonymous_transaction_count\t0"]
 #: the dump program prints this only inside its transaction
 _HAS_SNAPSHOT = b"\n-- Current Database: "
+_BEGINNING_BYTES = 64 * 1024
 
 
 class _UnprovenStartError(Exception):
@@ -120,6 +121,7 @@ class SnapshotSearch:
             what=what,
             algorithm=server.algorithm,
             feed=f"{as_line(self._probe())}\n{feed}",
+            prompt=_BEGINNING_BYTES,
         )
         if self.end is None:
             raise RunFailed(f"{what} names no schema", code="dump.failed")
