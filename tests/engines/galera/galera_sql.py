@@ -205,6 +205,8 @@ class Database:
             (r"^SHOW PLUGINS", lambda _: ["InnoDB\tACTIVE\tSTORAGE ENGINE\tNULL\tGPL"]),
             (r"^SHOW GRANTS$", lambda _: ["GRANT ALL PRIVILEGES ON *.* TO `root`@`%`"]),
             (r"information_schema\.COLUMNS|FROM mysql\.(procs_priv|servers)", lambda _: []),
+            (r"TABLE_CONSTRAINTS", lambda _: []),
+            (rf"EVENT_OBJECT_SCHEMA = CONVERT\({_HEX}", self._barriers),
             (rf"^SHOW CREATE VIEW {_TWO}", self._show_view),
             (r"^SHOW GLOBAL VARIABLES LIKE 'wsrep_on'", lambda _: galera),
             (r"^SHOW GLOBAL VARIABLES WHERE.*'replicate_do_db'", lambda _: self.filters.get(pod.name, [])),
@@ -263,6 +265,10 @@ class Database:
             for table in (*schema.tables, *schema.own)
         ]
 
+    def _barriers(self, found: re.Match[str]) -> list[str]:
+        triggers = self._schema(bytes.fromhex(found[1]).decode()).triggers
+        return [_hex(name, None) for name in triggers if name.startswith(catalog.BARRIER_PREFIX)]
+
     def _has_row(self, found: re.Match[str]) -> list[str]:
         return ["1"] if self._schema(found[1]).tables[found[2]] != "no row" else []
 
@@ -307,6 +313,10 @@ class Database:
         kinds = "|".join(_KINDS)
         return [
             (r"SET .*|BEGIN|COMMIT|DO 0|.*VIEW \S+`hasteward_definer`.*", lambda _: None),
+            (
+                rf"CREATE TRIGGER {_NAME} BEFORE \w+ ON {_NAME} FOR EACH ROW SIGNAL .*",
+                lambda found: self._make(schema, "triggers", found[1], f"closes {found[2]}".encode().hex()),
+            ),
             (r"DROP TABLE (IF EXISTS )?(.*)", self._drop_tables),
             (
                 rf"CREATE (OR REPLACE )?DEFINER=\S+ TRIGGER {_NAME} ON {_NAME} FOR EACH ROW {_HEX}",

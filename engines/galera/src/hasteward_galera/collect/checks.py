@@ -6,6 +6,7 @@ from hasteward import (
     Check,
     ClusterRef,
     EngineContext,
+    HastewardError,
     Known,
     Reading,
     Verdict,
@@ -18,6 +19,7 @@ from hasteward_galera.collect.login import password
 from hasteward_galera.diagnose.checks import operator, volumes
 from hasteward_galera.evidence import ClusterFacts, Evidence
 from hasteward_galera.resources import pod_of
+from hasteward_sql import mysql
 
 _PROGRAMS = ("mariadb|mysql", "mariadb-dump|mysqldump")
 
@@ -25,16 +27,41 @@ _PROGRAMS = ("mariadb|mysql", "mariadb-dump|mysqldump")
 def checks(context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
     """From the evidence of triage, root's Secret, and the programs in one container."""
     facts = read_cluster(context, cluster)
-    login = _login(cluster, facts, password(context, cluster, facts))
+    secret = password(context, cluster, facts)
+    login = _login(cluster, facts, secret)
     if not facts.galera:
-        return login, check_programs(context, pod_of(cluster, named_primary(cluster, facts)), *_PROGRAMS)
+        primary = named_primary(cluster, facts)
+        programs = check_programs(context, pod_of(cluster, primary), *_PROGRAMS)
+        return login, programs, *_restore(context, cluster, [primary], secret)
     evidence = collect(context, cluster)
+    running = [member.name for member in evidence.members if member.alive]
     return (
         operator(cluster, evidence),
         volumes(cluster, evidence),
         login,
         _programs(context, cluster, evidence),
+        *_restore(context, cluster, running, secret),
     )
+
+
+def _restore(
+    context: EngineContext, cluster: ClusterRef, members: list[str], secret: Reading[str]
+) -> list[Check]:
+    """Log in as a restore does, on the first of `members` that lets root in."""
+    if not isinstance(secret, Known):
+        return []
+    failures = []
+    for member in members:
+        try:
+            server = mysql.connect(context, pod_of(cluster, member), user="root", password=secret.value)
+        except HastewardError as error:
+            failures.append(error)
+        else:
+            return mysql.restore_checks(context, server, grouped=True)
+    if denied := [error for error in failures if "Access denied" in error.message]:
+        remedy = "make root's password in the server and in its Secret the same"
+        return [Check("restore", f"root cannot log in: {denied[0].message}", Verdict.PROBLEM, remedy)]
+    return [Check("restore", error.message, Verdict.SKIPPED) for error in failures[:1]]
 
 
 def _login(cluster: ClusterRef, facts: ClusterFacts, found: Reading[str]) -> Check:

@@ -8,6 +8,7 @@ from hasteward_sql.mysql.export import export
 from hasteward_sql.mysql.group import Group
 from hasteward_sql.mysql.kept import discard, list_kept
 from hasteward_sql.mysql.quoting import batches
+from hasteward_sql.mysql.readiness import restore_checks
 from hasteward_sql.mysql.restore import restore
 from hasteward_sql.mysql.undo import undo_restore
 
@@ -24,5 +25,6 @@ __all__ = [
     "list_kept",
     "plain_each",
     "restore",
+    "restore_checks",
     "undo_restore",
 ]

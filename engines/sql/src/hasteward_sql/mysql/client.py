@@ -28,7 +28,7 @@ from hasteward import (
 from hasteward_sql.address import Address, Tls
 from hasteward_sql.login import connection_hint
 from hasteward_sql.mysql.privileges import Privileges
-from hasteward_sql.mysql.quoting import option_file, script
+from hasteward_sql.mysql.quoting import account, option_file, script
 from hasteward_sql.mysql.rejections import Omissions
 from hasteward_sql.mysql.settings import ADMINS, FIRST, FOUND, LIMIT, NAMES, RESTRICTED, For, statement
 
@@ -192,6 +192,11 @@ class Server:
     def privileges(self) -> Privileges:
         """What the user may do."""
         return Privileges(self.grants)
+
+    @property
+    def grantee(self) -> str:
+        """The user's account, as a GRANT names it."""
+        return account(*(self.privileges.account or (self.user, "%")))
 
     @property
     def sees_accounts(self) -> bool:

@@ -12,11 +12,11 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 
 from hasteward import EngineContext, RunFailed, Unproven, Warned
+from hasteward_sql.mysql.blockers import session_sql
 from hasteward_sql.mysql.catalog import read_marks, read_schemas
 from hasteward_sql.mysql.client import Server, plain_each
 from hasteward_sql.mysql.counter_catalog import Arrivals, CounterCatalog, NumberCounter
 from hasteward_sql.mysql.dropped import Belongings
-from hasteward_sql.mysql.exchange import session_sql
 from hasteward_sql.mysql.feeds import NumberFeed, NumberForm, feeds_of_key, feeds_of_programs
 from hasteward_sql.mysql.parked import Table
 from hasteward_sql.mysql.quoting import batches, identifier, qualified, script, use

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
 
+from hasteward_sql.mysql.catalog import BARRIER_PREFIX
 from hasteward_sql.mysql.quoting import identifier
 from hasteward_sql.mysql.rewrite import Statement, statements
 from hasteward_sql.mysql.scanner import scan
@@ -127,5 +128,6 @@ def made_by_others(live: Iterable[bytes], recorded: Collection[bytes], *, altere
     return {
         title
         for title, words in _worded(live)
+        if not title[1].startswith(BARRIER_PREFIX)
         if title not in titles or (altered and words and not {(title, words), (title, None)} & known)
     }

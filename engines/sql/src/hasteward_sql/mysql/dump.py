@@ -184,6 +184,10 @@ def _entry(server: Server, saved: Saved) -> SchemaEntry:
         "without_rows": ignored(server, schema, only_rows=True),
         "counts": None if saved.changed else schema.counts,
     }
+    if schema.triggers and not saved.changed:
+        entry["triggered"] = sorted(set(schema.trigger_tables.values()))
+    if schema.loading:
+        entry["incomplete"] = True
     if saved.spans:
         entry["head"], entry["spans"] = saved.spans["head"], saved.spans["spans"]
     return entry

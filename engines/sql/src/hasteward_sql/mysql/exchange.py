@@ -14,6 +14,8 @@ from dataclasses import dataclass
 
 from hasteward import EngineContext, RunFailed
 from hasteward_sql.mysql.activate import alter_like_sql, loadable
+from hasteward_sql.mysql.barriers import close_parked_sql
+from hasteward_sql.mysql.blockers import session_sql
 from hasteward_sql.mysql.catalog import INCOMPLETE, MARK, Crossing, Schema, is_ours, read_all
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.definitions import trigger_tables, triggers_on
@@ -21,8 +23,6 @@ from hasteward_sql.mysql.keys import Key
 from hasteward_sql.mysql.quoting import qualified, script, use
 from hasteward_sql.mysql.state import mark, rename_swap_flag
 
-#: attempts of a swap, which share the run's lock timeout
-TRIES = 5
 #: row of the marker table that lists the parked tables
 PARKED = "parked"
 _OUT, _IN = "hasteward_out_{}", "hasteward_in_{}"
@@ -43,12 +43,6 @@ class Move:
     target: str
     journal: str
     programs: bytes = b""
-
-
-def session_sql(context: EngineContext) -> str:
-    """The settings of a session that renames live tables."""
-    seconds = max(1, round(context.tuning.lock_seconds / TRIES))
-    return f"SET SESSION lock_wait_timeout = {seconds}, foreign_key_checks = 0"
 
 
 def _to(source: str, table: str, target: str, name: str = "") -> str:
@@ -93,8 +87,16 @@ def _parts(
     if staged:
         third = [_to(live.name, other, live.name, name) for name, other in staged.items()]
         rest += script([*alter_like_sql(live, source), use(live.name)])
-        rest += triggers_on(programs, {word: staged[name] for word, name in named.items() if name in staged})
-        rest += b"\n" + script(["SET NAMES utf8mb4", *_rename(third)])
+        early = triggers_on(programs, {word: staged[name] for word, name in named.items() if name in staged})
+        created = trigger_tables(early)
+        rest += early + b"\n" + script(["SET NAMES utf8mb4"])
+        # a trigger that the RENAME would garble is left to `activate`
+        lacking = {
+            named[word] for trigger, word in trigger_tables(programs).items() if trigger not in created
+        }
+        for name in sorted(lacking & staged.keys()):
+            rest += script(close_parked_sql(live.name, name, staged[name]))
+        rest += script(_rename(third))
     return mark(move.journal, PARKED, json.dumps(parked).encode()), first, rest
 
 
@@ -104,9 +106,11 @@ def exchange(
     moves: Sequence[Move],
     schemas: Mapping[str, Schema],
     crossings: Iterable[Crossing],
+    *,
+    seconds: int = 0,
 ) -> None:
     """Run the script. Whether it fails or not, the swap flags tell what has happened, and `settle`
-    follows.
+    follows. The first RENAME waits `seconds` for a lock.
     """
     swapped = {move.live for move in moves}
     children = {(key.schema, key.table) for key in crossings if key.target in swapped}
@@ -122,11 +126,13 @@ def exchange(
             *(_parts(server, move, schemas, all_late=all_late) for move in moves), strict=True
         )
         rename = _rename([part for first in firsts for part in first])
-        before = script([session_sql(context), *marks, *probes])
+        before = script([session_sql(context, seconds), *marks, *probes])
         line = before.count(b"\n") + 1
         context.check_lease()
         try:
-            server.load(context, [before, script(rename), *rests], what=what, short=True)
+            server.load(
+                context, [before, script([*rename, session_sql(context)]), *rests], what=what, short=True
+            )
         except RunFailed as error:
             taken = f" at line {line}:" in error.message and any(
                 code in error.message for code in _NAME_TAKEN
@@ -165,12 +171,14 @@ def _rest_sql(move: Move, marks: Mapping[str, bytes], schemas: Mapping[str, Sche
     out = {_OUT.format(number): name for number, name in parked if _OUT.format(number) in live.tables}
     parts = [_to(live.name, other, move.target, name) for other, name in out.items()]
     source = schemas.get(move.source, _NOTHING)
-    parts += [
-        _to(schema.name, _IN.format(number), live.name, name)
-        for schema in (live, source)
-        for number, name in parked
-        if _IN.format(number) in schema.tables
-    ]
+    closing, naming = [], []
+    for number, name in parked:
+        incoming = _IN.format(number)
+        if incoming in source.tables:
+            parts.append(_to(source.name, incoming, live.name))
+        if incoming in source.tables or incoming in live.tables:
+            closing += close_parked_sql(live.name, name, incoming)  # it may lack triggers until `activate`
+            naming.append(_to(live.name, incoming, live.name, name))
     # a trigger that was added in our schema at the last moment would keep its table out for good
     strays = _drop_triggers(source, (_IN.format(number) for number, _ in parked))
-    return [*_drop_triggers(live, out), *strays, *_rename(parts)]
+    return [*_drop_triggers(live, out), *strays, *_rename(parts), *closing, *_rename(naming)]

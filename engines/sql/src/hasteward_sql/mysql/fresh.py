@@ -6,12 +6,13 @@ first table until it is complete, it holds our marker table. Others may use it t
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from hasteward import EngineContext, Manifest, Refused, Warned
+from hasteward_sql.mysql.barriers import barrier_name, close_parked_sql
+from hasteward_sql.mysql.blockers import session_sql
 from hasteward_sql.mysql.catalog import Schema, read_marks, read_schemas
 from hasteward_sql.mysql.client import Server
-from hasteward_sql.mysql.exchange import session_sql
 from hasteward_sql.mysql.manifest import SchemaEntry, catalog_of
 from hasteward_sql.mysql.quoting import identifier, qualified, use
 from hasteward_sql.mysql.sections import schema_options_sql
@@ -59,15 +60,31 @@ def marked_sql(context: EngineContext, schemas: Mapping[str, Schema], name: str,
     ]
 
 
-def publish(context: EngineContext, server: Server, loaded: Mapping[str, str]) -> None:
-    """Move the tables that were `loaded` for these schemas into them."""
+def publish(
+    context: EngineContext,
+    server: Server,
+    loaded: Mapping[str, str],
+    triggered: Mapping[str, Collection[str]],
+) -> None:
+    """Move the tables that were `loaded` for these schemas into them. The `triggered` ones get
+    `barriers` before they get their names.
+    """
     if not loaded:
         return
     schemas, statements, moves = read_schemas(context, server), [session_sql(context)], list[str]()
+    closing: list[str] = []
+    naming: list[str] = []
     for live, new in loaded.items():
         statements += marked_sql(context, schemas, live, schema_options_sql(schemas[new]))
-        moves += [f"{qualified(new, table)} TO {qualified(live, table)}" for table in schemas[new].content]
+        for table in schemas[new].content:
+            arriving = table
+            if table in triggered[live]:
+                arriving = barrier_name(table)
+                closing += close_parked_sql(live, table, arriving)
+                naming.append(f"{qualified(live, arriving)} TO {qualified(live, table)}")
+            moves.append(f"{qualified(new, table)} TO {qualified(live, arriving)}")
     statements += [f"RENAME TABLE {', '.join(moves)}"] if moves else []
+    statements += [*closing, f"RENAME TABLE {', '.join(naming)}"] if naming else []
     statements += [f"DROP DATABASE {identifier(new)}" for new in loaded.values()]
     context.check_lease()
     server.run(context, *statements, what=f"moving the tables into {', '.join(loaded)}")

@@ -6,6 +6,7 @@ import re
 from collections.abc import Sequence
 
 from hasteward import EngineContext, KeptData, KeptKind, Refused, end_orphans, require_listed
+from hasteward_sql.mysql.barriers import remove_barriers
 from hasteward_sql.mysql.catalog import NEW_PREFIX, OLD_PREFIX, is_ours, read_crossings
 from hasteward_sql.mysql.client import Server, shown
 from hasteward_sql.mysql.gates import check_primary
@@ -53,7 +54,7 @@ def _former_name(name: str) -> str:
 def discard(
     context: EngineContext, server: Server, chosen: Sequence[KeptData], *, grouped: bool = False
 ) -> None:
-    """Drop these schemas; of an incomplete one only the mark. `grouped` is as in `restore`."""
+    """Drop these schemas; of an incomplete one only our marks. `grouped` is as in `restore`."""
     try:
         check_primary(context, server, force=False, grouped=grouped)
     except Refused as error:
@@ -69,6 +70,7 @@ def discard(
         for data in chosen:
             held.check_lease()
             if data.kind is KeptKind.INCOMPLETE:
+                remove_barriers(held, server, [data.name])
                 server.run(held, *unmark_sql(data.name), what=f"removing the mark of {data.name}")
             else:
                 drop_ours(held, server, data.name)

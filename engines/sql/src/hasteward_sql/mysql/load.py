@@ -22,6 +22,7 @@ from hasteward import (
 )
 from hasteward_sql.formatting import counted
 from hasteward_sql.mysql.accounts import make_accounts, open_journal
+from hasteward_sql.mysql.barriers import WriteBarriers
 from hasteward_sql.mysql.catalog import Crossing, Schema, read_schemas
 from hasteward_sql.mysql.client import Flavour, Server, release
 from hasteward_sql.mysql.compatibility import (
@@ -74,6 +75,7 @@ class Item:
     table: str = ""
     #: set if the table comes back under its own name
     belongings: Belongings | None = None
+    barriers: WriteBarriers | None = None
 
 
 @dataclass(slots=True)
@@ -380,6 +382,8 @@ def _adapters(
     was = release(source.manifest.server_version)
     if item.entry.get("versioned") and needs_new_row_end(was, server.release):
         steps.append(with_new_row_end)
+    if item.barriers:
+        steps.append(item.barriers.added_to)
     return steps
 
 

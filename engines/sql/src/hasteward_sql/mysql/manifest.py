@@ -37,6 +37,10 @@ class SchemaEntry(SpansEntry):
     without_rows: NotRequired[list[str]]
     #: FLOAT columns, as TABLE.COLUMN
     rounded: NotRequired[list[str]]
+    #: the tables that have triggers
+    triggered: NotRequired[list[str]]
+    #: whether a restore had left it incomplete, so that its tables may have `barriers`
+    incomplete: NotRequired[bool]
 
 
 class CrossingEntry(TypedDict):

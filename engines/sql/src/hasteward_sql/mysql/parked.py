@@ -13,6 +13,7 @@ from dataclasses import dataclass, replace
 from itertools import groupby
 
 from hasteward import EngineContext
+from hasteward_sql.mysql.blockers import LockPatience
 from hasteward_sql.mysql.catalog import MARK, Crossing, Schema, of_users, read_schemas
 from hasteward_sql.mysql.client import Server, shown
 from hasteward_sql.mysql.keys import INCOMING, Key, add_keys
@@ -71,12 +72,6 @@ def without_parked(schema: Schema, parked: Collection[str]) -> Schema:
     )
 
 
-def moving_sql(context: EngineContext) -> str:
-    """The settings of a session that moves a table."""
-    seconds = max(1, round(context.tuning.lock_seconds))
-    return f"SET SESSION lock_wait_timeout = {seconds}, foreign_key_checks = 0"
-
-
 def send_home(context: EngineContext, server: Server, home: str, marks: Mapping[str, bytes]) -> None:
     """Move the parked table of the kept schema `home` there, tied to nothing. Safe to repeat.
 
@@ -88,14 +83,13 @@ def send_home(context: EngineContext, server: Server, home: str, marks: Mapping[
     if schema is not None and name in {*schema.tables, *schema.unread}:
         triggers = [trigger for trigger, table in schema.trigger_tables.items() if table == name]
         links = read_links(context, server, (live, name))
-        server.run(
-            context,
-            moving_sql(context),
+        patience = LockPatience(context, server, [live, *(link.schema for link in links)])
+        for statement in (
             *(f"DROP TRIGGER {qualified(live, trigger)}" for trigger in triggers),
             *(Key(link.schema, link.table, link.key, "").drop for link in links),
             f"RENAME TABLE {qualified(live, name)} TO {qualified(home, text_of(marks, 'table'))}",
-            what=f"moving the table to {home}",
-        )
+        ):
+            patience.run(statement, what=f"moving the table to {home}")
     add_keys(context, server, [(marks, INCOMING)])
     done = f"DELETE FROM {qualified(home, MARK)} WHERE part IN ('{MOVING}', '{INCOMING}')"
     server.run(context, done, what="ending the move of the table")

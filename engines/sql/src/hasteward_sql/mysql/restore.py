@@ -28,6 +28,7 @@ from hasteward import (
 )
 from hasteward_sql.mysql.accounts import grant, journal_name
 from hasteward_sql.mysql.activate import activate
+from hasteward_sql.mysql.barriers import remove_barriers
 from hasteward_sql.mysql.catalog import (
     Schema,
     account_name,
@@ -39,6 +40,7 @@ from hasteward_sql.mysql.counters import CounterRaiser
 from hasteward_sql.mysql.doubted import check_doubts
 from hasteward_sql.mysql.dropped import Belongings, warn_of_incoming
 from hasteward_sql.mysql.events import idle_scheduler
+from hasteward_sql.mysql.exposure import triggered_tables, with_barriers
 from hasteward_sql.mysql.fresh import check_empty, make_live, publish
 from hasteward_sql.mysql.gates import (
     check_movable,
@@ -101,6 +103,7 @@ def restore(
             # one that somebody has created since the plan is theirs
             there = {account_name(*pair) for pair in read_names(held, server)}
             target = replace(target, accounts=tuple(name for name in target.accounts if name not in there))
+        target = replace(target, items=with_barriers(held, server, source, target.items))
         recorder = Recorder(held, server, survey, restored)
         counters = CounterRaiser(held, server)
         outcome = _Restore(held, server, source, options, target, recorder, counters).run(group)
@@ -233,6 +236,7 @@ class _Restore:
         context, server, texts = self.context, self.server, loading.definitions
         fresh, live, views = [names.live for names in self._fresh], list[str](), dict[str, bytes]()
         waiting = {names.live: names.new for names in self._fresh if not names.in_place}
+        triggered = {name: triggered_tables(server, texts[name]["programs"]) for name in waiting}
         try:
             if self._replacing:
                 views = swap(context, server, self._replacing, announce=self._announce, rows=self._rows)
@@ -241,12 +245,13 @@ class _Restore:
             elif waiting:
                 self._announce()
             try:
-                publish(context, server, waiting)
+                publish(context, server, waiting, triggered)
                 for name in fresh:
                     if not activate(context, server, name, texts[name], new=True):
                         views[name] = texts[name]["views"]
             finally:
                 finish(context, server, self._replacing, views)
+            self._remove_barriers(triggered)
             make_live(context, server, fresh)
         except HastewardError as error:
             if live:
@@ -255,6 +260,13 @@ class _Restore:
             elif error.code == "restore.filled_meanwhile":
                 raise
             raise self._failure(error, live) from error
+
+    def _remove_barriers(self, published: Mapping[str, set[str]]) -> None:
+        """`published` has the tables that `publish` has closed, by schema."""
+        for item in self.target.items:
+            dumped_closed = item.entry.get("incomplete") and not self.server.scratch
+            if item.barriers or published.get(item.names.live) or dumped_closed:
+                remove_barriers(self.context, self.server, [item.names.live])
 
     def _failure(self, error: HastewardError, live: Sequence[str]) -> RunFailed:
         rest = [item.names.live for item in self.target.items if item.names.live not in live]

@@ -8,15 +8,16 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from hasteward import EngineContext, Refused, Selection, some_of
 from hasteward_sql.mysql.catalog import SYSTEM, Schema, is_ours, read_schemas
 from hasteward_sql.mysql.client import Flavour, Server, shown
 from hasteward_sql.mysql.privileges import Privileges, literally
-from hasteward_sql.mysql.quoting import account, identifier
+from hasteward_sql.mysql.quoting import identifier
 from hasteward_sql.mysql.scanner import TEXT
 
+_ROLE = re.compile(r"GRANT (`.*?`) TO ")
 _SEES = ("SELECT", "SHOW VIEW", "TRIGGER", "EVENT")
 
 
@@ -69,16 +70,35 @@ def needed_to_see(server: Server) -> list[str]:
 
 def check_schemas(server: Server, wanted: Sequence[str], schemas: Iterable[str]) -> None:
     """Refuse unless the user has the privileges `wanted` on each schema."""
-    for name in schemas:
-        if missing := ", ".join(dict.fromkeys(server.privileges.lacks(wanted, name))):
-            why, grant = f"schema {name}", f"{missing} ON {identifier(literally(name))}"
-            if is_ours(name):
-                why, grant = "the schemas in which a restore loads and keeps data", "ALL ON `hasteward\\_%`"
-            raise Refused(
-                f"the database user {server.user} lacks {missing} on {why}",
-                hint=f"GRANT {grant}.* TO {account(*(server.privileges.account or (server.user, '%')))}",
-                code="sql.privileges",
-            )
+    check_each_schema(server, dict.fromkeys(schemas, wanted))
+
+
+def check_each_schema(server: Server, wanted: Mapping[str, Sequence[str]]) -> None:
+    """Refuse unless the user has the privileges that are `wanted` by schema. The hint grants all of them."""
+    lacks: dict[str, str] = {}
+    for name, privileges in wanted.items():
+        missing = ", ".join(dict.fromkeys(server.privileges.lacks(privileges, name)))
+        if missing and is_ours(name):
+            text = f"{missing} on the schemas in which a restore loads and keeps data"
+            lacks.setdefault("ALL ON `hasteward\\_%`", text)
+        elif missing:
+            lacks[f"{missing} ON {identifier(literally(name))}"] = f"{missing} on schema {name}"
+    if lacks:
+        grants = "; ".join(f"GRANT {grant}.* TO {server.grantee}" for grant in lacks)
+        raise Refused(
+            f"the database user {server.user} lacks {some_of(list(lacks.values()))}",
+            hint=f"{grants}{_role_hint(server)}",
+            code="sql.privileges",
+        )
+
+
+def _role_hint(server: Server) -> str:
+    """A role that was granted counts only if a login activates it."""
+    roles = [granted[1] for line in server.grants if (granted := _ROLE.match(line))]
+    if not roles:
+        return ""
+    role = f"{roles[0]} FOR" if server.flavour is Flavour.MARIADB else "ALL TO"
+    return f"   # or, if a role has them: SET DEFAULT ROLE {role} {server.grantee}"
 
 
 def check_routines(context: EngineContext, server: Server, schemas: Iterable[Schema]) -> None:

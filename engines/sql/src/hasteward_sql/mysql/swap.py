@@ -9,9 +9,12 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import count
 
 from hasteward import EngineContext, HastewardError, RunFailed, StepDone, Warned
 from hasteward_sql.mysql.activate import activate, complete, sparing, try_definers_sql
+from hasteward_sql.mysql.barriers import has_barrier_triggers, remove_barriers
+from hasteward_sql.mysql.blockers import LockPatience, is_blocked
 from hasteward_sql.mysql.catalog import (
     MARK,
     OLD_PREFIX,
@@ -26,7 +29,7 @@ from hasteward_sql.mysql.catalog import (
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.definitions import Title
 from hasteward_sql.mysql.events import live_definitions
-from hasteward_sql.mysql.exchange import TRIES, Move, exchange, settle
+from hasteward_sql.mysql.exchange import Move, exchange, settle
 from hasteward_sql.mysql.keys import INCOMING, OWN, add_keys, involving, read_keys, serialized
 from hasteward_sql.mysql.leftovers import remove_leftovers
 from hasteward_sql.mysql.parked import send_home
@@ -47,8 +50,6 @@ from hasteward_sql.mysql.state import (
     unmark_sql,
 )
 
-#: lock wait timeout and deadlock: nothing was renamed
-_AGAIN = ("ERROR 1205", "ERROR 1213")
 #: row of the marker table: the schema to which a reversal moves the live tables; empty until one begins
 _BACK = "back"
 _Marks = Mapping[str, bytes]
@@ -91,23 +92,24 @@ def swap(
     incoming = {names: read_marks(context, server, names.new) for names in swaps}
     moves = [_forward(names, marks.get("programs", b"")) for names, marks in incoming.items()]
     made: set[str] = set()
+    patience = LockPatience(context, server, [name for names in swaps for name in (names.live, names.new)])
     try:
-        for attempt in range(1, TRIES + 1):
+        for attempt in count(1):
             before, crossings = _prepare_all(context, server, swaps, rows, made)
             if attempt == 1:
+                patience.schemas |= {key.schema for key in crossings if key.target in patience.schemas}
                 announce()
             try:
-                exchange(context, server, moves, before, crossings)
+                exchange(context, server, moves, before, crossings, seconds=patience.seconds)
             except RunFailed as error:
                 old = read_schemas(context, server, swaps[0].old).get(swaps[0].old)
                 if old is not None and SWAPPED in old.tables:
                     break  # `activate` deals with a trigger that the server has refused
-                if attempt == TRIES or not any(word in error.message for word in _AGAIN):
+                if not is_blocked(error):
                     raise
-                text = f"the swap is retried ({attempt} of {TRIES}): {error.message}"
-                context.reporter.emit(Warned("restore.swap_again", text))
                 for names in swaps:
                     _abandon(context, server, names.old)
+                patience.pause_after(error)
             else:
                 break
         return _activate_restored(context, server, incoming, before)
@@ -196,7 +198,16 @@ def _activate_restored(
             waiting[names.live] = marks.get("views", b"")
         add_keys(context, server, [(stored, OWN), (outgoing[names], INCOMING)])
         grant_again(context, server, stored, outgoing[names])
+        _open(context, server, live)
     return waiting
+
+
+def _open(context: EngineContext, server: Server, live: Schema) -> None:
+    """Remove the barriers of tables that got their names before their triggers. An incomplete schema that an
+    undo brings back stays closed.
+    """
+    if has_barrier_triggers(live) and not live.loading:
+        remove_barriers(context, server, [live.name])
 
 
 def finish(
@@ -296,6 +307,7 @@ def _activate_replaced(
             waiting[names.live] = marks.get("views", b"")
         add_keys(context, server, [(stored, OWN), (stored, INCOMING)])
         grant_again(context, server, stored)
+        _open(context, server, schemas[names.live])
     complete(context, server, waiting)
 
 

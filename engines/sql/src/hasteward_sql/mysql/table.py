@@ -10,17 +10,18 @@ from __future__ import annotations
 import contextlib
 import json
 import re
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from hasteward import EngineContext, HastewardError, RunFailed, Warned
 from hasteward_sql.mysql.activate import loadable
+from hasteward_sql.mysql.blockers import LockPatience, is_blocked, session_sql
 from hasteward_sql.mysql.catalog import MARK, read_marks, read_schemas
 from hasteward_sql.mysql.client import Flavour, Server
 from hasteward_sql.mysql.definitions import only_triggers, trigger_tables, triggers_on
 from hasteward_sql.mysql.dropped import Belongings, triggers_of, warn_of_orphans, warn_of_sequences
 from hasteward_sql.mysql.keys import INCOMING, OWN, Key, read_keys, serialized
-from hasteward_sql.mysql.parked import Table, moving_sql, parked_name, read_links, send_home
+from hasteward_sql.mysql.parked import Table, parked_name, read_links, send_home
 from hasteward_sql.mysql.parts import FOREIGN_KEY
 from hasteward_sql.mysql.quoting import encoded, identifier, qualified, script, use
 from hasteward_sql.mysql.scanner import unquoted
@@ -67,7 +68,7 @@ def add_table(
     if belongings and belongings.sequences:
         before += _sequences_sql(context, server, names, belongings)
     parts = _entering(server, ((names.new, loaded), (names.live, name)), belongings or Belongings(), marks)
-    _run(context, server, [_Part(script(before)), *parts, _dropping(names.new)])
+    _run(context, server, [*_each(before), *parts, *_dropping(names.new)], [names.live])
     if belongings:
         for text in belongings.notes:
             context.reporter.emit(Warned("restore.left_out", text))
@@ -96,7 +97,7 @@ def move_back(context: EngineContext, server: Server, kept: Kept, new: str, old:
         ties = _read_ties(context, server, live)
         before += [mark(new, part, body) for part, body in ties.items()]
         target = (kept.live, parked_name(old)) if ties else (old, kept.table)
-        _run(context, server, [_Part(script([*before, _rename((live, target), *marks)])), last])
+        _run(context, server, [*_each([*before, _rename((live, target), *marks)]), *last], [kept.live])
         if ties:
             send_home(context, server, old, read_marks(context, server, old))
         return
@@ -105,7 +106,7 @@ def move_back(context: EngineContext, server: Server, kept: Kept, new: str, old:
     before += [mark(kept.name, MOVING, b"1")] if OWN in stored else []
     belongings = Belongings(stored.get("programs", b""), keys)
     parts = _entering(server, ((kept.name, kept.table), live), belongings, marks)
-    _run(context, server, [_Part(script(before)), *parts, last])
+    _run(context, server, [*_each(before), *parts, *last], [kept.live, kept.name])
     warn_of_orphans(context, server, live)
 
 
@@ -165,35 +166,53 @@ def _rename(*moves: _Move) -> str:
     return "RENAME TABLE " + ", ".join(f"{qualified(*old)} TO {qualified(*new)}" for old, new in moves)
 
 
-def _dropping(*schemas: str) -> _Part:
-    return _Part(script(f"DROP DATABASE {identifier(name)}" for name in schemas))
+def _each(statements: Iterable[str]) -> list[_Part]:
+    """One part for each statement, so that the script can go on at any of them."""
+    return [_Part(script([statement])) for statement in statements]
 
 
-def _run(context: EngineContext, server: Server, parts: Sequence[_Part]) -> None:
-    """In one script, which the client finishes even if we are killed."""
+def _dropping(*schemas: str) -> list[_Part]:
+    return _each(f"DROP DATABASE {identifier(name)}" for name in schemas)
+
+
+def _run(context: EngineContext, server: Server, parts: Sequence[_Part], schemas: Sequence[str]) -> None:
+    """In one script, which the client finishes even if we are killed. It locks tables of `schemas`."""
+    patience = LockPatience(context, server, schemas)
     while parts:
-        parts = [_Part(script([moving_sql(context)])), *parts]
+        parts = [*_each([session_sql(context, patience.seconds)]), *parts]
         context.check_lease()
         try:
-            server.load(context, [part.sql for part in parts], what="moving the table", short=True)
-        except HastewardError as error:
-            if not (parts := _after_refusal(context, parts, error)):
-                with contextlib.suppress(HastewardError):
-                    finish_interrupted(context, server)
-                raise
-        else:
-            return
+            parts = _attempt(context, server, parts, patience)
+        except HastewardError:
+            with contextlib.suppress(HastewardError):
+                finish_interrupted(context, server)
+            raise
 
 
-def _after_refusal(context: EngineContext, parts: Sequence[_Part], error: HastewardError) -> list[_Part]:
-    """If `error` is about a part that can be left out, report it and return those that are still to run."""
-    found = _ERROR.search(error.message) if isinstance(error, RunFailed) else None
-    if found is None or int(found[1]) not in _LASTING:
-        return []
-    line = int(found[2])
+def _attempt(
+    context: EngineContext, server: Server, parts: Sequence[_Part], patience: LockPatience
+) -> Sequence[_Part]:
+    """Return the parts that are still to run, because one was blocked or had to be left out."""
+    try:
+        server.load(context, [part.sql for part in parts], what="moving the table", short=True)
+    except RunFailed as error:
+        failure = _ERROR.search(error.message)
+        if failure is None or not (rest := _from_line(parts, int(failure[2]))):
+            raise
+        if is_blocked(error):
+            patience.pause_after(error)
+            return rest
+        if int(failure[1]) not in _LASTING or not rest[0].title:
+            raise
+        context.reporter.emit(Warned("restore.left_out", f"{rest[0].title} is left out: {failure[3]}"))
+        return rest[1:]
+    return []
+
+
+def _from_line(parts: Sequence[_Part], line: int) -> Sequence[_Part]:
+    """Return the part that has this line of the script, and all later parts."""
     for at, part in enumerate(parts):
-        if 0 < line <= part.sql.count(b"\n") and part.title:
-            context.reporter.emit(Warned("restore.left_out", f"{part.title} is left out: {found[3]}"))
-            return list(parts[at + 1 :])
         line -= part.sql.count(b"\n")
+        if line <= 0:
+            return parts[at:]
     return []

@@ -25,6 +25,7 @@ from hasteward_sql.mysql.accounts import (
     split,
     untouched,
 )
+from hasteward_sql.mysql.blockers import blocker_notes
 from hasteward_sql.mysql.catalog import (
     NEW_PREFIX,
     RECORD,
@@ -53,7 +54,7 @@ from hasteward_sql.mysql.gates import (
 )
 from hasteward_sql.mysql.group import check_replicated
 from hasteward_sql.mysql.leftovers import leftover_steps
-from hasteward_sql.mysql.limits import check_restore
+from hasteward_sql.mysql.limits import check_restore, check_swap
 from hasteward_sql.mysql.load import Item
 from hasteward_sql.mysql.manifest import SchemaEntry, catalog_of, may_have_events
 from hasteward_sql.mysql.needs import needed_accounts
@@ -66,6 +67,7 @@ from hasteward_sql.mysql.server_lock import require_idle
 from hasteward_sql.mysql.state import kept_name
 from hasteward_sql.mysql.swap import Names
 from hasteward_sql.mysql.tablespaces import missing_tablespaces
+from hasteward_sql.mysql.write_access import check_takes_writes
 from hasteward_sql.revived_accounts import revival_note
 
 
@@ -102,6 +104,7 @@ def prepare(
     entries = entries_of(manifest, options)
     check_server(server, manifest, options)
     check_role(context, server, force=options.force, grouped=grouped)
+    check_takes_writes(context, server)
     require_idle(context, server)
     notes = check_space(context, server, entries, options)
     notes += check_replicated(entries, options) if grouped else []
@@ -143,6 +146,7 @@ def prepare(
         )
     notes += [] if options.only_adds else _notes(manifest, found, list(entries), swaps=len(replaced))
     notes += copy_notes(manifest, items, options, twins)
+    notes += blocker_notes(context, server, _locked_schemas(items, options))
     clearable = [item.names for item in items if _can_clear(server, item.names, followers)]
     if clearable:
         free = some_of([names.live for names in clearable])
@@ -182,6 +186,7 @@ def preview(
     they do not depend on its content.
     """
     check_role(context, server, force=options.force)
+    check_takes_writes(context, server)
     require_idle(context, server)
     blank = SchemaEntry(charset="", collation="", bytes=0, tables={options.table: ""}, counts=None)
     survey = read_survey(context, server)
@@ -194,6 +199,12 @@ def preview(
         f"the restore will also {step.text}"
         for step in leftover_steps(survey, [item.names.live for item in items])
     ]
+    if replaced:
+        ours = [name for item in items for name in (item.names.new, item.names.old)]
+        notes += check_swap(context, server, replaced, ours=ours, incoming=(), force=options.force)
+    elif options.table:
+        check_schemas(server, FOR_TABLES, [items[0].names.new])
+    notes += blocker_notes(context, server, _locked_schemas(items, options))
     if options.table and not options.rename:
         notes.append("the table comes back with its foreign keys, triggers, sequences and grants")
     if not options.only_adds and server.sees_accounts:
@@ -220,6 +231,11 @@ def _takes_only_needs(manifest: Manifest, options: RestoreOptions) -> bool:
     A recovery goes into the same server, so any other that is missing was dropped on purpose.
     """
     return bool(options.databases) and (options.is_copy or "recovered" in manifest.catalog)
+
+
+def _locked_schemas(items: Sequence[Item], options: RestoreOptions) -> list[str]:
+    """Return the schemas in which the restore may have to lock live tables."""
+    return [] if options.rename else [item.names.live for item in items if not item.names.fresh]
 
 
 def _check_replaceable(context: EngineContext, server: Server, replaced: Sequence[Schema]) -> None:

@@ -27,6 +27,7 @@ from hasteward import (
     outdated,
 )
 from hasteward_sql.formatting import counted
+from hasteward_sql.mysql.blockers import blocker_notes
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.counters import CounterRaiser
 from hasteward_sql.mysql.dumper import check_ignored
@@ -174,6 +175,7 @@ def _check_server(
     ]
     forced = any(FILTERED in survey.marks[name] for name in sources)
     moved = [*ours, *(kept.live for kept in chosen)]
+    notes += blocker_notes(context, server, moved)
     return notes + read_followers(context, server, server.peers).check(moved=moved, force=forced)
 
 

@@ -14,6 +14,7 @@ from hasteward import (
     Verdict,
     check_programs,
 )
+from hasteward_sql import mysql
 from hasteward_sql.postgresql.collect.admission import usual_role_hosts
 from hasteward_sql.postgresql.collect.checks import restore_checks
 from hasteward_sql.postgresql.restore.replay import restricts
@@ -55,6 +56,7 @@ def _steps(context: EngineContext, cluster: ClusterRef) -> Iterator[Check]:
             found = mysql_server(context, cluster, wanted, where)
             yield Check("database", f"{found.flavour} {found.version} answers to {found.user}")
             yield Check("programs", f"{where} has {found.client} and {found.dumper}")
+            yield from mysql.restore_checks(context, found)
         case DbType.MONGO:
             from hasteward_standalone.collect.mongo.rights import check_restore
 
