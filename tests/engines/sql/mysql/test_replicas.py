@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 import standalone_kit
 from death_kit import GOOD
+from test_ordinary_schemas import cut_everywhere
 
 from hasteward import Refused
 from hasteward_sql.mysql.replicas import Followers
@@ -53,13 +54,19 @@ def started(*options: str) -> Iterator[standalone_kit.MariaDB]:
 
 @pytest.mark.servers
 @pytest.mark.long
-def test_a_filtered_replica_follows_all_that_is_not_refused(tmp_path: Path) -> None:
+@pytest.mark.parametrize("log_format", ["MIXED", "ROW"])
+def test_a_filtered_replica_follows_all_that_is_not_refused(tmp_path: Path, log_format: str) -> None:
     with socket.create_server(("127.0.0.1", 0)) as listener:
         port = listener.getsockname()[1]
-    network = ("--skip-networking=0", "--bind-address=127.0.0.1", f"--port={port}")
+    network = (
+        "--skip-networking=0",
+        "--bind-address=127.0.0.1",
+        f"--port={port}",
+        f"--binlog-format={log_format}",
+    )
     with (
         started(*network, "--server-id=1", "--log-bin=log", "--binlog-do-db=tiny") as first,
-        started("--server-id=2") as second,
+        started("--server-id=2", "--replicate-do-table=tiny.a", "--replicate-do-table=tiny.log") as second,
     ):
         primary, replica = partial(first.sql, password=""), partial(second.sql, password="")
         replica(
@@ -68,7 +75,7 @@ def test_a_filtered_replica_follows_all_that_is_not_refused(tmp_path: Path) -> N
         primary(GOOD)
         via = standalone_kit.HostRef(first.prefix)
         steward = standalone_kit.Steward(standalone_kit.local(tmp_path), via, {"db_type": "mariadb"})
-        steward.backup()
+        cut_everywhere(steward)
         primary("DROP DATABASE tiny")
 
         steward.restore("tiny")
@@ -77,6 +84,7 @@ def test_a_filtered_replica_follows_all_that_is_not_refused(tmp_path: Path) -> N
         primary("USE tiny; INSERT INTO a VALUES (3)")
         wait = f"SELECT MASTER_GTID_WAIT('{primary('SELECT @@gtid_binlog_pos').strip()}', 30)"
         assert replica(f"{wait}; SELECT COUNT(*) FROM tiny.log") == "0\n3\n"
+        assert "hasteward" not in replica("SHOW CREATE TABLE tiny.a; SHOW TRIGGERS FROM tiny")
         for command in (
             steward.restore,
             steward.undo,

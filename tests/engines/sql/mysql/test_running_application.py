@@ -5,14 +5,16 @@ from __future__ import annotations
 
 import contextlib
 import re
+from collections.abc import Iterator
 from typing import Any
 
 import pytest
-from test_others_act import HAS, connected, kill_restore, reading, server, watched  # noqa: F401 - a fixture
+from test_others_act import HAS, SWAPPED, connected, kill_restore, reading, server, watched  # noqa: F401 - a fixture
 from test_schema_copies import oracle, warned  # noqa: F401 - a fixture
 
 from hasteward import RunFailed
 from hasteward_sql import mysql
+from hasteward_sql.mysql.swap import finish_interrupted
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide]
 
@@ -22,12 +24,9 @@ WRITES = ("INSERT IGNORE INTO tiny.a VALUES (7)", "UPDATE tiny.a SET n = n + 10"
 CLOSED = "hasteward has not finished restoring this table"
 
 
-@pytest.mark.parametrize("more", ["", IN_PLACE], ids=["beside", "in place"])
-def test_no_write_passes_a_table_before_its_trigger(server: Any, steward: Any, more: str) -> None:
-    server.sql(more)
-    before = server.content("tiny")
-    steward.backup()
-    server.sql("DROP DATABASE tiny")
+@contextlib.contextmanager
+def writing(steward: Any, server: Any) -> Iterator[None]:
+    """The application tries to add a row before each of our commands, and adds one at the end."""
     numbers = iter(range(3, 999))
 
     def write() -> None:
@@ -35,9 +34,33 @@ def test_no_write_passes_a_table_before_its_trigger(server: Any, steward: Any, m
             server.sql(f"INSERT INTO tiny.a VALUES ({next(numbers)})")  # noqa: S608 - a number
 
     with watched(steward, write):
+        yield
+    server.sql("INSERT INTO tiny.a VALUES (999)")
+
+
+@pytest.mark.long
+def test_a_table_that_a_crash_left_without_triggers_opens_only_with_them(server: Any, steward: Any) -> None:
+    steward.backup()
+    kill_restore(steward, server, when=SWAPPED)
+    server.sql("USE tiny; DROP TRIGGER noted; RENAME TABLE a TO hasteward_in_0")
+
+    with writing(steward, server):
+        finish_interrupted(*connected(steward))
+
+    assert server.sql("SELECT n FROM tiny.a") == server.sql("SELECT n FROM tiny.log")
+
+
+@pytest.mark.parametrize("more", ["", IN_PLACE], ids=["beside", "in place"])
+def test_no_write_passes_a_table_before_its_trigger(server: Any, steward: Any, more: str) -> None:
+    server.sql(more)
+    before = server.content("tiny")
+    steward.backup()
+    server.sql("DROP DATABASE tiny")
+
+    with writing(steward, server):
         steward.restore()
 
-    assert server.sql("SELECT n FROM tiny.a") == server.sql("SELECT n FROM tiny.log") != "1\n2\n"
+    assert server.sql("SELECT n FROM tiny.a") == server.sql("SELECT n FROM tiny.log")
     server.sql("DELETE FROM tiny.a WHERE n > 2; DELETE FROM tiny.log WHERE n > 2")
     assert server.content("tiny") == before
 
