@@ -347,10 +347,10 @@ def test_the_owner_of_a_schema_is_told_what_it_lacks_and_does_the_rest(server: A
     assert verified(steward, server) == ("verified", ())
     server.sql("DELETE FROM own.t")
     spoilt = server.content("own")
-    with pytest.raises(Refused, match="schemas in which a restore loads") as caught:
-        restored(steward, "own")
     if isinstance(server, MySQL):
         server.sql("SET GLOBAL partial_revokes = OFF")
+    with pytest.raises(Refused, match="schemas in which a restore loads") as caught:
+        restored(steward, "own")
     server.sql(str(caught.value.hint))
     restored(steward, "own")
     assert server.content("own") == before

@@ -30,7 +30,17 @@ from hasteward_sql.login import connection_hint
 from hasteward_sql.mysql.privileges import Privileges
 from hasteward_sql.mysql.quoting import account, option_file, script
 from hasteward_sql.mysql.rejections import Omissions
-from hasteward_sql.mysql.settings import ADMINS, FIRST, FOUND, LIMIT, NAMES, RESTRICTED, For, statement
+from hasteward_sql.mysql.settings import (
+    ADMINS,
+    FIRST,
+    FOUND,
+    LIMIT,
+    NAMES,
+    PARTIAL_REVOKES,
+    RESTRICTED,
+    For,
+    statement,
+)
 
 #: Finds the client programs, runs the query ("$@") and prints the help of the dump program, all in one exec
 #: to save round trips. If both kinds are installed, a MySQL server (no "MariaDB" in its version, here in
@@ -191,7 +201,7 @@ class Server:
     @property
     def privileges(self) -> Privileges:
         """What the user may do."""
-        return Privileges(self.grants)
+        return Privileges(self.grants, wildcards=self.found.get(PARTIAL_REVOKES) != "ON")
 
     @property
     def grantee(self) -> str:

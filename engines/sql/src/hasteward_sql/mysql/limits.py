@@ -10,7 +10,7 @@ from hasteward_sql.mysql.catalog import Schema, account_name, is_ours
 from hasteward_sql.mysql.client import Flavour, Server, shown
 from hasteward_sql.mysql.keys import read_parents
 from hasteward_sql.mysql.load import Item
-from hasteward_sql.mysql.privileges import FOR_TABLES, literally
+from hasteward_sql.mysql.privileges import FOR_TABLES
 from hasteward_sql.mysql.quoting import identifier
 from hasteward_sql.mysql.rewrite import User, definers_in, kinds_in, statements
 from hasteward_sql.mysql.rights import check_each_schema, check_routines, check_schemas, needed_to_see
@@ -113,17 +113,26 @@ def key_notes(context: EngineContext, server: Server, schemas: Collection[str]) 
         if server.flavour is Flavour.MYSQL and (schema in schemas or target in schemas):
             wanted.add(("REFERENCES", target))
     grants = [
-        f"GRANT {privilege} ON {identifier(literally(schema))}.* TO {server.grantee}"
+        f"GRANT {privilege} ON {identifier(server.privileges.pattern_for(schema))}.* TO {server.grantee}"
         for privilege, schema in sorted(wanted)
         if server.privileges.lacks([privilege], schema)
     ]
+    if any(privilege == "REFERENCES" for privilege, _ in wanted) and not server.privileges.wildcards:
+        # no pattern covers the schemas that a restore loads into
+        grants += [
+            f"GRANT {right} ON *.* TO {server.grantee}" for right in server.privileges.lacks(["REFERENCES"])
+        ]
     return [f"a restore may fail at foreign keys without: {'; '.join(grants)}"] if grants else []
+
+
+def needed_for_programs(schema: Schema) -> list[str]:
+    """Return the privileges that it takes to create the views and programs of a schema."""
+    return [right for kind, rights in _FOR_KIND.items() if schema.counts[kind] for right in rights]
 
 
 def needed_to_replace(server: Server, schema: Schema) -> list[str]:
     """Return the privileges on a live schema that a swap needs."""
-    wanted = [right for kind, rights in _FOR_KIND.items() if schema.counts[kind] for right in rights]
-    return [*wanted, *FOR_TABLES, *needed_to_see(server)]
+    return [*needed_for_programs(schema), *FOR_TABLES, *needed_to_see(server)]
 
 
 def _kinds(item: Item) -> list[str]:

@@ -24,6 +24,8 @@ class Privileges:
     """Those on the server and on whole schemas. Grants on single tables do not count."""
 
     grants: tuple[str, ...]
+    #: whether the server reads the schema of a grant as a pattern
+    wildcards: bool = True
 
     @property
     def unlimited(self) -> bool:
@@ -50,6 +52,13 @@ class Privileges:
         """MySQL's partial revokes, by schema."""
         return {unquoted(on): rights.split(", ") for verb, rights, on, _ in self._lines() if verb == "REVOKE"}
 
+    def pattern_for(self, schema: str) -> str:
+        """Return what a GRANT must name to cover this schema alone."""
+        return literally(schema) if self.wildcards else schema
+
+    def _specificity(self, pattern: str, schema: str) -> int:
+        return _fixed(pattern, schema) if self.wildcards else int(pattern in {schema, literally(schema)})
+
     def _lines(self) -> list[tuple[str, ...]]:
         return [found.groups() for line in self.grants if (found := _LINE.match(line))]
 
@@ -60,7 +69,9 @@ class Privileges:
         for verb, rights, on, grantee in self._lines():
             if verb == "GRANT" and on == "*":
                 have.update(re.split(", ?", rights))
-            elif verb == "GRANT" and schema is not None and (fixed := _fixed(unquoted(on), schema)):
+            elif (
+                verb == "GRANT" and schema is not None and (fixed := self._specificity(unquoted(on), schema))
+            ):
                 matches.setdefault(grantee, []).append((fixed, rights.split(", ")))
         return have.union(*(max(each)[1] for each in matches.values()))
 

@@ -18,6 +18,7 @@ from hasteward_sql.mysql.limits import (
     check_logged_programs,
     check_system_users,
     key_notes,
+    needed_for_programs,
     needed_to_replace,
 )
 from hasteward_sql.mysql.privileges import FOR_TABLES
@@ -76,8 +77,9 @@ def _privilege_gates(
     kinds = {kind.lower() for schema in schemas for kind, _ in schema.routines}
     kinds |= {"trigger" for schema in schemas if schema.triggers}
     wanted = {schema.name: needed_to_replace(server, schema) for schema in schemas}
+    for_programs = [right for schema in schemas for right in needed_for_programs(schema)]
     for prefix in (NEW_PREFIX, OLD_PREFIX):
-        wanted[f"{prefix}{context.run.job}_1"] = [*FOR_TABLES, "CREATE VIEW"]
+        wanted[f"{prefix}{context.run.job}_1"] = [*FOR_TABLES, "CREATE VIEW", *for_programs]
     return [
         partial(check_each_schema, server, wanted),
         partial(check_routines, context, server, schemas),

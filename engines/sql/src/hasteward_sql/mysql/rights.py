@@ -13,7 +13,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from hasteward import EngineContext, Refused, Selection, some_of
 from hasteward_sql.mysql.catalog import SYSTEM, Schema, is_ours, read_schemas
 from hasteward_sql.mysql.client import Flavour, Server, shown
-from hasteward_sql.mysql.privileges import Privileges, literally
+from hasteward_sql.mysql.privileges import Privileges
 from hasteward_sql.mysql.quoting import identifier
 from hasteward_sql.mysql.scanner import TEXT
 
@@ -80,9 +80,13 @@ def check_each_schema(server: Server, wanted: Mapping[str, Sequence[str]]) -> No
         missing = ", ".join(dict.fromkeys(server.privileges.lacks(privileges, name)))
         if missing and is_ours(name):
             text = f"{missing} on the schemas in which a restore loads and keeps data"
-            lacks.setdefault("ALL ON `hasteward\\_%`", text)
+            # their names change with each run, so without patterns only a global grant covers them
+            grant = "ALL ON `hasteward\\_%`" if server.privileges.wildcards else f"{missing} ON *"
+            lacks.setdefault(grant, text)
         elif missing:
-            lacks[f"{missing} ON {identifier(literally(name))}"] = f"{missing} on schema {name}"
+            lacks[f"{missing} ON {identifier(server.privileges.pattern_for(name))}"] = (
+                f"{missing} on schema {name}"
+            )
     if lacks:
         grants = "; ".join(f"GRANT {grant}.* TO {server.grantee}" for grant in lacks)
         raise Refused(

@@ -13,7 +13,7 @@ from enum import Enum, IntEnum, auto
 from itertools import chain, groupby
 
 from hasteward import EngineContext, RunFailed, Warned
-from hasteward_sql.mysql.catalog import Crossing, read_schemas
+from hasteward_sql.mysql.catalog import BARRIER_PREFIX, Crossing, read_schemas
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.compatibility import with_unique_checks
 from hasteward_sql.mysql.constraints import CONSTRAINT, LoadedTable, add_each, alter
@@ -34,6 +34,7 @@ from hasteward_sql.mysql.views import OUR_DROP
 
 #: an AUTO_INCREMENT column needs an index from the start
 _COUNTER_KEY = b"KEY `hasteward_counter`"
+_BARRIER = f"CONSTRAINT `{BARRIER_PREFIX}".encode()
 _COUNTER_NEEDS_KEY = "ERROR 1075 "
 
 
@@ -65,7 +66,7 @@ class _DumpedTable:
     def split(self, form: _Form) -> tuple[bytes, list[bytes]]:
         """Return the definition in this form, and the clauses that it lacks."""
         own = clauses(self.definition)[1]
-        later = [clause for clause in own if CONSTRAINT.match(clause)]
+        later = [clause for clause in own if CONSTRAINT.match(clause) and not clause.startswith(_BARRIER)]
         if form is _Form.PRIMARY_KEY:
             later = [clause for clause in later if not clause.startswith(b"PRIMARY KEY ")]
         if form is _Form.WHOLE or not later:

@@ -74,11 +74,14 @@ _TIMEOUTS = (
 _IN_GALERA = _Setting("binlog_annotate_row_events", "OFF", For.WRITING)
 #: only read: how many connections the user may open, and whether there is a binary log
 CONNECTIONS, LOGGED = "max_user_connections", "log_bin"
+#: only read: with it, MySQL takes % and _ in a grant literally
+PARTIAL_REVOKES = "partial_revokes"
 NAMES = (
     *dict.fromkeys(setting.name for setting in _WANTED + _TIMEOUTS),
     _IN_GALERA.name,
     CONNECTIONS,
     LOGGED,
+    PARTIAL_REVOKES,
 )
 #: in MySQL, a session can set these only with one of the privileges `ADMINS`
 RESTRICTED = ("innodb_strict_mode", "sql_require_primary_key")
