@@ -6,10 +6,12 @@ from collections.abc import Callable
 
 import pytest
 from galera_kit import CLUSTER, Stage, World
+from galera_sql import Database
 
 from hasteward import Check, Verdict, testing
 from hasteward.testing import HEALTHY
 from hasteward.testing.conformance import ChecksConformance, DiscoverConformance
+from hasteward.testing.kubernetes import Result
 from hasteward_galera.plugin import plugin
 
 
@@ -18,10 +20,12 @@ class TestGalera(ChecksConformance, DiscoverConformance):
     stride = 5
 
     def world(self, state: str = HEALTHY) -> testing.World:
-        return testing.World(CLUSTER, World().kubernetes(), content=lambda: None, damage=lambda: None)
+        api = World(database=Database()).kubernetes()
+        return testing.World(CLUSTER, api, content=lambda: None, damage=lambda: None)
 
 
 def checked(stage: Stage, denied: str = "") -> dict[str, Check]:
+    stage.world.database = stage.world.database or Database()
     context = stage.context()
     stage.api.denied = {("get", denied)}
     return {one.id: one for one in plugin.checks(context, CLUSTER)}
@@ -32,6 +36,14 @@ def test_a_cluster_that_is_well_is_ready() -> None:
 
     assert {one.verdict for one in found.values()} == {Verdict.OK}
     assert found["programs"].what == "db/db-0 has mariadb or mysql, mariadb-dump or mysqldump"
+
+
+def test_a_password_that_the_servers_reject_is_a_problem() -> None:
+    stage = Stage()
+    denied = Result(b"mariadb mariadb-dump\n", b"ERROR 1045 (28000): Access denied for user 'root'", 1)
+    stage.world.database = lambda _pod, argv, _stdin: denied if "--user=root" in argv else None
+
+    assert checked(stage)["restore"].verdict is Verdict.PROBLEM
 
 
 def _latched(world: World) -> None:

@@ -88,10 +88,10 @@ def check_each_schema(server: Server, wanted: Mapping[str, Sequence[str]]) -> No
                 f"{missing} on schema {name}"
             )
     if lacks:
-        grants = "; ".join(f"GRANT {grant}.* TO {server.grantee}" for grant in lacks)
+        grants = "; GRANT ".join(f"{grant}.* TO {server.grantee}" for grant in lacks)
         raise Refused(
             f"the database user {server.user} lacks {some_of(list(lacks.values()))}",
-            hint=f"{grants}{_role_hint(server)}",
+            hint=f"GRANT {grants}{_role_hint(server)}",
             code="sql.privileges",
         )
 
