@@ -57,7 +57,7 @@ class Arrivals:
 
     def locations(self) -> dict[Table, Table]:
         """Return where each table of the future server is at present."""
-        staying = {}
+        staying: dict[Table, Table] = {}
         for schema in self.schemas.values():
             if schema.name not in self.replaced and not is_ours(schema.name):
                 staying |= {(schema.name, table): (schema.name, table) for table in schema.content}
