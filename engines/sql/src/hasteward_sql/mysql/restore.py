@@ -29,6 +29,7 @@ from hasteward import (
 from hasteward_sql.mysql.accounts import grant, journal_name
 from hasteward_sql.mysql.activate import activate
 from hasteward_sql.mysql.barriers import remove_barriers
+from hasteward_sql.mysql.blockers import is_blocked
 from hasteward_sql.mysql.catalog import (
     Schema,
     account_name,
@@ -277,6 +278,8 @@ class _Restore:
             return RunFailed(message, code="restore.partly" if live else OBJECT_FAILED).forcible()
         again = "run it again with " + " ".join(f"--database {name}" for name in rest)
         hint = again if live and rest else "run the same command again"
+        if is_blocked(error):
+            hint = f"end the transaction that holds the tables, or stop the application; then {hint}"
         return RunFailed(message, hint=hint, code="restore.partly" if live else "restore.failed")
 
     def _grant(self, loading: Loading) -> None:
