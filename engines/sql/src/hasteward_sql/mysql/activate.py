@@ -149,8 +149,7 @@ def activate(
 
     The schema gets the character set and comment of `like`. All that a `new` schema has is spared.
     Returns False if a view refers to something that does not exist yet, perhaps in a schema that is restored
-    later, or is rejected and may be skipped:
-    then the schema is left without views, and `complete` creates them.
+    later, or is rejected and may be skipped. The schema is then left without views, for `complete`.
     """
     stored = unwrapped(strip_sandbox(marks.get("programs", NO_PROGRAMS)))
     views = _allowed(server, strip_sandbox(marks.get("views", NO_VIEWS)))

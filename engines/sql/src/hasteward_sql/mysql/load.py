@@ -240,7 +240,7 @@ class _Loader:
                 text = f"an object was rejected, so {item.names.live} is loaded again, table by table"
                 self.context.reporter.emit(StepDone("restore", text))
                 if item.names.in_place and not self.server.scratch:
-                    text = f"anything that others have written to {item.names.live} during the load is lost"
+                    text = f"if an application has written to {item.names.live} meanwhile, that is discarded"
                     self.context.reporter.emit(Warned("restore.loaded_again", text))
                 salvage.reload(schema, partial(self._read_again, item), rejection)
         salvage.add_foreign_keys()

@@ -13,12 +13,13 @@ from dataclasses import dataclass, field, replace
 
 from hasteward import EngineContext, Refused, RestoreOptions, RestoreSource, some_of
 from hasteward_sql.mysql.accounts import read_grants, split
+from hasteward_sql.mysql.catalog import read_names
 from hasteward_sql.mysql.client import Flavour, Server, release
 from hasteward_sql.mysql.definitions import only_triggers
 from hasteward_sql.mysql.dropped import triggers_of
 from hasteward_sql.mysql.gates import check_server, entries_of, flavour_of, variables
 from hasteward_sql.mysql.manifest import SchemaEntry, catalog_of
-from hasteward_sql.mysql.move.accounts import MovedAccount, moved_account
+from hasteward_sql.mysql.move.accounts import MovedAccount, moved_account, would_shadow
 from hasteward_sql.mysql.move.collations import nearest
 from hasteward_sql.mysql.move.conversion import Conversion
 from hasteward_sql.mysql.move.obstacles import (
@@ -71,10 +72,7 @@ def prepare_move(
     conversion = Conversion(server.flavour, _read_collations(context, server), default)
     schemas = {name: _converted_entry(conversion, name, catalog["schemas"][name]) for name in entries}
     _Rehearsal(context, server, conversion, options, schemas, version).run(source)
-    accounts = _read_accounts(context, server, source)
-    for name in () if options.only_adds else catalog["accounts"]:
-        if name not in accounts:
-            conversion.note("roles and MariaDB's own accounts are not created", name)
+    accounts = _chosen_accounts(context, server, source, conversion, only_adds=options.only_adds)
     converted = {
         **catalog,
         "schemas": catalog["schemas"] | schemas,
@@ -129,6 +127,23 @@ def _converted_entry(conversion: Conversion, schema: str, stored: SchemaEntry) -
     if entry.pop("encrypted", None):
         conversion.note("schemas lose their DEFAULT ENCRYPTION", schema)
     return entry
+
+
+def _chosen_accounts(
+    context: EngineContext, server: Server, source: RestoreSource, conversion: Conversion, *, only_adds: bool
+) -> dict[str, MovedAccount]:
+    accounts = _read_accounts(context, server, source)
+    if only_adds:  # such a restore creates no account
+        return accounts
+    existing = read_names(context, server)
+    for name in catalog_of(source.manifest)["accounts"]:
+        if name not in accounts:
+            conversion.note("roles and MariaDB's own accounts are not created", name)
+        elif not accounts[name].keeps_password and would_shadow(name, existing):
+            del accounts[name]
+            change = "accounts that could lock out an existing one are not created, even if they are definers"
+            conversion.note(change, name)
+    return accounts
 
 
 def _read_accounts(context: EngineContext, server: Server, source: RestoreSource) -> dict[str, MovedAccount]:

@@ -7,7 +7,7 @@ password that nobody knows: its views and triggers need their definer.
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 
 from hasteward_sql.mysql.accounts import split
@@ -34,6 +34,7 @@ class MovedAccount:
     create: bytes
     grants: list[str]
     notes: list[str]
+    keeps_password: bool
 
 
 def moved_account(
@@ -64,7 +65,18 @@ def moved_account(
     lost = _lost_grants(grants)
     if lost:
         notes.append(f"account {name} comes without: {'; '.join(lost)}")
-    return MovedAccount(statement, [grant for grant in grants if grant not in lost], notes)
+    return MovedAccount(statement, [grant for grant in grants if grant not in lost], notes, bool(password))
+
+
+def would_shadow(name: str, existing: Collection[tuple[str, str | None]]) -> bool:
+    """Whether a server may choose this new account for logins that an existing account gets today.
+
+    A locked root@127.0.0.1 would shut out root@localhost. The host % is always chosen last.
+    """
+    user, host = split(name)
+    if (user, host) in existing or host == "%":
+        return False
+    return not user or any(user == other for other, _ in existing)
 
 
 def _lost_grants(grants: Sequence[str]) -> list[str]:

@@ -54,8 +54,8 @@ _OPTION_RULES: dict[Flavour, list[_Rule]] = {
 }
 #: MariaDB prints the options of a storage engine with quoted names, such as `ENCRYPTED`=YES
 _ENGINE_OPTION = rf" {NAME}=(?:{TEXT}|\w+)"
-_COLUMN_CHECK = re.compile(r" (CHECK \(.*\))$")
-_DEFAULT = re.compile(rf"({NAME} (\w+).*? DEFAULT )(.+?)( ON UPDATE .*| COMMENT {TEXT}|)")
+_COLUMN_CHECK = re.compile(r" (CHECK \(.*\))")
+_DEFAULT = re.compile(rf"({NAME} (\w+).*? DEFAULT )(.+?)( (?:ON UPDATE|INVISIBLE|COMMENT)\b.*|)")
 _LITERAL = re.compile(rf"(?:\w+ ?)?{TEXT}|[-+.e\d]+|0x\w+")
 _WITHOUT_LITERAL_DEFAULT = ("text", "blob", "geometry", "point", "linestring", "polygon")
 
@@ -133,7 +133,7 @@ class TableConverter:
         self._columns.append(name)
         checks = []
         if check := _COLUMN_CHECK.search(sql.code):
-            sql.code = sql.code[: check.start()]
+            sql.code = sql.code.replace(check[0], "")
             checks.append(self._named(f"{self._table}_{name}"[:NAME_CHARACTERS], sql.revealed(check[1])))
         if " GENERATED ALWAYS AS (" in sql.code:
             self._spares[name] = f"hasteward_spare_{len(self._spares)}"

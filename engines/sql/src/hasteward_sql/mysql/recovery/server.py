@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from hasteward import (
+    OBJECT_FAILED,
     ClusterRef,
     DrillOptions,
     DumpOptions,
@@ -21,6 +22,7 @@ from hasteward import (
     PhaseStarted,
     Refused,
     RestoreSource,
+    RunFailed,
     ScratchLocation,
     Selection,
     Untried,
@@ -123,7 +125,16 @@ def load_base(scratch: MysqlScratch, base: RestoreSource, then: int) -> None:
     """Load it by the clock of its day: the server would drop the events that have ended since."""
     context = scratch.context
     context.reporter.emit(PhaseStarted("restore", f"loading {base.snapshot_id[:8]} into the scratch server"))
-    replace(scratch, server=replace(scratch.server, timestamp=then)).restore(base)
+    try:
+        replace(scratch, server=replace(scratch.server, timestamp=then)).restore(base)
+    except RunFailed as error:
+        # without a unique or foreign key, the log would give other rows
+        if error.code == OBJECT_FAILED:
+            error.add_hint(
+                "no log is replayed without it; for the rows of the backup, give"
+                f" --snapshot {base.snapshot_id[:8]} --force in place of the point in time"
+            )
+        raise
     # Empty, in the place of what restores had kept: a discard then replays, and an undo fails.
     for name in catalog_of(base.manifest)["excluded"]:
         scratch.server.run(context, f"CREATE DATABASE {identifier(name)}", mark_table(name), what=name)
