@@ -16,7 +16,8 @@ from hasteward import Refused, RunFailed, Warned
 
 pytestmark = [pytest.mark.servers, pytest.mark.timeout(600), needs_mysql]
 CONTENT = Path(__file__).parent / "moving"
-ROWS = """USE app; SELECT id, name, upper_name, doc, city, bio, HEX(picture), flags + 0 FROM users;
+ROWS = """SET NAMES utf8mb4; USE app;
+SELECT id, name, upper_name, doc, city, bio, HEX(picture), flags + 0 FROM users;
 SELECT *, hidden FROM posts; SELECT word, doc FROM own; SELECT * FROM authors; SELECT * FROM log"""
 BOTH_WAYS = pytest.mark.parametrize(("origin", "destination"), [("mariadb", "mysql"), ("mysql", "mariadb")])
 
@@ -85,7 +86,7 @@ def test_an_application_moves_with_force(sides: dict[str, Side], origin: str, de
     ("origin", "sql", "named"),
     [
         ("mariadb", "CREATE SEQUENCE s; CREATE TABLE t (n INT) WITH SYSTEM VERSIONING", "app.s .* app.t "),
-        ("mariadb", "CREATE PROCEDURE p() DELETE FROM t RETURNING n", "procedure app.p .*RETURNING"),
+        ("mariadb", "CREATE PROCEDURE p() DELETE FROM t RETURNING n", "procedure app.p .*syntax"),
         ("mariadb", "CREATE TABLE t (a DATE, b DATE, PERIOD FOR p (a, b))", "table app.t "),
         ("mariadb", "CREATE FUNCTION f() RETURNS INT RETURN 1", "binary log .* function app.f"),
         ("mysql", "CREATE PROCEDURE p() SELECT 1 MEMBER OF ('[1]')", "procedure app.p "),
@@ -121,6 +122,6 @@ def test_mysql_goes_on_without_what_only_mariadb_tolerates(sides: dict[str, Side
     assert {bad.name for bad in skipped} == {"m.small", "a.early", "b.late"}
     rows = "SELECT * FROM app.m, app.a; SELECT COUNT(*) FROM big.b; SELECT * FROM big.c WHERE twice > 9990"
     assert new.server.sql(rows) == old.server.sql(rows)
-    new.back_up("DROP DATABASE big;" + next(bad.sql for bad in skipped if bad.name == "a.early"))
+    new.back_up(next(bad.sql for bad in skipped if bad.name == "a.early"))
     with pytest.raises(RunFailed, match=r"constraint a\.early of schema app"):
-        new.steward.restore()
+        new.steward.restore("app")

@@ -1,4 +1,5 @@
 -- An application that both products accept.
+SET NAMES utf8mb4;
 CREATE DATABASE app CHARSET utf8mb4; USE app;
 CREATE USER app@localhost IDENTIFIED BY 'not-a-secret' WITH MAX_USER_CONNECTIONS 7;
 GRANT ALL ON app.* TO app@localhost;

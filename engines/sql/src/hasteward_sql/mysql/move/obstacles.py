@@ -10,6 +10,7 @@ from hasteward import EngineContext
 from hasteward_sql.mysql.charsets import CODECS
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.constraints import CONSTRAINT
+from hasteward_sql.mysql.move.conversion import Masked
 from hasteward_sql.mysql.move.programs import SQL_MODE
 from hasteward_sql.mysql.quoting import script, text_literal
 from hasteward_sql.mysql.rejections import shortened
@@ -28,8 +29,13 @@ from hasteward_sql.mysql.scanner import (
     with_clauses,
 )
 
-#: syntax, character set, collation, data type, function in a default or a generated column
-_NOT_UNDERSTOOD = re.compile(r"^ERROR (?:1064|1115|1273|4161|1901) \(\w+\) at line (\d+): (.*)", re.MULTILINE)
+_ERROR = re.compile(r"^ERROR (\d+) \(\w+\) at line (\d+): (.*)", re.MULTILINE)
+#: syntax, character set, collation, data type
+_NOT_UNDERSTOOD = {"1064", "1115", "1273", "4161"}
+_NO_FUNCTION = "1305"
+_EXPRESSION = re.compile(r" (?:DEFAULT|GENERATED ALWAYS AS) .*")
+#: a function, and not the type of a cast
+_CALL = re.compile(r"(?<! as )(?<! returning )\b([a-z][a-z0-9_]*)\(")
 _DECLARED = re.compile(rb"\n    (?:DETERMINISTIC|NO SQL|READS SQL DATA)\n")
 _COLUMN = re.compile(rb"(%b) (\w+)" % NAME)
 _LAST_TIMESTAMP = b"'2038-01-19 03:14:07.999999'"
@@ -45,6 +51,8 @@ class Essential:
     name: str
     sql: str
     sql_mode: str = ""
+    #: what the defaults and generated columns of a table call
+    functions: frozenset[str] = frozenset()
 
     def __str__(self) -> str:
         return f"{self.kind} {self.schema}.{self.name}"
@@ -58,7 +66,9 @@ class Essential:
 def essential_table(schema: str, name: str, create: bytes) -> Essential:
     """A table without what can be skipped."""
     columns = [clause for clause in clauses(create)[1] if not CONSTRAINT.match(clause)]
-    return Essential("table", schema, name, with_clauses(create, columns).decode(errors="replace"))
+    expressions = _EXPRESSION.findall(Masked(b"\n".join(columns)).code)
+    sql = with_clauses(create, columns).decode(errors="replace")
+    return Essential("table", schema, name, sql, functions=frozenset(_CALL.findall("".join(expressions))))
 
 
 def essential_programs(schema: str, programs: bytes) -> list[Essential]:
@@ -82,20 +92,33 @@ def not_understood(
 
     They are only prepared, and in a schema in which nobody can create anything.
     """
+    errors = _prepare_each(context, server, essentials)
+    reasons = {tried: shortened(text) for tried, number, text in errors if number in _NOT_UNDERSTOOD}
+    # the functions of a table are looked up only when it is created
+    functions = sorted({function for essential in essentials for function in essential.functions})
+    calls = [Essential("call", "", function, f"SELECT {function}()") for function in functions]
+    missing = {
+        call.name for call, number, _ in _prepare_each(context, server, calls) if number == _NO_FUNCTION
+    }
+    for essential in essentials:
+        if lacking := sorted(missing & essential.functions):
+            reasons[essential] = f"no function {', '.join(lacking)}"
+    return reasons
+
+
+def _prepare_each(
+    context: EngineContext, server: Server, essentials: Sequence[Essential]
+) -> list[tuple[Essential, str, str]]:
+    """Each statement that fails, with the number and the text of its error."""
     lines = []
     for essential in essentials:
+        # in information_schema, the parser gives up at the first table that a program names
+        schema = "information_schema" if essential.kind in {"table", "view"} else "performance_schema"
         sql = text_literal(essential.sql.rstrip("; \n"))
-        lines.append(f"SET sql_mode = '{essential.sql_mode}', @tried = {sql}; PREPARE tried FROM @tried")
-    proof = server.load(
-        context,
-        [script([*lines, "DO 0"])],
-        what="checking the definitions",
-        schema="information_schema",
-        force=True,
-    )
-    return {
-        essentials[int(line) - 1]: shortened(text) for line, text in _NOT_UNDERSTOOD.findall(proof.said)
-    }
+        settings = f"SET sql_mode = '{essential.sql_mode}', @tried = {sql}"
+        lines.append(f"{settings}; USE {schema}; PREPARE tried FROM @tried")
+    proof = server.load(context, [script([*lines, "DO 0"])], what="checking the definitions", force=True)
+    return [(essentials[int(line) - 1], number, text) for number, line, text in _ERROR.findall(proof.said)]
 
 
 @dataclass(slots=True)
