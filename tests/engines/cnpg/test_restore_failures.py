@@ -180,7 +180,8 @@ def test_killed_and_run_again(single: LocalKubernetes, small: Server, source: St
             case "create":
                 return word_in(argv, "dbname='hasteward_new") and word_in(argv, "synchronous_commit=off")
             case _:
-                return word_in(argv, "dbname='hasteward_new") and not word_in(argv, "synchronous_commit=off")
+                is_load_or_probe = word_in(argv, "synchronous_commit=off") or "SELECT 1" in argv
+                return word_in(argv, "dbname='hasteward_new") and not is_load_or_probe
 
     killed: list[bool] = []
     single.faults.append(kill)

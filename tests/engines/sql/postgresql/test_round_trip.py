@@ -359,7 +359,7 @@ def test_a_server_whose_identity_changes_meanwhile_is_not_swapped(app: Postgres,
     app.psql("DELETE FROM t", "app")
 
     def become(argv: Sequence[str]) -> None:
-        if any("hasteward_new" in word for word in argv):
+        if "SELECT 1" not in argv and any("hasteward_new" in word for word in argv):
             keeper.host.inner = OtherIdentity(inner)
 
     inner = keeper.host
