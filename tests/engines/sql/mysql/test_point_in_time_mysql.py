@@ -39,7 +39,7 @@ ROWS = "SELECT my_row_id, CRC32(j), d, at FROM a.docs; TABLE a.copy; TABLE a.t; 
 
 @pytest.fixture(scope="module")
 def shared() -> Iterator[LoggedSite]:
-    with logged_site(mysql=True) as site:
+    with logged_site("--gtid-mode=OFF", mysql=True) as site:
         yield site
 
 

@@ -54,8 +54,14 @@ _UNLOGGED = (
 #: our restores switch these checks off, which the log does not tell
 _LENIENT = {
     Flavour.MARIADB: {"innodb_strict_mode": "OFF", "system_versioning_alter_history": "KEEP"},
-    # a logged LOAD DATA is replayed from a file of the client
-    Flavour.MYSQL: {"innodb_strict_mode": "OFF", "local_infile": "ON"},
+    Flavour.MYSQL: {
+        "innodb_strict_mode": "OFF",
+        # a logged LOAD DATA is replayed from a file of the client
+        "local_infile": "ON",
+        # the replay is anonymous, and newer releases have GTIDs by default
+        "gtid_mode": "OFF",
+        "enforce_gtid_consistency": "OFF",
+    },
 }
 _OFFSETS = (
     "SET time_zone = SYSTEM /*M! , max_recursive_iterations = 9999 */"
