@@ -34,6 +34,8 @@ CREATE TABLE words (w text CHECK (fold(w) <> ''), f text GENERATED ALWAYS AS (fo
 INSERT INTO words VALUES ('A');
 CREATE INDEX needs_path ON tags (fold(name)); CREATE INDEX numbered ON tags (number(name));
 CREATE TABLE posts (tag int REFERENCES tags CHECK (tag > 0), body text) PARTITION BY LIST (tag);
+ALTER TABLE posts ADD CONSTRAINT unproven CHECK (body <> '') NOT VALID;
+COMMENT ON CONSTRAINT unproven ON posts IS 'valid only in the partition';
 CREATE TABLE all_posts PARTITION OF posts DEFAULT;
 CREATE INDEX search ON posts (plain(body)); COMMENT ON INDEX search IS 'as in Odoo';
 INSERT INTO tags VALUES (1, 'secret', 1, '{1}'); INSERT INTO posts VALUES (1, 'a');

@@ -22,6 +22,7 @@ from hasteward_sql.postgresql.facts.statements import NAME, Edit, calls_function
 _TABLE = re.compile(rb"CREATE (?:UNLOGGED )?TABLE (%s)\.(%s) \(" % (NAME, NAME))
 _DOMAIN = re.compile(rb"CREATE DOMAIN (%s)\.(%s) AS " % (NAME, NAME))
 _CHECK = re.compile(rb"\s*CONSTRAINT (%s) CHECK \(" % NAME)
+_SEPARATE_CHECK = re.compile(rb"ALTER TABLE (%s)\.(%s)\s+ADD CONSTRAINT (%s) CHECK " % (NAME, NAME, NAME))
 _DOMAIN_CONSTRAINT = re.compile(rb"\n\t(CONSTRAINT .*?)(?=\n\tCONSTRAINT |;\n\Z)", re.DOTALL)
 #: The server cannot add a CHECK to a domain that is used in an array or a composite column. Such a CHECK
 #: stays, or a healthy database would lose it.
@@ -41,6 +42,7 @@ class PostponedChecks:
         self._edit = edit
         self._keep_calls = keep_calls
         self._checks: dict[ObjectName, bytes] = {}
+        self._separate: dict[ObjectName, bytes] = {}
         self._comments: list[bytes] = []
         self._domain_drops: list[bytes] = []
 
@@ -50,9 +52,13 @@ class PostponedChecks:
             return self.before_rows() + self._edit(statement)
         if table := _TABLE.match(statement):
             return self._edit(self._without_checks(table))
+        if separate := _SEPARATE_CHECK.match(statement):
+            # a child cannot get a valid CHECK once it has inherited the same one as NOT VALID
+            self._separate[ObjectName(separate[1], separate[3], table=separate[2])] = statement
+            return b""
         if domain := _DOMAIN.match(statement):
             self._postpone_of_domain(domain)
-        elif any(name in self._checks for name in altered_objects(statement)):
+        elif any(name in self._checks or name in self._separate for name in altered_objects(statement)):
             self._comments.append(statement)
             return b""
         return self._edit(statement)
@@ -64,7 +70,7 @@ class PostponedChecks:
 
     def closing(self) -> bytes:
         """Return the statements that add the CHECKs: children first, so that a parent's CHECK merges."""
-        statements = [*reversed(self._checks.values()), *self._comments]
+        statements = [*reversed(self._checks.values()), *self._separate.values(), *self._comments]
         return b"".join(map(self._edit, statements))
 
     def _without_checks(self, table: re.Match[bytes]) -> bytes:
