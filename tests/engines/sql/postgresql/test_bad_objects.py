@@ -69,7 +69,10 @@ LONG = pytest.mark.long
 @pytest.fixture
 def shop(clean: Postgres) -> Postgres:
     clean.psql(f"CREATE ROLE clerk LOGIN CREATEDB PASSWORD {literal(PASSWORD)}; {EMPTY}")
-    clean.psql(AS_CLERK + SHOP, "shop")
+    content = SHOP
+    if int(clean.psql("SHOW server_version_num")) >= 170000:  # it builds indexes without a search path
+        content = SHOP.replace("SELECT inner_fold", "SELECT public.inner_fold")
+    clean.psql(AS_CLERK + content, "shop")
     return clean
 
 
