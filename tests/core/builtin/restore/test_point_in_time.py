@@ -241,6 +241,22 @@ def test_only_a_backup_that_precedes_the_change_is_suggested(cli: Cli, known: bo
     assert ("no backup is known to precede 1" in said) != known
 
 
+def test_a_backup_that_the_engine_finds_misdated_is_not_suggested(cli: Cli) -> None:
+    earlier, misdated, later = back_up(cli, 4), back_up(cli, 3), back_up(cli, 1)
+    offered = []
+
+    @hookimpl
+    def recover(context: Any, cluster: Any, options: Any) -> Any:
+        offered.extend(source.snapshot_id for source in options.later_backups())
+        options.flag_later(misdated)
+        raise Refused("a log is missing")
+
+    cli.toy.recover = recover
+
+    assert earlier[:8] in last_suggested(restore(cli, *AT).err)
+    assert offered == [later]
+
+
 @pytest.mark.parametrize("code", ["restore.no_primary", "restore.name_taken", "lock.held"])
 def test_no_backup_is_suggested_that_the_same_gate_would_refuse(cli: Cli, code: str) -> None:
     back_up(cli, 4)

@@ -163,10 +163,11 @@ def test_the_log_replays_from_the_position_that_a_user_without_further_rights_re
         ("CREATE TABLE b.m (n INT) ENGINE=MEMORY", "", ""),
         ("", "CREATE TABLE b.brief (n INT); DROP TABLE b.brief", ""),
         ("XA START 'x'; INSERT INTO b.t VALUES (3); XA END 'x'; XA PREPARE 'x'", "", "XA ROLLBACK 'x'"),
+        ("", "CREATE USER newcomer", "DROP USER newcomer"),
     ],
-    ids=["no snapshot", "passing table", "prepared"],
+    ids=["no snapshot", "passing table", "prepared", "account"],
 )
-def test_a_position_that_may_not_be_that_of_the_rows_is_not_recorded(
+def test_a_position_that_may_not_be_that_of_the_rows_is_not_recorded_as_plain(
     site: Site, first: str, during: str, last: str
 ) -> None:
     site.server.sql(first)
@@ -175,6 +176,7 @@ def test_a_position_that_may_not_be_that_of_the_rows_is_not_recorded(
     finally:
         site.server.sql(last)
     assert (catalog["one_moment"], catalog.get("binlog")) == (True, None)
+    assert ("conditional_binlog" in catalog) == (not last)
 
 
 @pytest.mark.parametrize(

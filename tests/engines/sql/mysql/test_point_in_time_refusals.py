@@ -66,7 +66,6 @@ def test_the_newest_usable_dump_is_taken_until_its_log_is_purged(site: LoggedSit
     site.sql("FLUSH BINARY LOGS")
     site.said("backup", "--exclude-table-data", "a.t")
     site.sql("CREATE TABLE a.plain (n INT PRIMARY KEY) ENGINE=MyISAM")
-    site.tool("backup", *site.flags)
     assert "replay 1 transaction" in site.said("restore", "--at", moment(), "--dry-run")
 
     with pytest.raises(AssertionError, match="Duplicate"):
@@ -75,7 +74,7 @@ def test_the_newest_usable_dump_is_taken_until_its_log_is_purged(site: LoggedSit
 
     while "log.000001" in site.sql("PURGE BINARY LOGS TO 'log.000002'; SHOW BINARY LOGS"):
         moment()
-    assert re.search(r"no position in the log \(not in InnoDB: a.plain\).*was purged", site.refusal())
+    assert re.search(r"leaves out schemas or rows.*was purged", site.refusal())
 
 
 @pytest.mark.long

@@ -88,6 +88,15 @@ class DoubtTracker:
         for old, new in change.renames:
             self._rename(old, new)
 
+    def take_failure(self, selected: bytes, text: bytes, reason: str) -> bool:
+        """Follow a statement that has changed only some of its rows. False if its tables are not known."""
+        change = self.read(selected, text)
+        if change.verb != "WRITE" or not change.access.writes:
+            return False
+        for table in self.programs.reach(change.access).written:
+            self.add(table, TableDoubt(f"{reason}, and is left out"))
+        return True
+
     def read(self, selected: bytes, text: bytes) -> TableChange:
         """Parse a statement, and learn the program that it may define."""
         schema = self.name(selected.decode(errors="replace"), "").schema

@@ -20,6 +20,7 @@ from hasteward_sql.mysql.recovery.log_events import (
     FORMAT,
     GTID,
     INCIDENT,
+    LOAD,
     ROTATE,
     ROWS,
     STATEMENTS,
@@ -198,9 +199,11 @@ def _follow(event: LogEvent, cursor: LogCursor, route: ReplayRoute) -> None:
         route.tracker.take_rows(*mapped_table(event.body)[0])
     if event.kind not in STATEMENTS:
         return
-    if error := event.error:
-        raise broken(f"{cursor.gtid} failed halfway with error {error}, as in a non-transactional table")
     _, selected, text = event.statement()
+    error = event.error
+    reason = f"{cursor.gtid} failed halfway with error {error}"
+    if error and (event.kind == LOAD or not route.tracker.take_failure(selected, text, reason)):
+        raise broken(f"{reason}, as in a non-transactional table")
     route.tracker.take_statement(selected, text, cursor.gtid)
     route.kept.update(name.decode(errors="replace") for name in _KEPT_TABLE.findall(text))
     for action, schema, table in effects(b"", outline(text)) if cursor.single else ():
