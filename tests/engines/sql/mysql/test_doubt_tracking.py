@@ -50,7 +50,6 @@ def test_values_that_the_log_lacks_put_their_table_in_doubt(log: str) -> None:
         "ALTER TABLE t DROP PRIMARY KEY, ADD a INT AUTO_INCREMENT PRIMARY KEY",
         "CREATE TABLE t (u UUID DEFAULT UUID())",
         "INSERT INTO user (`limit`) VALUES (RAND(), NOW(), @v, 'UUID()', \"UUID()\", @@time_zone)",
-        "DELETE FROM t ORDER BY id LIMIT 3",
         f"CREATE TABLE t (a INT) | {FILL}",
         f"{TRIGGER} SET NEW.u = UUID() | UPDATE p SET a = 1",
         f"{TRIGGER} SET NEW.u = UUID() | DROP TRIGGER g | INSERT p VALUES (1)",

@@ -7,13 +7,12 @@ statement can change any schema, and no error is skipped, except on the tables t
 from __future__ import annotations
 
 import re
-from collections.abc import Generator, Iterator
-from contextlib import closing, contextmanager, suppress
-from dataclasses import dataclass, replace
+from collections.abc import Iterator
+from contextlib import closing, contextmanager
+from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 from itertools import islice
-from typing import NamedTuple
 
 from hasteward import (
     ClusterRef,
@@ -40,20 +39,18 @@ from hasteward import (
 from hasteward_sql.formatting import counted, human
 from hasteward_sql.mysql.catalog import is_ours
 from hasteward_sql.mysql.client import Flavour, Server
-from hasteward_sql.mysql.doubted import check_doubts, describe_doubt, restored_doubts
-from hasteward_sql.mysql.gates import variables
-from hasteward_sql.mysql.manifest import DoubtEntry, catalog_of, position_of
+from hasteward_sql.mysql.doubted import check_doubts, describe_doubt
+from hasteward_sql.mysql.manifest import catalog_of, position_of
 from hasteward_sql.mysql.mysql_log import OLDEST
-from hasteward_sql.mysql.recovery.access import ObjectName
 from hasteward_sql.mysql.recovery.accidents import changes
 from hasteward_sql.mysql.recovery.bases import dump_time, earliest, usable_dumps
-from hasteward_sql.mysql.recovery.log_events import LogEvent
+from hasteward_sql.mysql.recovery.choice import choose_base, events_after, log_format, selected_doubts
 from hasteward_sql.mysql.recovery.logs import BinaryLogs, find_logs
 from hasteward_sql.mysql.recovery.memory_tables import empty_after_restart
 from hasteward_sql.mysql.recovery.mysql_events import is_transaction_id
-from hasteward_sql.mysql.recovery.overlap import ReplayStart, read_start
+from hasteward_sql.mysql.recovery.overlap import read_start
 from hasteward_sql.mysql.recovery.replay import replay, store
-from hasteward_sql.mysql.recovery.route import ReplayRoute, find_route, no_such_change, utc
+from hasteward_sql.mysql.recovery.route import ReplayRoute, no_such_change, utc
 from hasteward_sql.mysql.recovery.server import (
     RecoveredMariadb,
     check_settled,
@@ -103,7 +100,7 @@ def recover(
     logs, target, restore = find_logs(context, server), options.target, options.restore
     _check_request(logs, options)
     doubts = _check_format(logs, force=restore is None or restore.force)
-    base, route = _choose_base(logs, options)
+    base, route = choose_base(logs, options)
     route.doubts += doubts
     plan = Plan("", ())
     if restore:
@@ -117,7 +114,7 @@ def recover(
                 code="restore.no_such_database",
             )
         names = [*filter(options.selection.holds, names)]
-        check_doubts(_selected_doubts(route, options), restore)
+        check_doubts(selected_doubts(route, options), restore)
         plan = preview(context, cluster, server, base, restore, schemas=names)
     require_scratch_space(context, _room(base, route), beside=_host(server))
     last = f", up to {route.gtid} of {utc(route.time)}" if route.gtid else ""
@@ -144,90 +141,6 @@ def recover(
     return PlannedRecovery(plan, partial(_recovered, cluster, logs, base, route, options))
 
 
-class _Flaws(NamedTuple):
-    """What an older base may do better, the worst first."""
-
-    #: no dump has kept data, so an undo replays only onto a dump from before its restore
-    lacks_kept_data: bool
-    doubts: int
-    has_migration: bool
-
-
-@dataclass(frozen=True, slots=True)
-class _Candidate:
-    base: RestoreSource
-    route: ReplayRoute
-    flaws: _Flaws
-    #: the tables that are in doubt before the replay
-    first_doubts: set[ObjectName]
-
-
-def _choose_base(logs: BinaryLogs, options: RecoveryOptions) -> tuple[RestoreSource, ReplayRoute]:
-    """The newest base with the least flaws."""
-    bases = usable_dumps(logs, options)
-    best = _candidate(logs, next(bases), options)
-    with suppress(Refused):  # older logs need not be whole
-        while any(best.flaws) and (base := next(bases, None)):
-            if _has_same_doubts(logs, base, best):
-                continue
-            older = _candidate(logs, base, options)
-            if older.flaws < best.flaws:
-                best = older
-    return best.base, best.route
-
-
-def _has_same_doubts(logs: BinaryLogs, base: RestoreSource, best: _Candidate) -> bool:
-    """Spares reading days of logs for a table that is written during every backup."""
-    if best.flaws.lacks_kept_data or best.flaws.has_migration:
-        return False
-    return best.first_doubts <= read_start(logs, base).tracker.doubts.keys() and bool(best.first_doubts)
-
-
-def _candidate(logs: BinaryLogs, base: RestoreSource, options: RecoveryOptions) -> _Candidate:
-    start = read_start(logs, base)
-    first_doubts = set(start.tracker.doubts)
-    route = _route(logs, base, options, start)
-    # with MIXED, the server logs a statement only if its programs give the same values again
-    is_suspect = route.tracker.ever_doubted or _log_format(logs) != "MIXED"
-    if start.needs_programs or (route.tracker.has_statements and is_suspect):
-        route = _route(logs, base, options, read_start(logs, base, with_programs=True))
-    doubts = _selected_doubts(route, options, only_of_base=True)
-    flaws = _Flaws(
-        lacks_kept_data=not route.kept.isdisjoint(catalog_of(base.manifest)["excluded"]),
-        doubts=len(doubts),
-        has_migration=start.has_migration,
-    )
-    return _Candidate(base, route, flaws, first_doubts)
-
-
-def _selected_doubts(
-    route: ReplayRoute, options: RecoveryOptions, *, only_of_base: bool = False
-) -> list[DoubtEntry]:
-    """The doubts about the tables that are asked for."""
-    doubts = route.tables_in_doubt(only_of_base=only_of_base)
-    if options.restore is None:
-        return doubts
-    return [
-        doubt
-        for doubt in restored_doubts(doubts, options.restore)
-        if options.restore.databases or options.selection.holds(doubt["schema"])
-    ]
-
-
-def _route(
-    logs: BinaryLogs, base: RestoreSource, options: RecoveryOptions, start: ReplayStart
-) -> ReplayRoute:
-    with closing(_events(logs, base)) as events:
-        return find_route(
-            events,
-            options.target,
-            catalog_of(base.manifest)["schemas"],
-            logs.now,
-            start.tracker,
-            exact=logs.server.flavour is Flavour.MYSQL,
-        )
-
-
 def _check_request(logs: BinaryLogs, options: RecoveryOptions) -> None:
     target = options.target
     if logs.server.flavour is Flavour.MYSQL:
@@ -249,23 +162,14 @@ def _check_request(logs: BinaryLogs, options: RecoveryOptions) -> None:
         )
 
 
-def _log_format(logs: BinaryLogs) -> str:
-    return variables(logs.context, logs.server, "binlog_format")["binlog_format"]
-
-
 def _check_format(logs: BinaryLogs, *, force: bool) -> list[str]:
-    if _log_format(logs) != "STATEMENT":
+    if log_format(logs) != "STATEMENT":
         return []
     text = "binlog_format is STATEMENT: UUID(), SYSDATE(), LIMIT and the like may replay differently"
     if not force:
         hint = "set binlog_format to MIXED or ROW, and make a backup; --force replays these logs anyway"
         raise Refused(text, hint=hint, code="recovery.log_format")
     return [text]
-
-
-def _events(logs: BinaryLogs, base: RestoreSource) -> Generator[LogEvent]:
-    position = position_of(catalog_of(base.manifest))
-    return logs.chain(position["file"], int(position["offset"]), position["gtid"])
 
 
 def _host(server: Server) -> HostRef:
@@ -293,7 +197,7 @@ def _recovered(
         except DependencyError as error:
             raise Untried(error.message, hint=error.hint.partition("   #")[0]) from error
         if route.gtid:
-            with closing(_events(logs, base)) as events:
+            with closing(events_after(logs, base)) as events:
                 store(context, scratch.server, events, route)
         started = dump_time(logs, base.manifest)["started"]
         if options.target.time:  # the time of the dump may be an estimate

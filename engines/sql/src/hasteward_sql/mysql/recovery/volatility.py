@@ -50,8 +50,8 @@ def volatile_call(outlined: bytes) -> str:
 def volatile_write(outlined: bytes) -> str:
     """Why a write may replay differently, or "". In the format MIXED, the server logs all these as rows."""
     words = keywords(outlined)
-    if len(re.findall(rb"(?<![.@])\bLIMIT\b", words)) > len(re.findall(rb"\bORDER\s+BY\b", words)):
-        return "LIMIT without ORDER BY"
+    if re.search(rb"(?<![.@])\bLIMIT\b", words):  # the text does not tell whether its order has ties
+        return "LIMIT"
     return _first(_IN_WRITE, words)
 
 

@@ -1,0 +1,119 @@
+"""Chooses the backup onto which the logs are replayed."""
+
+from __future__ import annotations
+
+from collections.abc import Generator
+from contextlib import closing, suppress
+from dataclasses import dataclass
+from typing import NamedTuple
+
+from hasteward import (
+    RecoveryOptions,
+    Refused,
+    RestoreSource,
+)
+from hasteward_sql.mysql.client import Flavour
+from hasteward_sql.mysql.doubted import restored_doubts
+from hasteward_sql.mysql.gates import variables
+from hasteward_sql.mysql.manifest import DoubtEntry, catalog_of, position_of
+from hasteward_sql.mysql.recovery.access import ObjectName
+from hasteward_sql.mysql.recovery.bases import usable_dumps
+from hasteward_sql.mysql.recovery.log_events import LogEvent
+from hasteward_sql.mysql.recovery.logs import BinaryLogs
+from hasteward_sql.mysql.recovery.overlap import ReplayStart, read_start
+from hasteward_sql.mysql.recovery.route import ReplayRoute, find_route
+
+
+class _Flaws(NamedTuple):
+    """What an older base may do better, the worst first."""
+
+    #: no dump has kept data, so an undo replays only onto a dump from before its restore
+    lacks_kept_data: bool
+    doubts: int
+    has_migration: bool
+
+
+@dataclass(frozen=True, slots=True)
+class _Candidate:
+    base: RestoreSource
+    route: ReplayRoute
+    flaws: _Flaws
+    #: the tables that are in doubt before the replay
+    first_doubts: set[ObjectName]
+
+
+def choose_base(logs: BinaryLogs, options: RecoveryOptions) -> tuple[RestoreSource, ReplayRoute]:
+    """The newest base with the least flaws."""
+    bases = usable_dumps(logs, options)
+    best = _candidate(logs, next(bases), options)
+    with suppress(Refused):  # older logs need not be whole
+        while any(best.flaws) and (base := next(bases, None)):
+            if _has_same_doubts(logs, base, best):
+                continue
+            older = _candidate(logs, base, options)
+            if older.flaws < best.flaws:
+                best = older
+    return best.base, best.route
+
+
+def _has_same_doubts(logs: BinaryLogs, base: RestoreSource, best: _Candidate) -> bool:
+    """Spares reading days of logs for a table that is written during every backup."""
+    if best.flaws.lacks_kept_data or best.flaws.has_migration:
+        return False
+    return best.first_doubts <= read_start(logs, base).tracker.doubts.keys() and bool(best.first_doubts)
+
+
+def _candidate(logs: BinaryLogs, base: RestoreSource, options: RecoveryOptions) -> _Candidate:
+    start = read_start(logs, base)
+    first_doubts = set(start.tracker.doubts)
+    route = _route(logs, base, options, start)
+    # with MIXED, the server logs a statement only if its programs give the same values again
+    is_suspect = route.tracker.ever_doubted or log_format(logs) != "MIXED"
+    if start.needs_programs or (route.tracker.has_statements and is_suspect):
+        route = _route(logs, base, options, read_start(logs, base, with_programs=True))
+    doubts = selected_doubts(route, options, only_of_base=True)
+    flaws = _Flaws(
+        lacks_kept_data=not route.kept.isdisjoint(catalog_of(base.manifest)["excluded"]),
+        doubts=len(doubts),
+        has_migration=start.has_migration,
+    )
+    return _Candidate(base, route, flaws, first_doubts)
+
+
+def selected_doubts(
+    route: ReplayRoute, options: RecoveryOptions, *, only_of_base: bool = False
+) -> list[DoubtEntry]:
+    """The doubts about the tables that are asked for."""
+    doubts = route.tables_in_doubt(only_of_base=only_of_base)
+    if options.restore is None:
+        return doubts
+    return [
+        doubt
+        for doubt in restored_doubts(doubts, options.restore)
+        if options.restore.databases or options.selection.holds(doubt["schema"])
+    ]
+
+
+def _route(
+    logs: BinaryLogs, base: RestoreSource, options: RecoveryOptions, start: ReplayStart
+) -> ReplayRoute:
+    with closing(events_after(logs, base)) as events:
+        return find_route(
+            events,
+            options.target,
+            catalog_of(base.manifest)["schemas"],
+            logs.now,
+            start.tracker,
+            exact=logs.server.flavour is Flavour.MYSQL,
+        )
+
+
+def log_format(logs: BinaryLogs) -> str:
+    """The format in which new sessions log."""
+    return variables(logs.context, logs.server, "binlog_format")["binlog_format"]
+
+
+def events_after(logs: BinaryLogs, base: RestoreSource) -> Generator[LogEvent]:
+    """All that was logged after the position of the backup."""
+    position = position_of(catalog_of(base.manifest))
+    return logs.chain(position["file"], int(position["offset"]), position["gtid"])
