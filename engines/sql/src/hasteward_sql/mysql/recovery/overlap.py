@@ -53,8 +53,8 @@ def read_start(logs: BinaryLogs, base: RestoreSource, *, with_programs: bool = F
     engines = {}
     for schema, entry in catalog["schemas"].items():
         tracker.permanent.update(tracker.name(schema, table) for table in entry["tables"])
-        for table in without_snapshot(entry["tables"], entry.get("sequences", ())):
-            engines[tracker.name(schema, table)] = entry["tables"][table]
+        for name in without_snapshot(entry["tables"], entry.get("sequences", ())):
+            engines[tracker.name(schema, name)] = entry["tables"][name]
     if with_programs:
         _read_programs(base, tracker)
         _read_cascades(logs, tracker)

@@ -71,7 +71,7 @@ class ReplayTolerance:
     def _statement(self, event: LogEvent) -> list[LogEvent]:
         head, selected, text = event.statement()
         if event.error:
-            return [_changed(event, head + b"DO 0", QUERY)]
+            return [event.changed(head + b"DO 0", QUERY)]
         change = self.tracker.read(selected, text)
         doubted = self.tracker.ever_doubted
         if change.verb == "ALTER" and any(parent in doubted for parent, _ in change.references):
