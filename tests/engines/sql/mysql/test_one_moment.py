@@ -62,7 +62,8 @@ def server(request: pytest.FixtureRequest) -> Iterator[Any]:
         logging = ("--log-bin=log", "--server-id=7")
         made = MySQL(folder) if request.param == "mysql" else standalone_kit.MariaDB(folder, options=logging)
         stack.callback(made.stop)
-        made.start()
+        # With a log, a write would make the dump of MySQL start again, and use up the lines of `TIMING`.
+        made.start(*(["--skip-log-bin"] if request.param == "mysql" else []))
         word = standalone_kit.PASSWORD.replace("\\", "\\\\").replace("'", "''")
         made.sql(f"ALTER USER root@localhost IDENTIFIED BY '{word}'", password="")
         yield made
@@ -139,7 +140,7 @@ def test_two_schemas_that_are_written_in_one_transaction_agree(site: Site) -> No
 
 
 def test_the_log_replays_from_the_position_that_a_user_without_further_rights_records(site: Site) -> None:
-    site.only_mariadb("position without a lock")
+    site.only_mariadb("binary log in these tests")
     server, flushes = site.server, "SHOW GLOBAL STATUS LIKE 'Com_flush'"
     server.sql(standalone_kit.BACKUP_USER)
     (site.folder / "keeper").write_text("x")
@@ -170,6 +171,7 @@ def test_the_log_replays_from_the_position_that_a_user_without_further_rights_re
 def test_a_position_that_may_not_be_that_of_the_rows_is_not_recorded_as_plain(
     site: Site, first: str, during: str, last: str
 ) -> None:
+    site.only_mariadb("binary log in these tests")
     site.server.sql(first)
     try:
         catalog = site.backup(during).catalog
