@@ -51,7 +51,6 @@ from hasteward_sql.postgresql.facts.without_rows import WithoutRows
 from hasteward_sql.postgresql.restore import execute, prepare
 from hasteward_sql.postgresql.restore.gates import source_major
 from hasteward_sql.postgresql.restore.load import Loader
-from hasteward_sql.postgresql.restore.replay import restricts
 from hasteward_sql.postgresql.restore.survey import survey
 from hasteward_sql.postgresql.restore.target import Destination, Item, Target, Texts
 
@@ -290,7 +289,6 @@ def start(
     _make_tablespaces(context, server, manifest, folder)
     # an isolated pod may run code of the dump as superuser; on this machine, --as-superuser must allow it
     needed = in_pod and any(entry["superuser"] for entry in manifest.catalog["databases"].values())
-    needed |= in_pod and not restricts(server.client.number)
     changed = {name.lower() for name, _ in options.settings} & {name.lower() for name in RECORDED}
     like_source = "configuration" in manifest.catalog and not rejected and not changed
     as_superuser = options.as_superuser or needed
