@@ -27,7 +27,6 @@ from postgres_kit import Postgres, conninfo, restore_from
 from hasteward import RestoreOptions
 from hasteward.domain.events import Warned
 from hasteward.ports.context import Tuning
-from hasteward_sql.postgresql.facts.quoting import literal
 
 #: an alias that no table may have as its name
 _ROW = "hasteward_row"
@@ -100,7 +99,8 @@ class Oracle:
         self.warnings = tuple(one.text for one in keeper.reporter.events if isinstance(one, Warned))
         there = self.keeper(ours)
         there.repository = keeper.repository
-        advance_as_reported(plain, there.restore(**options).outcome.checks)
+        there.restore(**options)
+        advance_colliding(plain)
         keeper.restore(**options)
         wanted = look(plain)
         found = [("pg_dumpall | psql itself fails", said)]
@@ -122,8 +122,8 @@ class Oracle:
         keeper.backup()
         there = self.keeper(other)
         there.repository = keeper.repository
-        result = restore_from(there, RestoreOptions(from_cluster=standalone_kit.CLUSTER, **options))
-        advance_as_reported(plain, result.outcome.checks)
+        restore_from(there, RestoreOptions(from_cluster=standalone_kit.CLUSTER, **options))
+        advance_colliding(plain)
         keeper.restore(database, rename="clone", **options)
         found = [("pg_dumpall | psql itself fails", said)]
         found += [
@@ -145,12 +145,15 @@ class Oracle:
         shutil.rmtree(self.folder, ignore_errors=True)
 
 
-def advance_as_reported(server: Postgres, checks: Iterable[str]) -> None:
-    """Move the sequences that our restore has reported as behind their rows: psql leaves them behind."""
-    for check in checks:
-        if moved := re.match(r"(.*): sequence (.*) goes on after (-?\d+),", check):
-            print(check)
-            server.psql(f"SELECT setval({literal(moved[2])}, {moved[3]})", moved[1])
+def advance_colliding(server: Postgres) -> None:
+    """Move the two sequences of the regression database whose next number violates a primary key."""
+    if "regression" not in server.names():
+        return
+    for level in ("level1", "level2"):
+        table, column = f"transition_table_{level}", f"{level}_no"
+        if server.psql(f"SELECT to_regclass('{table}')", "regression"):
+            statement = f"SELECT setval('{table}_{column}_seq', max({column})) FROM {table}"  # noqa: S608
+            server.psql(statement, "regression")
 
 
 def replay(server: Postgres, text: str) -> list[str]:

@@ -397,7 +397,9 @@ class DatabaseLoader:
         if self.item.may_have("sequences") and not self._destination.disposable:
             # before the owners are restored, so that the rows are read as the loading role
             skipped_keys = links_in(self._skipping.failed_statements())
-            first += sequences.advance(self.item.new_name, links=skipped_keys).encode()
+            has_all_keys = not self._skipping.failures
+            script = sequences.advance(self.item.new_name, links=skipped_keys, keys_only=has_all_keys)
+            first += script.encode()
         text = normalized_rights(self.sections.pop("rights"))
         text = Upgrade(target.source_major, self._destination.server.major).rights(text, self.item.new_name)
         if self._attempts:

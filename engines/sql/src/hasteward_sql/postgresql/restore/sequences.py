@@ -3,6 +3,9 @@
 A sequence feeds the columns whose default is its next value, and the column that owns it. Their numbers are
 also held by the foreign keys into them: a new row with the number of a lost row would inherit its children.
 A sequence with CYCLE repeats its numbers by design, and stays as it is.
+
+A whole database is of one moment, so a sequence that is behind was behind in the source too. An application
+may want that: it starts its invoice numbers anew each year. There, only the numbers in keys count.
 """
 
 # ruff: noqa: S608 - every name and value is quoted
@@ -49,8 +52,8 @@ held(sequence, relation, name, is_read) AS (
   SELECT *, true FROM fed
   UNION SELECT sequence, child, coalesce(child_column, name), coalesce(may_differ, is_read)
     FROM held JOIN links ON parent = relation AND coalesce(parent_column, name) = name)
-SELECT format('DO %L', format('DECLARE counter regclass := %s; holders json := %L;', sequence,
-  json_agg(json_build_array(relation, attnum))) || {advance})
+SELECT format('DO %L', format('DECLARE counter regclass := %s; holders json := %L; keys_only bool := %L;',
+  sequence, json_agg(json_build_array(relation, attnum)), {keys_only}) || {advance})
 FROM held JOIN pg_sequence ON seqrelid = sequence JOIN pg_class c ON c.oid = relation
   JOIN pg_attribute ON (attrelid, attname) = (relation, name) JOIN pg_type t ON t.oid = atttypid
 WHERE is_read AND NOT seqcycle AND relkind = 'r' AND relpersistence <> 't'
@@ -82,19 +85,37 @@ EXCEPTION WHEN SQLSTATE 'HW001' THEN NULL;
 END;
 """
 
+#: Skips a column that is in no key. A column that is only a part of a key counts unless it repeats a number
+#: already, as in (year, number). The server searches for repeats only if the sequence is behind.
+_KEYS_ONLY = """
+IF keys_only AND NOT EXISTS (SELECT FROM pg_constraint
+    WHERE conrelid = holder.relation AND contype = 'f' AND holder.attnum = ANY (conkey)) THEN
+  SELECT min(indnkeyatts) INTO key_width FROM pg_index
+    WHERE indrelid = holder.relation AND (indisunique OR indisexclusion)
+      AND (holder.attnum = ANY (indkey[0:indnkeyatts - 1]) OR 0 = ANY (indkey) AND EXISTS (
+        SELECT FROM pg_depend WHERE (classid, objid, refobjid, refobjsubid)
+          = ('pg_class'::regclass, indexrelid, indrelid, holder.attnum)));
+  CONTINUE WHEN key_width IS NULL;
+  IF key_width > 1 THEN
+    question := question || format(' HAVING CASE WHEN max(%1$I) IS NOT NULL THEN'
+      ' (SELECT count(%1$I) = count(DISTINCT %1$I) FROM ONLY %2$s) END', holder.attname, holder.relation);
+  END IF;
+END IF;
+"""
+
 #: Only numbers that the sequence would give out count, so it keeps its step. The last thousandth of its range
 #: does not: a placeholder such as 2147483647 would leave the application without any number.
 #: The application may be using the sequence. ALTER SEQUENCE stops it, so that setval cannot go backwards.
 _ADVANCE = f"""
   step bigint; bound numeric; upcoming numeric; furthest numeric; number numeric; far_end numeric;
-  holder record; question text; upcoming_question text; line text;
+  holder record; question text; upcoming_question text; line text; key_width int;
 BEGIN
   BEGIN
     SELECT seqincrement, CASE WHEN seqincrement > 0 THEN seqmax ELSE seqmin END INTO step, bound
       FROM pg_sequence WHERE seqrelid = counter;
     upcoming_question := format('SELECT last_value::numeric + is_called::int * %s FROM %s', step, counter);
     EXECUTE upcoming_question INTO upcoming;
-    FOR holder IN SELECT attrelid::regclass AS relation, attname, relowner::regrole AS owner,
+    FOR holder IN SELECT attrelid::regclass AS relation, attname, attnum, relowner::regrole AS owner,
         2::numeric ^ (8 * nullif(attlen, -1) - 1) AS capacity,
         relforcerowsecurity AND (row_security_active(attrelid)
           OR NOT (SELECT rolsuper OR rolbypassrls FROM pg_roles WHERE oid = relowner)) AS is_hidden
@@ -108,6 +129,7 @@ BEGIN
         ' AND mod(%2$I::numeric - %6$s, %7$s) = 0', CASE WHEN step > 0 THEN 'max' ELSE 'min' END,
         holder.attname, holder.relation, least(upcoming, far_end), greatest(upcoming, far_end),
         upcoming, step);
+      {_KEYS_ONLY}
       {_READ}
       furthest := CASE WHEN step > 0 THEN greatest(furthest, number) ELSE least(furthest, number) END;
     END LOOP;
@@ -138,10 +160,13 @@ SELECT format('<sequences {{tag}} %s %s>', encode(convert_to(named,
 """
 
 
-def advance(tag: str, *, table: int | None = None, links: Iterable[Link] = ()) -> str:
+def advance(
+    tag: str, *, table: int | None = None, links: Iterable[Link] = (), keys_only: bool = False
+) -> str:
     """Return the script that moves the sequences of a database, or those that concern the oid `table`.
 
     `links` are foreign keys that are declared in the backup, and that the database may lack.
+    With `keys_only`, numbers count only in unique indexes and foreign keys.
     """
     is_restored = "true"
     if table is not None:
@@ -154,7 +179,11 @@ def advance(tag: str, *, table: int | None = None, links: Iterable[Link] = ()) -
                 f" {literal(column)}, true WHERE {link.state} = 'missing'\n"
             )
     each_sequence = _EACH_SEQUENCE.format(
-        nextval=_NEXTVAL, advance=literal(_ADVANCE), is_restored=is_restored, missing_keys=missing_keys
+        nextval=_NEXTVAL,
+        advance=literal(_ADVANCE),
+        is_restored=is_restored,
+        missing_keys=missing_keys,
+        keys_only=keys_only,
     )
     return f"SET jit = off;{each_sequence}{_REPORT.format(tag=tag)}"
 
