@@ -15,7 +15,7 @@ import pytest
 from postgres_kit import Postgres
 from standalone_kit import CLUSTER, PASSWORD, Death, Watched
 
-from hasteward import RunFailed, Verdict
+from hasteward import Refused, RunFailed, Verdict
 from hasteward.cli.main import main
 from hasteward_lab.repository import write_repository
 from hasteward_sql.postgresql.facts.quoting import literal
@@ -74,6 +74,14 @@ def test_doctor_and_the_plan_name_a_rejected_login(
     assert (keeper.approval.plans, server.names()) == ([], ["shop"])
 
 
+def test_doctor_names_it_beside_a_database_that_is_not_admitted(server: Postgres, keeper: Any) -> None:
+    server.psql("CREATE DATABASE archive OWNER customer")
+
+    checks = plugin.checks(keeper.context(db_user="customer"), CLUSTER)
+
+    assert any("rejects customer" in check.what for check in checks if check.verdict is Verdict.WARNING)
+
+
 def test_the_restore_that_ls_prints_runs_under_the_account_of_the_backup(
     server: Postgres, tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -114,6 +122,7 @@ def test_force_loads_under_the_only_name_that_is_admitted(server: Postgres, keep
     keeper.restore(force=True)
 
     assert server.psql(ROWS, "shop") == "1"
+    assert "beside" not in str(keeper.approval.plans[-1].steps)
     keeper.undo()
     assert server.psql(ROWS, "shop") == "2"
 
@@ -136,6 +145,8 @@ def test_the_database_comes_back_if_that_load_ends_early(
         keeper.restore(force=True)
     keeper.host = host
     if is_killed:
+        with pytest.raises(Refused, match="undo"):
+            keeper.discard(force=True)
         keeper.undo()
 
     assert server.psql(ROWS, "shop") == "2"

@@ -35,9 +35,15 @@ def restore_checks(context: EngineContext, login: Login, role_hosts: Sequence[st
     """
     try:
         major, names, strangers = query(context, login, _DATABASES)
+    except HastewardError as error:
+        yield Check("restore", error.message, Verdict.SKIPPED)
+        return
+    try:
         answers = printable(query_each(context, login, statements(major)["superuser"], names))
     except HastewardError as error:
         yield Check("restore", error.message, Verdict.SKIPPED)
+        # pg_hba.conf may close one of these databases, and the one that a restore loads into
+        yield from _admission_checks(context, login, role_hosts)
         return
     texts = [
         text

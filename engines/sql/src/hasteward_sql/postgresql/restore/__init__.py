@@ -235,6 +235,7 @@ def _plan(target: Target, source: RestoreSource, found: Survey, notes: Sequence[
         keep_old=target.keep_old,
         notes=(*notes, MAY_SKIP) if target.may_skip else tuple(notes),
         has_replicas=found.has_replicas,
+        vacating=tuple(item.name for item in target.items if item.vacates),
     )
     if target.in_place:
         return fill_plan(target.items[0].name, facts)

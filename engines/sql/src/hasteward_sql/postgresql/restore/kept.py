@@ -55,6 +55,7 @@ def discard(context: EngineContext, destination: Destination, chosen: Sequence[K
         listed = dict(_kept(context, destination, held.found))
         require_listed(chosen, listed)
         _check_unused(held.found, chosen)
+        _check_replaced(held.found, chosen)
         destination.check_unchanged(context)
         # a table may lie in a database that goes too
         for data in sorted(chosen, key=lambda data: data.name in held.found.databases):
@@ -71,6 +72,20 @@ def _check_unused(found: Survey, chosen: Sequence[KeptData]) -> None:
             raise Refused(
                 f"{data.name} is in use by {users}; nothing was discarded",
                 hint="end its sessions, or name only other kept data",
+                code="discard.needed",
+            )
+
+
+def _check_replaced(server: Survey, chosen: Sequence[KeptData]) -> None:
+    """Refuse a database that was set aside for a load which did not finish: it is the only whole one."""
+    for data in chosen:
+        database = server.databases.get(data.name)
+        kept = read_kept(data.name, database.kept) if database else None
+        live = server.databases.get(kept.database) if kept else None
+        if live and live.incomplete and live.loaded_by == data.run:
+            raise Refused(
+                f"{data.name} is needed to undo the unfinished restore of {live.name}; nothing was discarded",
+                hint=f"undo run {data.run} or restore again, or name only other kept data",
                 code="discard.needed",
             )
 

@@ -46,6 +46,8 @@ class RestoreFacts:
     notes: tuple[str, ...]
     has_replicas: bool = True
     recovered: bool = False
+    #: the databases that are set aside before the load
+    vacating: tuple[str, ...] = ()
 
     @property
     def title(self) -> str:
@@ -56,17 +58,19 @@ class RestoreFacts:
 def restore_plan(databases: Sequence[Replacement], facts: RestoreFacts) -> Plan:
     """The steps of a restore in their order, and the live databases that it replaces."""
     steps = leftover_steps(facts.leftovers)
+    steps += [
+        Step(f"set {name} aside: it is down until the end", Reversal.REVERSIBLE) for name in facts.vacating
+    ]
     if facts.new_roles:
         steps.append(Step(f"create the missing roles {', '.join(facts.new_roles)}", Reversal.REVERSIBLE))
+    for item in databases:
+        subject = f"{item.dumped_as} as {item.name}" if item.dumped_as else item.name
+        place = "under its own name" if item.name in facts.vacating else "beside the live ones"
+        text = f"load database {subject} {place} and verify its digest and object counts"
+        steps.append(Step(text, Reversal.REVERSIBLE))
     steps += [
-        Step(
-            f"load database {f'{item.dumped_as} as ' if item.dumped_as else ''}{item.name}"
-            " beside the live ones and verify its digest and object counts",
-            Reversal.REVERSIBLE,
-        )
-        for item in databases
+        _swap_step(item, keep_old=facts.keep_old) for item in databases if item.name not in facts.vacating
     ]
-    steps += [_swap_step(item, keep_old=facts.keep_old) for item in databases]
     replaced = [item for item in databases if item.live is not None]
     if replaced and not facts.keep_old:
         steps.append(Step("drop the replaced databases", Reversal.FORWARD_ONLY))
