@@ -175,6 +175,21 @@ def test_a_backup_that_fails_verify_is_restored_as_latest_and_undone(shop: Postg
     assert shop.psql("SELECT to_regclass('search')", "shop") == "search"
 
 
+def test_a_view_that_stays_empty_is_named_without_values(app: Postgres, keeper: Any) -> None:
+    app.psql(
+        """CREATE TABLE words (w text); CREATE MATERIALIZED VIEW once AS TABLE words;
+        CREATE UNIQUE INDEX ON once (w); INSERT INTO words VALUES ('private'), ('private')""",
+        "app",
+    )
+    keeper.backup()
+
+    keeper.restore()
+
+    events = str(keeper.reporter.events)
+    assert 'public.once is empty: could not create unique index "once_w_idx" (SQLSTATE 23505);' in events
+    assert "private" not in events
+
+
 def test_a_check_that_stops_the_rows_is_named_without_them(shop: Postgres, keeper: Any) -> None:
     shop.psql("SET a.old = on; INSERT INTO tags VALUES (10, 'secret')", "shop")
     keeper.backup()

@@ -78,6 +78,15 @@ def without_values(state: str, message: str) -> str:
     return f"it fails with SQLSTATE {state}"
 
 
+def reason_in(output: str) -> str:
+    """Return the server's error in psql's `output` without values; the whole `output` if it has none."""
+    state = sqlstate(output)
+    if not state:
+        return output
+    message = output.rpartition(f"{state}: ")[2].partition("\n")[0]
+    return without_values(state, message)
+
+
 def what_to_provide(message: str, how_to_set: str) -> str:
     """What the server lacks, as a hint; "" if the message does not tell."""
     for pattern, hint in _SURROUNDINGS:

@@ -23,7 +23,13 @@ from hasteward_sql.postgresql.collect.client import (
     run_script,
 )
 from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, decoded, printable
-from hasteward_sql.postgresql.facts.errors import DENIED_OR_MISSING, is_of_rights, sqlstate, what_to_provide
+from hasteward_sql.postgresql.facts.errors import (
+    DENIED_OR_MISSING,
+    is_of_rights,
+    reason_in,
+    sqlstate,
+    what_to_provide,
+)
 from hasteward_sql.postgresql.facts.obstacles import beyond_load_role
 from hasteward_sql.postgresql.facts.ownership import normalized_rights
 from hasteward_sql.postgresql.facts.quoting import connect
@@ -486,7 +492,7 @@ class DatabaseLoader:
                 self._load_script(refresh([view]), f"the refresh of {shown}")
             except RunFailed as error:
                 text = (
-                    f"{item.name}: materialized view {shown} is empty: {error.message};"
+                    f"{item.name}: materialized view {shown} is empty: {reason_in(error.message)};"
                     f" after fixing that, run REFRESH MATERIALIZED VIEW {shown}"
                 )
                 self._context.reporter.emit(Warned("restore.view", text))
