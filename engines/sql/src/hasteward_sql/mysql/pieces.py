@@ -17,8 +17,7 @@ from functools import partial
 from itertools import accumulate, chain
 
 from hasteward import EngineContext, Feed, Piece, RunFailed, Workers
-from hasteward_sql.mysql.ascii_rows import ascii_as_bytes, takes_bytes
-from hasteward_sql.mysql.client import Flavour, Server
+from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.constraints import AS_THE_DUMP, LoadedTable, add_each
 from hasteward_sql.mysql.quoting import script, use
 from hasteward_sql.mysql.rejections import Rejection, rejection_in
@@ -94,10 +93,7 @@ class Pieces:
             opening = cutter.text(span.rows)
             self.workers.advance(span.opening - span.definition - len(table.definition))
             with self._feed(rows, f"rows of {self._of(table)}", self.workers.size) as feed:
-                blocks = cutter.statements(span.end)
-                is_mariadb = self.server.flavour is Flavour.MARIADB and self.server.client == "mariadb"
-                as_bytes = is_mariadb and takes_bytes(settings, table.definition)
-                _put(feed, ascii_as_bytes(blocks) if as_bytes else blocks)
+                _put(feed, cutter.statements(span.end))
             tables += [(span, table)] if table.indexes else []
         with self._feed(partial(serial, short=length - spans[-1].end <= short), title) as feed:
             _put(feed, chain([opening], cutter.rest()))
