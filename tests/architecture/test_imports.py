@@ -44,7 +44,8 @@ def imports(sources: Sources) -> dict[str, set[str]]:
                 names += [alias.name for alias in node.names]
             elif isinstance(node, ast.ImportFrom) and not node.level:
                 names += [f"{node.module}.{alias.name}" for alias in node.names]
-        own = {path.partition("/")[0], *sys.stdlib_module_names}
+        # `compression` is in the standard library of Python 3.14
+        own = {path.partition("/")[0], *sys.stdlib_module_names, "compression"}
         found.setdefault(project, set()).update(name for name in names if top(name) not in own)
     return found
 
@@ -54,7 +55,8 @@ def top(name: str) -> str:
 
 
 def test_each_distribution_requires_exactly_what_it_imports(imports: dict[str, set[str]], root: Path) -> None:
-    providers = packages_distributions()
+    # several distributions share the name `backports`, and ours is not installed on every Python
+    providers = {**packages_distributions(), "backports": ["backports.zstd"]}
     for folder, names in imports.items():
         project = tomllib.loads((root / folder / "pyproject.toml").read_text(encoding="utf-8"))["project"]
         required = project["dependencies"] + project.get("optional-dependencies", {}).get("testing", [])
