@@ -3,10 +3,11 @@
 
 import pytest
 
-from hasteward import Refused, RestoreOptions
+from hasteward import Refused, RestoreOptions, SkippedObject
 from hasteward_sql.mysql.doubted import check_doubts
 from hasteward_sql.mysql.manifest import DoubtEntry
 from hasteward_sql.mysql.recovery.doubts import DoubtTracker
+from hasteward_sql.mysql.recovery.lacking_objects import doubt_owners
 
 FILL = "ALTER TABLE t ADD u CHAR(36) DEFAULT (UUID())"
 TRIGGER = "CREATE DEFINER=`a`@`%` TRIGGER g BEFORE INSERT ON p FOR EACH ROW"
@@ -24,6 +25,8 @@ def in_doubt(log: str, *, lower_case: bool = False) -> str:
     "log",
     [
         FILL,
+        "ALTER TABLE t ADD u CHAR(36), ALTER u SET DEFAULT (UUID())",
+        "ALTER TABLE t ADD u CHAR(36), MODIFY COLUMN `U` CHAR(36) DEFAULT UUID()",
         "/* app */ alter online table `db` . `t` add column (a int, b double default rand())",
         "SET STATEMENT lock_wait_timeout=1 FOR ALTER TABLE t ADD a INT DEFAULT NEXT VALUE FOR s",
         "ALTER TABLE t NOWAIT ADD a INT DEFAULT (@v)",
@@ -84,6 +87,18 @@ def test_what_the_log_pins_down_raises_no_alarm(log: str) -> None:
 )
 def test_a_doubt_follows_the_values(log: str, expected: str) -> None:
     assert in_doubt(f"{FILL} | {log}") == expected
+
+
+def test_missing_keys_follow_the_definition_of_their_table() -> None:
+    tracker = DoubtTracker()
+    tracker.permanent = {tracker.name("db", "t"), tracker.name("db", "t2")}
+    doubt_owners(tracker, [SkippedObject("db", "index", name, "why", "SQL") for name in ("t.k1", "t.k2")])
+    for statement in (b"TRUNCATE t", b"CREATE TABLE p LIKE t", b"DROP TABLE t"):
+        tracker.take_statement(b"db", statement, "0-1-2")
+    ((table, doubt),) = tracker.doubts.items()
+    assert str(table) == "db.p"
+    assert "t.k1" in doubt.reason
+    assert "t.k2" in doubt.reason
 
 
 def test_names_are_compared_as_the_server_does() -> None:

@@ -16,6 +16,7 @@ import pytest
 from binlog_kit import CONTENT, LOGGING, LoggedSite, logged_site, moment, stamp
 from local_servers import free_port
 from mysql_kit import PROGRAMS, needs_mysql
+from own_machine import Machine
 from standalone_kit import PASSWORD
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600), needs_mysql]
@@ -293,3 +294,26 @@ def test_gtids_lead_across_a_crash_to_a_kept_server() -> None:
             assert subprocess.check_output(query) == b"3\n"
         finally:
             site.said("discard", str(site.scratch_folders[0]), "--yes")
+
+
+@pytest.mark.long
+def test_logs_from_before_gtids_name_the_way_on() -> None:
+    with logged_site("--gtid-mode=OFF", "--enforce-gtid-consistency", mysql=True) as site:
+        for mode in ("OFF_PERMISSIVE", "ON_PERMISSIVE", "ON"):
+            site.sql(f"SET GLOBAL gtid_mode = {mode}")
+        advice = "SET GLOBAL gtid_mode = ON_PERMISSIVE"
+        assert advice in site.said("get", "changes", status=21)
+        site.sql(advice)
+        site.said("get", "changes")
+
+
+@pytest.mark.long
+def test_doctor_names_the_lock_although_an_older_backup_has_a_position(site: LoggedSite) -> None:
+    back_up(site)
+    with around_each_dump(site, before="UPDATE a.t SET n = n + 1"):
+        back_up(site)
+    folder = site.tool.folder / "doctor"
+    folder.mkdir()
+    store = {name: site.tool.environment[name] for name in ("HASTEWARD_BACKUPS_PATH", "RESTIC_PASSWORD_FILE")}
+    report = Machine(folder).run("hasteward", "doctor", *site.flags, **store).stdout
+    assert "back up with --binlog-lock" in " ".join(report.split())

@@ -130,8 +130,8 @@ class MysqlScratch:
     zone_known: bool
     _digests: Digests = by_text
 
-    def restore(self, source: RestoreSource) -> RestoreOutcome:
-        """Restore every schema and account."""
+    def restore(self, source: RestoreSource, *, may_skip: bool = False) -> RestoreOutcome:
+        """Restore every schema and account. With `may_skip`, the backup's bad objects are only listed."""
         context, server, manifest = self.context, self.server, source.manifest
         # a load that goes on ends with its digests compared, which proves that the backup has the fault
         options = RestoreOptions(keep_old=False, skip_broken=True)
@@ -144,7 +144,9 @@ class MysqlScratch:
                 raise Unproven(error.message, code="verify.unloadable") from error
             raise Untried(error.message, hint=_hint_for(error.message)) from error
         if outcome.skipped:
-            raise _rejected(outcome.skipped)
+            rejection = _rejected(outcome.skipped)
+            if isinstance(rejection, Untried) or not may_skip:
+                raise rejection
         # a restore only warns of these, with the server's reason
         have = {PUBLIC, *(account_name(*one) for one in read_names(context, server))}
         wanted = [name for name in manifest.catalog.get("accounts", ()) if split(name)[0] != _USER]

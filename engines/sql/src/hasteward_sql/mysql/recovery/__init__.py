@@ -44,7 +44,13 @@ from hasteward_sql.mysql.manifest import catalog_of, position_of
 from hasteward_sql.mysql.mysql_log import OLDEST
 from hasteward_sql.mysql.recovery.accidents import changes
 from hasteward_sql.mysql.recovery.bases import dump_time, earliest, usable_dumps
-from hasteward_sql.mysql.recovery.choice import choose_base, events_after, log_format, selected_doubts
+from hasteward_sql.mysql.recovery.choice import (
+    choose_base,
+    events_after,
+    log_format,
+    route_without,
+    selected_doubts,
+)
 from hasteward_sql.mysql.recovery.logs import BinaryLogs, find_logs
 from hasteward_sql.mysql.recovery.memory_tables import empty_after_restart
 from hasteward_sql.mysql.recovery.mysql_events import is_transaction_id
@@ -80,6 +86,9 @@ def window(
     start = read_start(logs, bases[0])
     doubts = sorted(start.tracker.doubts.items())
     notes = [f"{table} may need --force: {doubt.reason}" for table, doubt in doubts]
+    newest = next(iter(options.backups()), bases[0])
+    if reason := catalog_of(newest.manifest).get("no_position"):
+        notes.append(f"the newest backup has no position, so an older one and its logs are needed: {reason}")
     if start.needs_programs:
         notes.append(
             "statements were logged during the last backup: through them, a doubt about a non-transactional"
@@ -181,6 +190,12 @@ def _room(base: RestoreSource, route: ReplayRoute) -> int:
     return MYSQL.room(base.manifest) + 3 * route.length
 
 
+def _store_logs(logs: BinaryLogs, base: RestoreSource, route: ReplayRoute, scratch: Server) -> None:
+    if route.gtid:
+        with closing(events_after(logs, base)) as events:
+            store(logs.context, scratch, events, route)
+
+
 @contextmanager
 def _recovered(
     cluster: ClusterRef, logs: BinaryLogs, base: RestoreSource, route: ReplayRoute, options: RecoveryOptions
@@ -196,13 +211,17 @@ def _recovered(
             )
         except DependencyError as error:
             raise Untried(error.message, hint=error.hint.partition("   #")[0]) from error
-        if route.gtid:
-            with closing(events_after(logs, base)) as events:
-                store(context, scratch.server, events, route)
+        _store_logs(logs, base, route, scratch.server)
         started = dump_time(logs, base.manifest)["started"]
         if options.target.time:  # the time of the dump may be an estimate
             started = min(started, int(options.target.time.timestamp()))
-        load_base(scratch, base, started)
+        is_verification = not options.restore and not options.keep
+        if skipped := load_base(scratch, base, started, may_skip=not is_verification):
+            route = replace(route_without(logs, base, options, skipped), doubts=route.doubts)
+            if options.restore:
+                check_doubts(selected_doubts(route, options), options.restore)
+            # again, because the stored events tolerate errors only on the tables in doubt
+            _store_logs(logs, base, route, scratch.server)
         last = LastCommit(datetime.fromtimestamp(started, UTC), position_of(catalog)["gtid"])
         if route.gtid:
             context.reporter.emit(PhaseStarted("replay", f"replaying the binary logs up to {route.gtid}"))

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator
+from collections.abc import Generator, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from typing import NamedTuple
@@ -11,6 +11,7 @@ from hasteward import (
     RecoveryOptions,
     Refused,
     RestoreSource,
+    SkippedObject,
 )
 from hasteward_sql.mysql.client import Flavour
 from hasteward_sql.mysql.doubted import restored_doubts
@@ -18,6 +19,7 @@ from hasteward_sql.mysql.gates import variables
 from hasteward_sql.mysql.manifest import DoubtEntry, catalog_of, position_of
 from hasteward_sql.mysql.recovery.access import ObjectName
 from hasteward_sql.mysql.recovery.bases import usable_dumps
+from hasteward_sql.mysql.recovery.lacking_objects import doubt_owners
 from hasteward_sql.mysql.recovery.log_events import LogEvent
 from hasteward_sql.mysql.recovery.logs import BinaryLogs
 from hasteward_sql.mysql.recovery.overlap import ReplayStart, read_start
@@ -78,6 +80,15 @@ def _candidate(logs: BinaryLogs, base: RestoreSource, options: RecoveryOptions) 
         has_migration=start.has_migration,
     )
     return _Candidate(base, route, flaws, first_doubts)
+
+
+def route_without(
+    logs: BinaryLogs, base: RestoreSource, options: RecoveryOptions, skipped: Sequence[SkippedObject]
+) -> ReplayRoute:
+    """The route from a base that was loaded without these objects."""
+    start = read_start(logs, base, with_programs=True)
+    doubt_owners(start.tracker, skipped)
+    return _route(logs, base, options, start)
 
 
 def selected_doubts(

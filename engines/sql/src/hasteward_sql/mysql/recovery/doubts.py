@@ -24,6 +24,8 @@ class TableDoubt:
     is_of_base: bool = False
     #: the columns that were filled anew; empty if any column may differ
     columns: frozenset[str] = frozenset()
+    #: whether an index or a constraint is missing, so that the table differs even without rows
+    lacks_object: bool = False
 
 
 @dataclass(slots=True)
@@ -55,8 +57,10 @@ class DoubtTracker:
         return table in self._temporary and table not in self.permanent
 
     def add(self, table: ObjectName, doubt: TableDoubt) -> None:
-        """Put a table in doubt. Its first reason stays."""
+        """Put a table in doubt. Its first reason stays, and every missing object is named."""
         if earlier := self.doubts.get(table):
+            if doubt.lacks_object and doubt.reason not in earlier.reason:
+                earlier = replace(earlier, reason=f"{earlier.reason}; {doubt.reason}", lacks_object=True)
             both_known = earlier.columns and doubt.columns
             doubt = replace(earlier, columns=earlier.columns | doubt.columns if both_known else frozenset())
         self.doubts = {**self.doubts, table: doubt}
@@ -83,6 +87,7 @@ class DoubtTracker:
             self._create_or_remove(change)
         if change.verb == "WRITE" or change.access.writes:
             self._write(change, transaction)
+        self._copy_definition(change)
         self._refer(change)
         self._use(change.tables)
         for old, new in change.renames:
@@ -150,6 +155,7 @@ class DoubtTracker:
                 return
         elif change.verb == "TRUNCATE":
             tables -= self._temporary
+            tables -= {table for table, doubt in self.doubts.items() if doubt.lacks_object}
         elif change.verb == "DROP SCHEMA":
             schema = change.tables[0].schema
             tables = {table for table in self.permanent.union(self.doubts) if table.schema == schema}
@@ -158,6 +164,11 @@ class DoubtTracker:
             self._empty.add(table)
             if change.verb != "TRUNCATE":
                 self.programs.drop(table)
+
+    def _copy_definition(self, change: TableChange) -> None:
+        doubt = self.doubts.get(change.template) if change.template else None
+        if doubt and doubt.lacks_object:
+            self.add(change.tables[0], doubt)
 
     def _refer(self, change: TableChange) -> None:
         """A foreign key to other values cascades to other rows, and the log has no cascades."""

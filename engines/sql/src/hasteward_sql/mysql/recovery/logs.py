@@ -168,6 +168,13 @@ class BinaryLogs:
             fetched.result()
         except RunFailed as error:
             said = error.message.partition("reading packet from server: ")[2]
+            if said.startswith("Cannot replicate anonymous transaction"):
+                raise Refused(
+                    f"{file} has transactions without GTIDs, which MySQL does not send while gtid_mode is ON",
+                    hint="SET GLOBAL gtid_mode = ON_PERMISSIVE, repeat the command, and set it to ON again;"
+                    " replicas with auto-positioning cannot follow meanwhile",
+                    code="recovery.log_broken",
+                ) from error
             if said and not said.startswith(("Lost connection", "Access denied")):
                 raise broken(f"the server cannot read {file}: {said}") from error
             hint = f"{log_program(server)} and my_print_defaults must be installed in {server.place}"

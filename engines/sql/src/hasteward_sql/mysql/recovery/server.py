@@ -8,7 +8,6 @@ from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 
 from hasteward import (
-    OBJECT_FAILED,
     ClusterRef,
     DrillOptions,
     DumpOptions,
@@ -22,9 +21,9 @@ from hasteward import (
     PhaseStarted,
     Refused,
     RestoreSource,
-    RunFailed,
     ScratchLocation,
     Selection,
+    SkippedObject,
     Untried,
     capture,
     keep_scratch,
@@ -127,23 +126,21 @@ def _zone_with(offsets: Sequence[Sequence[str]]) -> str:
     return ""
 
 
-def load_base(scratch: MysqlScratch, base: RestoreSource, then: int) -> None:
-    """Load it by the clock of its day: the server would drop the events that have ended since."""
+def load_base(
+    scratch: MysqlScratch, base: RestoreSource, then: int, *, may_skip: bool
+) -> Sequence[SkippedObject]:
+    """Load it by the clock of its day: the server would drop the events that have ended since.
+
+    Returns the objects that could not be created.
+    """
     context = scratch.context
     context.reporter.emit(PhaseStarted("restore", f"loading {base.snapshot_id[:8]} into the scratch server"))
-    try:
-        replace(scratch, server=replace(scratch.server, timestamp=then)).restore(base)
-    except RunFailed as error:
-        # without a unique or foreign key, the log would give other rows
-        if error.code == OBJECT_FAILED:
-            error.add_hint(
-                "no log is replayed without it; for the rows of the backup, give"
-                f" --snapshot {base.snapshot_id[:8]} --force in place of the point in time"
-            )
-        raise
+    backdated = replace(scratch, server=replace(scratch.server, timestamp=then))
+    outcome = backdated.restore(base, may_skip=may_skip)
     # Empty, in the place of what restores had kept: a discard then replays, and an undo fails.
     for name in catalog_of(base.manifest)["excluded"]:
         scratch.server.run(context, f"CREATE DATABASE {identifier(name)}", mark_table(name), what=name)
+    return outcome.skipped
 
 
 def check_settled(scratch: MysqlScratch, selection: Selection) -> None:

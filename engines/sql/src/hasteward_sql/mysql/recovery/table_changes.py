@@ -28,6 +28,7 @@ _DROP_SCHEMA = re.compile(
 _PAIR = re.compile(rb"(?i)(%b)%b\s*TO\b\s*(%b)" % (QUALIFIED, _WAIT, QUALIFIED))
 _NEW_NAME = re.compile(rb"(?i)\s*RENAME\b\s*(?:(?:TO|AS)\b|=)?\s*(%b)[\s;]*" % QUALIFIED)
 _PARTNER = re.compile(rb"(?is)\s*(?:EXCHANGE|CONVERT)\b.*?\bTABLE\b\s*(%b)" % QUALIFIED)
+_LIKE = re.compile(rb"(?i)[\s(]*LIKE\b\s*(%b)" % QUALIFIED)
 _REFERENCE = re.compile(rb"(?i)\bREFERENCES\b\s*(%b)\s*(?:\(([^)]*)\))?" % QUALIFIED)
 #: clauses of ALTER TABLE that fail, or do more, when they run a second time
 _ONLY_ONCE = re.compile(rb"\s*(?:ADD|DROP|RENAME|EXCHANGE|TRUNCATE|REORGANIZE|IMPORT)\b")
@@ -50,6 +51,8 @@ class TableChange:
     #: the table and the columns that each new foreign key refers to
     references: Sequence[tuple[ObjectName, frozenset[str]]] = ()
     renames_columns: bool = False
+    #: the table after CREATE TABLE ... LIKE
+    template: ObjectName | None = None
 
 
 def normalised(text: bytes, *, lower_case: bool) -> bytes:
@@ -104,6 +107,7 @@ def _table_ddl(selected: str, match: re.Match[bytes]) -> TableChange:
             access = _access(selected, rest[word.start() :])
             access.writes.add(("INSERT", table))
             break
+    like = _LIKE.match(rest)
     return TableChange(
         verb,
         tables,
@@ -111,6 +115,7 @@ def _table_ddl(selected: str, match: re.Match[bytes]) -> TableChange:
         is_repeatable=bool(match[3]),
         is_temporary=bool(match[2]),
         references=_references(table, rest),
+        template=object_name(selected, like[1]) if like else None,
     )
 
 

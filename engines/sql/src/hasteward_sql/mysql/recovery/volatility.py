@@ -30,6 +30,9 @@ _HINT = re.compile(rb"%b|user\s*\(|version\s*\(|current_[ur]|value\s+for|limit|@
 _QUOTED = re.compile(rb'%b|"(?:[^"\\]|\\.)*"' % NAME)
 _NAMED_TABLE = re.compile(rb"(?i)\b(?:INTO|REFERENCES)\s+\w+")
 _ADDED = re.compile(rb"(?i)\s*ADD\b\s*(?:COLUMN\b\s*)?(?:IF\s+NOT\s+EXISTS\s*)?(%b)?" % ANY_NAME)
+_REDEFINED = re.compile(
+    rb"(?i)\s*(?:ALTER|MODIFY|CHANGE)\b\s*(?:COLUMN\b\s*)?(?:IF\s+EXISTS\s*)?(%b)" % ANY_NAME
+)
 
 
 def keywords(outlined: bytes) -> bytes:
@@ -63,18 +66,25 @@ def volatile_columns(clauses: list[bytes]) -> dict[str, str]:
     statement = keywords(b",".join(clauses))
     # without a primary key, the rows are numbered in the order in which they happen to be stored
     is_unordered = len(re.findall(rb"\bPRIMARY\s+KEY\b", statement)) == 1
+    additions = filter(None, map(_ADDED.match, clauses))
+    new_names = {_column_name(addition) for addition in additions}
     columns = {}
     for clause in clauses:
-        added = _ADDED.match(clause)
-        if added is None:
+        # in MariaDB, another clause of the statement can give a new column its default
+        column = _ADDED.match(clause) or _REDEFINED.match(clause)
+        if column is None or new_names.isdisjoint({_column_name(column), ""}):
             continue
-        definition = keywords(clause[added.end() :])
+        definition = keywords(clause[column.end() :])
         cause = _first(_IN_DEFAULT, definition.partition(b"DEFAULT")[2])
         if is_unordered and re.search(rb"\bAUTO_INCREMENT\b|^\s*SERIAL\b", definition):
             cause = "AUTO_INCREMENT"
         if cause:
-            columns[unquoted(added[1] or b"").lower()] = cause
+            columns[_column_name(column)] = cause
     return columns
+
+
+def _column_name(clause: re.Match[bytes]) -> str:
+    return unquoted(clause[1] or b"").lower()
 
 
 def _first(pattern: re.Pattern[bytes], words: bytes) -> str:

@@ -1,0 +1,31 @@
+"""Puts the tables in doubt whose indexes or constraints could not be loaded from the backup. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from hasteward import SkippedObject
+from hasteward_sql.mysql.recovery.access import ObjectName, TableAccess
+from hasteward_sql.mysql.recovery.doubts import DoubtTracker, TableDoubt
+
+
+def doubt_owners(tracker: DoubtTracker, skipped_objects: Iterable[SkippedObject]) -> None:
+    """Add the doubts to a tracker that has not seen the log yet."""
+    for skipped in skipped_objects:
+        reason = f"the backup's {skipped.kind} {skipped.name} cannot be created ({skipped.reason})"
+        for table in _owners(tracker, skipped):
+            tracker.add(table, TableDoubt(f"{reason}: {skipped.sql.rstrip(';')}", lacks_object=True))
+            if "FOREIGN KEY" in skipped.sql:
+                # a cascade that does not reach this table does not reach its children either
+                cascade = TableAccess(writes={("UPDATE", table), ("DELETE", table)})
+                for child in tracker.programs.reach(cascade).written:
+                    tracker.add(child, TableDoubt(f"it depends on {table}, which lacks a foreign key"))
+
+
+def _owners(tracker: DoubtTracker, skipped: SkippedObject) -> list[ObjectName]:
+    """A key is named TABLE.KEY, and both parts may contain dots."""
+    name = tracker.name(skipped.database, skipped.name)
+    if skipped.kind == "view":
+        return [name]
+    tables = [table for table in tracker.permanent if table.schema == name.schema]
+    return [table for table in tables if name.name.startswith(f"{table.name}.")] or [name]

@@ -1,0 +1,29 @@
+"""A key that cannot be created in a backup costs only its own table a point in time."""
+
+from __future__ import annotations
+
+import pytest
+from binlog_kit import logged_site, moment
+
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600)]
+
+#: A dump has six digits of a FLOAT, so this key gets duplicates.
+DUPLICATES = """CREATE TABLE b.m (n INT PRIMARY KEY, f FLOAT, UNIQUE by_f (f));
+INSERT INTO b.m VALUES (1, 7654321), (2, 7654322)"""
+
+
+def test_other_schemas_recover_and_the_table_is_refused_by_name() -> None:
+    with logged_site("--binlog-format=ROW") as site:
+        site.sql(DUPLICATES)
+        site.said("backup")
+        site.sql("INSERT INTO a.t VALUES (2, ''); INSERT INTO b.m VALUES (3, 3); RENAME TABLE b.m TO b.r")
+
+        site.said("restore", "--at", moment(), "--database", "a", "--as", "c", "--yes")
+        assert site.numbers("c.t") == "1,2"
+
+        wanted = ("--at", moment(), "--database", "b", "--as", "d")
+        refusal = site.refusal(*wanted)
+        assert "table b.r may differ" in refusal
+        assert "76543" not in refusal
+        assert "by_f" in site.said("restore", *wanted, "--force", "--yes")
+        assert site.numbers("d.r") == "1,2,3"
