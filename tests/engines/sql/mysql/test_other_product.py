@@ -125,3 +125,22 @@ def test_mysql_goes_on_without_what_only_mariadb_tolerates(sides: dict[str, Side
     new.back_up(next(bad.sql for bad in skipped if bad.name == "a.early"))
     with pytest.raises(RunFailed, match=r"constraint a\.early of schema app"):
         new.steward.restore("app")
+
+
+@pytest.mark.long
+def test_texts_in_expressions_mean_the_same_in_mariadb(sides: dict[str, Side]) -> None:
+    old, new = sides["mysql"], sides["mariadb"]
+    old.back_up(r"""CREATE DATABASE app; USE app; CREATE TABLE t (
+      word VARCHAR(9) CHECK (word IN ('café', 'it''s')), note TEXT DEFAULT ('é'), doc JSON,
+      price VARCHAR(20) AS (CONCAT(word, ' €')) STORED,
+      is_number INT AS (doc->>'$.größe' REGEXP '^(\\d{1,3})$') STORED);
+    INSERT INTO t (word, doc) VALUES ('café', '{"größe": 2}');
+    CREATE VIEW v AS SELECT word REGEXP 'é' accent FROM t""")
+
+    assert not new.steward.restore(force=True).outcome.skipped
+
+    used = (
+        "SET NAMES utf8mb4; USE app; INSERT INTO t (word) VALUES ('it''s'); SELECT * FROM t, v"
+        " ORDER BY word, accent"
+    )
+    assert new.server.sql(used) == old.server.sql(used)

@@ -8,6 +8,7 @@ from hasteward_sql.mysql.client import Flavour
 from hasteward_sql.mysql.compatibility import unwrapped
 from hasteward_sql.mysql.move.collations import convert_collations, spelled_out
 from hasteward_sql.mysql.move.conversion import Conversion, Masked
+from hasteward_sql.mysql.move.expressions import use_regexp_operator
 from hasteward_sql.mysql.scanner import Kind, Unit, scan
 
 SQL_MODE = re.compile(rb"/\*!\d+ SET sql_mode += '([\w,]*)'")
@@ -42,6 +43,7 @@ def _converted(conversion: Conversion, schema: str, unit: Unit) -> bytes:
     sql.code = _RESULT.sub(lambda result: spelled_out(conversion, result[0]), sql.code, count=1)
     convert_collations(conversion, sql, schema)
     if conversion.into is Flavour.MARIADB:
+        use_regexp_operator(sql)
         sql.replace(" PRESERVE DISABLE ON REPLICA ", " PRESERVE DISABLE ON SLAVE ")
         as_text = sql.replace(f"{_COLUMN}->>{_PATH}", r"JSON_UNQUOTE(JSON_EXTRACT(\1, \2))")
         as_json = sql.replace(f"{_COLUMN}->{_PATH}", r"JSON_EXTRACT(\1, \2)")

@@ -9,6 +9,7 @@ from hasteward_sql.mysql.catalog import NAME_CHARACTERS
 from hasteward_sql.mysql.client import Flavour
 from hasteward_sql.mysql.move.collations import convert_collations, spelled_out
 from hasteward_sql.mysql.move.conversion import NAME, TEXT, Conversion, Masked
+from hasteward_sql.mysql.move.expressions import remove_introducers, use_regexp_operator
 from hasteward_sql.mysql.parts import begins_table, ends_tables
 from hasteward_sql.mysql.quoting import encoded, identifier, script
 from hasteward_sql.mysql.scanner import Kind, Unit, clauses, created, inserted, tokens, unquoted
@@ -36,7 +37,6 @@ _CLAUSE_RULES: dict[Flavour, list[_Rule]] = {
         (r"/\*!80023 INVISIBLE \*/", "INVISIBLE", ""),
         (rf"^(?:UNIQUE )?KEY {NAME} \((?:.*,)?\(", r"\g<0>", "MariaDB has no functional indexes; skipped"),
         (r" DEFAULT \(uuid_to_bin\(uuid\(\)\)\)", " DEFAULT (unhex(replace(uuid(),'-','')))", ""),
-        (rf"\bregexp_like\(({NAME}),(\w*{TEXT})\)", r"(\1 regexp \2)", ""),
     ],
 }
 _NOT_ENCRYPTED = "tables lose their own setting for ENCRYPTION"
@@ -121,6 +121,8 @@ class TableConverter:
         name = next((unquoted(token) for token in tokens(clause) if token.startswith(b"`")), "")
         sql = self._by_rules(clause, _CLAUSE_RULES, f"{self._subject}.{name}")
         if self.conversion.into is Flavour.MARIADB:
+            remove_introducers(sql)
+            use_regexp_operator(sql)
             return [sql.sql]
         if clause.startswith(b"`"):
             return self._column(name, sql)
