@@ -78,6 +78,7 @@ def test_a_killed_restore_leaves_the_table_closed(server: Any, steward: Any, way
     if way_out == "discard":
         context, client = connected(steward)
         mysql.discard(context, client, mysql.list_kept(context, client))
+        assert "may lack rows and triggers" in warned(steward, "restore.incomplete")[-1]
     else:
         snapshot = steward.backup().snapshot
         server.sql("DROP DATABASE tiny")

@@ -62,11 +62,21 @@ class WriteBarriers:
 
     Those with triggers are `triggered`. Live tables have foreign keys to the `referenced` ones, so their
     counters may have to rise. So may the sequences that defaults draw from.
+
+    `every_table` is set if the schema may be loaded a second time, which would discard what was written.
+    `may_trigger` is whether the user can create triggers in the schema.
     """
 
     server: Server
     triggered: Collection[str]
     referenced: Collection[str]
+    every_table: bool = False
+    may_trigger: bool = False
+
+    @property
+    def closes_schema(self) -> bool:
+        """Whether the application can add no row to the schema."""
+        return self.every_table and (self.may_trigger or self._passes_checks)
 
     def added_to(self, chunks: Chunks) -> Iterator[bytes]:
         """Return what one session is sent of a dump, with barriers that this session passes."""
@@ -91,11 +101,10 @@ class WriteBarriers:
     def _closed(self, table: str, create: bytes) -> bytes:
         server = self.server
         table = table.lower() if server.lower_case else table
-        triggered = table in self.triggered
+        gets_triggers = table in self.triggered or (self.every_table and self.may_trigger)
         counting = b"nextval(" in create or (table in self.referenced and b"AUTO_INCREMENT" in create)
-        # a user whose schema has no triggers may lack the privileges to create any
-        may_close = self._passes_checks or not server.privileges.lacks(["SUPER", "TRIGGER"])
-        if not (triggered or (counting and may_close)):
+        may_close = self._passes_checks or self.may_trigger
+        if not (gets_triggers or self.closes_schema or (counting and may_close)):
             return create
         _, own, options = clauses(create)
         alterable = not _ALTERABLE.isdisjoint(tokens(options))
@@ -105,8 +114,9 @@ class WriteBarriers:
         checked = with_clauses(create, [*own, f"CONSTRAINT {name} CHECK ({_NEVER})".encode()])
         verb = "CREATE OR REPLACE" if server.flavour is Flavour.MARIADB else "CREATE"
         if self._passes_checks and alterable:
-            return checked + script([f"{verb} {_trigger(table, 'DELETE', _REFUSE)}"] if triggered else [])
-        if self._passes_checks and not triggered:
+            no_delete = script([f"{verb} {_trigger(table, 'DELETE', _REFUSE)}"])
+            return checked + no_delete if gets_triggers else checked
+        if self._passes_checks and not gets_triggers:
             return create
         body = f"IF {_LOADING} IS NULL THEN {_REFUSE}; END IF"
         triggers = "".join(f"{verb} {_trigger(table, event, body)};;\n" for event in _EVENTS)

@@ -11,6 +11,7 @@ from hasteward_sql.mysql.barriers import WriteBarriers
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.definitions import trigger_tables
 from hasteward_sql.mysql.keys import read_parents
+from hasteward_sql.mysql.limits import may_create_triggers
 from hasteward_sql.mysql.load import Item
 from hasteward_sql.mysql.manifest import catalog_of
 
@@ -28,8 +29,14 @@ def with_barriers(
     barriers = {}
     for item in exposed:
         referenced = {table for schema, table in parents if schema == item.names.live}
-        if triggered[item.name] or referenced or has_sequences:
-            barriers[item.name] = WriteBarriers(server, triggered[item.name], referenced)
+        if triggered[item.name] or referenced or has_sequences or server.omissions.allowed:
+            barriers[item.name] = WriteBarriers(
+                server,
+                triggered[item.name],
+                referenced,
+                every_table=server.omissions.allowed,
+                may_trigger=may_create_triggers(context, server, item.names.live),
+            )
     return tuple(replace(item, barriers=barriers.get(item.name)) for item in items)
 
 

@@ -11,9 +11,10 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from hasteward import EngineContext, Manifest, Refused, Warned
 from hasteward_sql.mysql.barriers import barrier_name, close_parked_sql
 from hasteward_sql.mysql.blockers import session_sql
-from hasteward_sql.mysql.catalog import Schema, read_marks, read_schemas
+from hasteward_sql.mysql.catalog import OLD_PREFIX, Schema, read_marks, read_schemas
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.manifest import SchemaEntry, catalog_of
+from hasteward_sql.mysql.privileges import FOR_TABLES
 from hasteward_sql.mysql.quoting import identifier, qualified, use
 from hasteward_sql.mysql.sections import schema_options_sql
 from hasteward_sql.mysql.state import Stage, mark, mark_table, origin_sql, text_of, unmark_sql
@@ -106,7 +107,13 @@ def give_up(context: EngineContext, server: Server, schema: Schema) -> None:
     if text_of(marks, "run") not in {context.run.id, ""}:
         return
     if not schema.empty:
-        text = f"schema {name} is incomplete and stays; hasteward undo {context.run.id} sets it aside"
+        way_out = f"hasteward undo {context.run.id} sets it aside"
+        if server.privileges.lacks(FOR_TABLES, OLD_PREFIX):
+            way_out = (
+                f"{server.user} cannot set it aside, so before the next restore,"
+                f" save what applications have written there and run DROP DATABASE {identifier(name)}"
+            )
+        text = f"schema {name} is incomplete and stays; {way_out}"
         context.reporter.emit(Warned("restore.incomplete", text))
         return
     drop = [f"DROP DATABASE {identifier(name)}"] if marks.get("made") == b"1" else unmark_sql(name)

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Sequence
 
-from hasteward import EngineContext, KeptData, KeptKind, Refused, end_orphans, require_listed
-from hasteward_sql.mysql.barriers import remove_barriers
+from hasteward import EngineContext, KeptData, KeptKind, Refused, Warned, end_orphans, require_listed
+from hasteward_sql.mysql.barriers import has_barrier_triggers, remove_barriers
 from hasteward_sql.mysql.catalog import NEW_PREFIX, OLD_PREFIX, is_ours, read_crossings
 from hasteward_sql.mysql.client import Server, shown
 from hasteward_sql.mysql.gates import check_primary
@@ -70,6 +70,9 @@ def discard(
         for data in chosen:
             held.check_lease()
             if data.kind is KeptKind.INCOMPLETE:
+                if has_barrier_triggers(survey.schemas[data.name]):
+                    text = f"the tables of {data.name} are opened for writes, but may lack rows and triggers"
+                    held.reporter.emit(Warned("restore.incomplete", text))
                 remove_barriers(held, server, [data.name])
                 server.run(held, *unmark_sql(data.name), what=f"removing the mark of {data.name}")
             else:

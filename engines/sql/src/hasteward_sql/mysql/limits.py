@@ -171,6 +171,13 @@ def check_swap(
     return notes + check_definers(server, _definers(texts), force=force)
 
 
+def may_create_triggers(context: EngineContext, server: Server, schema: str) -> bool:
+    """Whether privileges and the binary log let the user create triggers in `schema`."""
+    if server.privileges.lacks(["TRIGGER"], schema):
+        return False
+    return not server.privileges.lacks(["SUPER"]) or not _distrusts_creators(context, server)
+
+
 def check_logged_programs(context: EngineContext, server: Server, kinds: set[str]) -> None:
     """Refuse programs of these `kinds` if the binary log keeps the user from creating them."""
     restricted = kinds & {"trigger", "function"}

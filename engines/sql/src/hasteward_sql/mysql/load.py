@@ -237,11 +237,9 @@ class _Loader:
         for pieces in self.begun:
             for schema, rejection in pieces.rejected.items():
                 item = by_schema[schema]
+                _require_closed(self.server, item)
                 text = f"an object was rejected, so {item.names.live} is loaded again, table by table"
                 self.context.reporter.emit(StepDone("restore", text))
-                if item.names.in_place and not self.server.scratch:
-                    text = f"if an application has written to {item.names.live} meanwhile, that is discarded"
-                    self.context.reporter.emit(Warned("restore.loaded_again", text))
                 salvage.reload(schema, partial(self._read_again, item), rejection)
         salvage.add_foreign_keys()
 
@@ -276,6 +274,20 @@ class _Loader:
         statements = [sql for item in in_order for sql in _create_sql(context, item, schemas)]
         server.run(context, *statements, what=f"creating a schema for {name}")
         self.created.update(item.names.new for item in items)
+
+
+def _require_closed(server: Server, item: Item) -> None:
+    """A second load drops the tables of the first, so no application may have been able to write to them."""
+    if item.barriers is None or item.barriers.closes_schema:
+        return
+    schema = item.names.live
+    raise RunFailed(
+        f"to skip an object, {schema} has to be loaded again, which would discard an application's rows:"
+        f" {server.user} cannot create the triggers that keep writes out",
+        hint=f"give {server.user} TRIGGER on {schema}; with a binary log, also SET GLOBAL"
+        " log_bin_trust_function_creators = 1 (a managed service has a parameter for it); then restore again",
+        code="restore.failed",
+    )
 
 
 @contextlib.contextmanager

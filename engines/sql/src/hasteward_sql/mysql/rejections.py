@@ -23,7 +23,7 @@ _OF_DEFINITIONS = {
     *(1903, 1904, 3106, 3753, 3754, 3756, 3757, 3758),  # indexes of expressions
     *(1215, 1506, 1821, 1822, 1825, 1826, 1830, 1905, 3104, 3733, 3734, 3780, 6125),  # foreign keys
     *(1901, 3812, 3813, 3814, 3815, 3816, 3818, 3822, 3823),  # checks
-    *(1060, 1210, 1221, 1222, 1241, 1247, 1318, 1353, 1368, 3065, 3995),  # views
+    *(1060, 1176, 1210, 1221, 1222, 1241, 1247, 1318, 1353, 1368, 3065, 3995),  # views
 }
 #: all that MariaDB says of a duplicate in the first INSERT into a table
 _IN_BULK = re.compile(r"Got error 1 .* during COMMIT")
