@@ -29,6 +29,8 @@ def doctor(data: DoctorData, paint: Paint) -> Iterable[str]:
     found = f"{problems or 'No'} problem{'s' if problems > 1 else ''} found"
     if any(check.name == "uncovered" for check in data.checks):
         found += "; some data of this machine is in no backup"
+    if any(check.name == "restore" and check.state == "warning" for check in data.checks):
+        found += "; read the warning about a restore"
     skipped = [f"{check.name} ({_why(check)})" for check in data.checks if check.state == "skipped"]
     yield f"{found}; not checked: {', '.join(skipped)}." if skipped else f"{found}."
 
