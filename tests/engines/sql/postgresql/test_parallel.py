@@ -188,7 +188,7 @@ def test_a_session_that_fails_ends_one_that_would_never_end(shop: Any, keeper: A
 
 
 @pytest.mark.sweep(2)
-@pytest.mark.parametrize("at", [17, *(pytest.param(at, marks=pytest.mark.long) for at in range(18, 36, 2))])
+@pytest.mark.parametrize("at", [21, *(pytest.param(at, marks=pytest.mark.long) for at in range(22, 38, 2))])
 def test_killed_among_its_sessions_it_leaves_no_half_and_the_next_run_cleans_up(
     shop: Any, keeper: Any, at: int
 ) -> None:
