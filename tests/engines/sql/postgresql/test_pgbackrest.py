@@ -114,7 +114,8 @@ def files(*folders: Path) -> dict[Path, tuple[int, str]]:
 
 @pytest.mark.parametrize("bare", [16], indirect=True)
 def test_a_confirmed_plan_brings_back_the_moment_and_undo_the_present(site: Site) -> None:
-    moment = site.commit("CREATE ROLE reader; GRANT SELECT ON orders TO reader; CREATE ROLE former")
+    site.commit("CREATE ROLE reader; GRANT SELECT ON orders TO reader; CREATE ROLE former")
+    moment = site.commit()
     site.commit("DROP TABLE orders; CREATE TABLE orders AS SELECT 9 AS id; DROP ROLE reader, former")
     unchanged = "SELECT pg_snapshot_xmax(pg_current_snapshot())"
     before = site.db.psql(unchanged)
