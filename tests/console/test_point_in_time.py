@@ -101,19 +101,20 @@ def test_a_relative_time_stays_that_of_the_plan(console: Console, wiki: LoggedSi
 
 
 def test_a_restore_can_go_on_without_a_constraint_that_fails(console: Console, wiki: LoggedSite) -> None:
+    # the dump rounds both numbers to the same six digits
     wiki.sql(
-        "CREATE DATABASE c; CREATE TABLE c.t (n INT, CONSTRAINT positive CHECK (n > 0));"
-        " SET check_constraint_checks = 0; INSERT INTO c.t VALUES (-1)"
+        "CREATE DATABASE c; CREATE TABLE c.t (n INT, f FLOAT, UNIQUE by_f (f));"
+        " INSERT INTO c.t VALUES (1, 7654321), (2, 7654322)"
     )
     at = moment()
-    wiki.sql("DROP DATABASE c")
+    wiki.sql("DELETE FROM c.t")
     assert 'name="skipBroken"' in console.page("/restore/time?source=wiki")
 
     run = console.carry_out(console.plan("restore", cluster="wiki", at=at, database=["c"], skipBroken=True))
 
     page = console.page(f"/runs/{run['run']['id']}")
-    shown = ("Objects skipped", "ADD CONSTRAINT `positive`", "Undo this restore")
-    assert (wiki.numbers("c.t"), [text for text in shown if text not in page]) == ("-1", [])
+    shown = ("Objects skipped", "ADD UNIQUE KEY `by_f`", "Undo this restore")
+    assert (wiki.numbers("c.t"), [text for text in shown if text not in page]) == ("1,2", [])
 
 
 @pytest.mark.long
