@@ -14,7 +14,7 @@ from hasteward_sql.mysql.parts import begins_table, ends_tables
 from hasteward_sql.mysql.quoting import encoded, identifier, script
 from hasteward_sql.mysql.scanner import Kind, Unit, clauses, created, inserted, tokens, unquoted
 
-#: A pattern, its replacement, and what the user is told; "" if only the spelling differs.
+#: A pattern, its replacement, and the note for the plan; "" if only the spelling differs.
 _Rule = tuple[str, str, str]
 _ASCII = "CHARACTER SET ascii COLLATE ascii_general_ci"
 _CLAUSE_RULES: dict[Flavour, list[_Rule]] = {
