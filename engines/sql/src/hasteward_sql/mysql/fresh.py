@@ -107,7 +107,7 @@ def give_up(context: EngineContext, server: Server, schema: Schema) -> None:
     if text_of(marks, "run") not in {context.run.id, ""}:
         return
     if not schema.empty:
-        way_out = f"hasteward undo {context.run.id} sets it aside"
+        way_out = f"set it aside with `hasteward undo {context.run.id}`"
         if server.privileges.lacks(FOR_TABLES, OLD_PREFIX):
             way_out = (
                 f"{server.user} cannot set it aside, so before the next restore,"
