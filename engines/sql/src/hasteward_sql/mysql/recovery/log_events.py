@@ -96,7 +96,7 @@ class LogEvent(NamedTuple):
 
     @property
     def at_startup(self) -> bool:
-        """Of a `FORMAT`: whether the server began this file because it was started."""
+        """Whether this `FORMAT` event opens the first log file after a start of the server."""
         (created,) = struct.unpack_from("<52xI", self.body)
         return bool(created)
 
