@@ -151,7 +151,9 @@ def test_a_form_fits_the_kind_of_data(
     page = console.page(f"/restore?source={source}")
 
     assert re.findall(r'<input name="(database|table|as)"', page) == fields
-    assert re.findall(r'<option value="(\w+)"', page.partition('<select name="cluster"')[2]) == targets
+    cluster_menu = page.partition('<select name="cluster"')[2].partition("</select>")[0]
+    assert re.findall(r'<option value="(\w+)"', cluster_menu) == targets
+    assert ('<select name="skipBroken"' in page) == ("table" in fields)
 
 
 @pytest.mark.parametrize(("snapshot", "status"), [("0123abcd", 409), ("yesterday", 422)])
