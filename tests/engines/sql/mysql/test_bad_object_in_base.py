@@ -25,5 +25,6 @@ def test_other_schemas_recover_and_the_table_is_refused_by_name() -> None:
         refusal = site.refusal(*wanted)
         assert "table b.r may differ" in refusal
         assert "76543" not in refusal
-        assert "by_f" in site.said("restore", *wanted, "--force", "--yes")
+        output = site.said("restore", *wanted, "--force", "--yes", status=5)
+        assert "ALTER TABLE `d`.`r` ADD UNIQUE KEY `by_f` (`f`);" in output
         assert site.numbers("d.r") == "1,2,3"

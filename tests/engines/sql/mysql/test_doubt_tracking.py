@@ -6,8 +6,9 @@ import pytest
 from hasteward import Refused, RestoreOptions, SkippedObject
 from hasteward_sql.mysql.doubted import check_doubts
 from hasteward_sql.mysql.manifest import DoubtEntry
-from hasteward_sql.mysql.recovery.doubts import DoubtTracker
+from hasteward_sql.mysql.recovery.doubts import DoubtTracker, TableDoubt
 from hasteward_sql.mysql.recovery.lacking_objects import doubt_owners
+from hasteward_sql.mysql.recovery.relatives import doubted_relatives
 
 FILL = "ALTER TABLE t ADD u CHAR(36) DEFAULT (UUID())"
 TRIGGER = "CREATE DEFINER=`a`@`%` TRIGGER g BEFORE INSERT ON p FOR EACH ROW"
@@ -99,6 +100,29 @@ def test_missing_keys_follow_the_definition_of_their_table() -> None:
     assert str(table) == "db.p"
     assert "t.k1" in doubt.reason
     assert "t.k2" in doubt.reason
+
+
+@pytest.mark.parametrize(
+    ("emptied", "log", "expected"),
+    [
+        ("items", [], ""),
+        ("carts", [], "carts items products"),
+        (
+            "old",
+            ["RENAME TABLE old TO new", "ALTER TABLE carts ADD FOREIGN KEY (n) REFERENCES new (n)"],
+            "carts items new old products",
+        ),
+    ],
+)
+def test_missing_parents_put_all_linked_tables_in_doubt(emptied: str, log: list[str], expected: str) -> None:
+    tracker = DoubtTracker()
+    tracker.add(tracker.name("db", emptied), TableDoubt("its rows were left out"))
+    for statement in log:
+        tracker.take_statement(b"db", statement.encode(), "0-1-2")
+    keys = [("items", "carts"), ("items", "products"), ("posts", "authors")]
+    references = [(tracker.name("db", child), tracker.name("db", parent)) for child, parent in keys]
+
+    assert sorted(table.name for table in doubted_relatives(tracker, references)) == expected.split()
 
 
 def test_names_are_compared_as_the_server_does() -> None:

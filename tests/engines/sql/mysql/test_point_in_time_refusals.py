@@ -64,7 +64,7 @@ def test_a_cut_active_log_and_one_that_the_index_lacks_are_refused(site: LoggedS
 @pytest.mark.long
 def test_the_newest_usable_dump_is_taken_until_its_log_is_purged(site: LoggedSite) -> None:
     site.sql("FLUSH BINARY LOGS")
-    site.said("backup", "--exclude-table-data", "a.t")
+    site.said("backup", "--exclude-database", "b")
     site.sql("CREATE TABLE a.plain (n INT PRIMARY KEY) ENGINE=MyISAM")
     assert "replay 1 transaction" in site.said("restore", "--at", moment(), "--dry-run")
 
@@ -74,7 +74,7 @@ def test_the_newest_usable_dump_is_taken_until_its_log_is_purged(site: LoggedSit
 
     while "log.000001" in site.sql("PURGE BINARY LOGS TO 'log.000002'; SHOW BINARY LOGS"):
         moment()
-    assert re.search(r"leaves out schemas or rows.*was purged", site.refusal())
+    assert re.search(r"leaves out schemas.*was purged", site.refusal())
 
 
 @pytest.mark.long

@@ -8,7 +8,7 @@ from functools import partial
 from hasteward import Contents, Item, RestoreSource
 from hasteward_sql.contents import of_databases, table_item
 from hasteward_sql.mysql.dump import FORMAT
-from hasteward_sql.mysql.manifest import catalog_of
+from hasteward_sql.mysql.manifest import catalog_of, tables_without_rows
 from hasteward_sql.mysql.reconcile import reconciled
 
 
@@ -23,7 +23,7 @@ def contents(source: RestoreSource, place: tuple[str, ...], *, recursive: bool) 
 def _tables(source: RestoreSource, schema: str) -> Iterator[Item]:
     catalog = catalog_of(reconciled(source, [schema])[0].manifest)
     entry, parts = catalog["schemas"][schema], source.manifest.part_sizes(f"tables:{schema}")
-    emptied = {*catalog.get("without_rows", {}).get(schema, ()), *entry.get("without_rows", ())}
+    emptied = tables_without_rows(catalog, schema)
     for name in entry["tables"].keys() - entry.get("sequences", ()):
         dumped, on_disk = parts.get(f"rows of table {name}"), entry.get("sizes", {}).get(name)
         yield table_item(schema, name, dumped=dumped, on_disk=on_disk, emptied=name in emptied)

@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 
-from hasteward import Refused, RestoreOptions, some_of
-from hasteward_sql.mysql.manifest import DoubtEntry
+from hasteward import Refused, RestoreOptions, SkippedObject, some_of
+from hasteward_sql.mysql.manifest import DoubtEntry, LackingEntry
+from hasteward_sql.mysql.quoting import qualified, use
 
 #: how many doubts a refusal gives with their reason
 _EXPLAINED = 5
@@ -40,3 +41,27 @@ def check_doubts(doubts: Sequence[DoubtEntry], options: RestoreOptions) -> list[
             code="recovery.table_in_doubt",
         ).forcible()
     return notes
+
+
+def lacking_objects(doubts: Iterable[DoubtEntry], options: RestoreOptions) -> list[SkippedObject]:
+    """The objects that the recovery has skipped, under the names that this restore gives their tables."""
+    skipped = []
+    for doubt in restored_doubts(doubts, options):
+        schema, table = doubt["schema"], doubt["table"]
+        if options.table:
+            table = options.rename or table
+        else:
+            schema = options.rename or schema
+        skipped += [_moved(lacking, schema, table) for lacking in doubt.get("lacking", ())]
+    return skipped
+
+
+def _moved(lacking: LackingEntry, schema: str, table: str) -> SkippedObject:
+    name = table + lacking["name"].removeprefix(lacking["table"])
+    if lacking["kind"] == "view":
+        sql = lacking["sql"].replace(use(lacking["schema"]), use(schema), 1)
+    else:
+        sql = lacking["sql"].replace(
+            qualified(lacking["schema"], lacking["table"]), qualified(schema, table), 1
+        )
+    return SkippedObject(schema, lacking["kind"], name, lacking["reason"], sql)

@@ -92,12 +92,24 @@ class ServerTime(TypedDict):
     finished: int
 
 
+class LackingEntry(TypedDict):
+    """A `SkippedObject` of a recovery. `schema` and `table` are the names that its `sql` uses."""
+
+    schema: str
+    table: str
+    kind: str
+    name: str
+    reason: str
+    sql: str
+
+
 class DoubtEntry(TypedDict):
     """A table that a recovery may have given other rows than it had."""
 
     schema: str
     table: str
     reason: str
+    lacking: NotRequired[list[LackingEntry]]
 
 
 class Catalog(TypedDict):
@@ -138,6 +150,18 @@ class Catalog(TypedDict):
 def may_have_events(entry: SchemaEntry) -> bool:
     """False only if they were counted."""
     return bool((entry.get("counts") or {}).get("events", 1))
+
+
+def tables_without_rows(catalog: Catalog, schema: str) -> set[str]:
+    """The tables whose rows the selection or an option file has left out."""
+    by_selection = catalog.get("without_rows", {}).get(schema, ())
+    by_option_file = catalog["schemas"][schema].get("without_rows", ())
+    return {*by_selection, *by_option_file}
+
+
+def lacks_rows(catalog: Catalog) -> bool:
+    """Whether the rows of any table were left out."""
+    return any(tables_without_rows(catalog, schema) for schema in catalog["schemas"])
 
 
 def has_position(catalog: Catalog) -> bool:

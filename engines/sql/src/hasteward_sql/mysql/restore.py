@@ -38,7 +38,7 @@ from hasteward_sql.mysql.catalog import (
 )
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.counters import CounterRaiser
-from hasteward_sql.mysql.doubted import check_doubts
+from hasteward_sql.mysql.doubted import check_doubts, lacking_objects
 from hasteward_sql.mysql.dropped import Belongings, warn_of_incoming
 from hasteward_sql.mysql.events import idle_scheduler
 from hasteward_sql.mysql.exposure import triggered_tables, with_barriers
@@ -87,7 +87,8 @@ def restore(
     source = move.source
     omissions = Omissions(allowed=options.may_skip, lists_all_views=bool(move.changes))
     server = replace(server, peers=tuple(replicas), omissions=omissions)
-    doubts = [] if server.scratch else check_doubts(catalog_of(source.manifest).get("doubts", ()), options)
+    doubted_tables = [] if server.scratch else catalog_of(source.manifest).get("doubts", [])
+    doubts = check_doubts(doubted_tables, options)
     target = prepare(context, cluster, server, source, options, grouped=group is not None)
     differences += move.notes(target.accounts)
     if options.may_skip:
@@ -113,7 +114,8 @@ def restore(
     for text in move.notes(target.accounts):
         context.reporter.emit(Warned("restore.converted", text))
     checks += [*outcome.checks, *counters.raised]
-    return replace(outcome, checks=tuple(checks), skipped=tuple(omissions.skipped))
+    skipped = (*lacking_objects(doubted_tables, options), *omissions.skipped)
+    return replace(outcome, checks=tuple(checks), skipped=skipped)
 
 
 @dataclass(frozen=True, slots=True)

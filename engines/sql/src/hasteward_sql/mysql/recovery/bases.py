@@ -107,9 +107,8 @@ class _BaseSearch:
 
 def _unfit(manifest: Manifest, target: RecoveryTarget) -> str:
     catalog = catalog_of(manifest)
-    schemas = catalog.get("schemas", {})
-    if manifest.selected or any(entry.get("without_rows") for entry in schemas.values()):
-        return "leaves out schemas or rows"
+    if manifest.selected.databases or manifest.selected.exclude_databases:
+        return "leaves out schemas"
     if not has_position(catalog):
         reason = catalog.get("no_position")
         return "has no position in the log" + (f" ({reason})" if reason else "")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Generator, Sequence
+from collections.abc import Generator, Mapping, Sequence
 from contextlib import closing, suppress
 from dataclasses import dataclass
 from typing import NamedTuple
@@ -16,9 +16,10 @@ from hasteward import (
 from hasteward_sql.mysql.client import Flavour
 from hasteward_sql.mysql.doubted import restored_doubts
 from hasteward_sql.mysql.gates import variables
-from hasteward_sql.mysql.manifest import DoubtEntry, catalog_of, position_of
+from hasteward_sql.mysql.manifest import DoubtEntry, catalog_of, lacks_rows, position_of
 from hasteward_sql.mysql.recovery.access import ObjectName
 from hasteward_sql.mysql.recovery.bases import usable_dumps
+from hasteward_sql.mysql.recovery.doubts import TableDoubt
 from hasteward_sql.mysql.recovery.lacking_objects import doubt_owners
 from hasteward_sql.mysql.recovery.log_events import LogEvent
 from hasteward_sql.mysql.recovery.logs import BinaryLogs
@@ -31,6 +32,7 @@ class _Flaws(NamedTuple):
 
     #: no dump has kept data, so an undo replays only onto a dump from before its restore
     lacks_kept_data: bool
+    lacks_rows: bool
     doubts: int
     has_migration: bool
 
@@ -62,6 +64,8 @@ def _has_same_doubts(logs: BinaryLogs, base: RestoreSource, best: _Candidate) ->
     """Spares reading days of logs for a table that is written during every backup."""
     if best.flaws.lacks_kept_data or best.flaws.has_migration:
         return False
+    if best.flaws.lacks_rows and not lacks_rows(catalog_of(base.manifest)):
+        return False
     return best.first_doubts <= read_start(logs, base).tracker.doubts.keys() and bool(best.first_doubts)
 
 
@@ -76,6 +80,7 @@ def _candidate(logs: BinaryLogs, base: RestoreSource, options: RecoveryOptions) 
     doubts = selected_doubts(route, options, only_of_base=True)
     flaws = _Flaws(
         lacks_kept_data=not route.kept.isdisjoint(catalog_of(base.manifest)["excluded"]),
+        lacks_rows=lacks_rows(catalog_of(base.manifest)),
         doubts=len(doubts),
         has_migration=start.has_migration,
     )
@@ -83,11 +88,17 @@ def _candidate(logs: BinaryLogs, base: RestoreSource, options: RecoveryOptions) 
 
 
 def route_without(
-    logs: BinaryLogs, base: RestoreSource, options: RecoveryOptions, skipped: Sequence[SkippedObject]
+    logs: BinaryLogs,
+    base: RestoreSource,
+    options: RecoveryOptions,
+    skipped: Sequence[SkippedObject],
+    relatives: Mapping[ObjectName, TableDoubt],
 ) -> ReplayRoute:
-    """The route from a base that was loaded without these objects."""
+    """The route from a base that was loaded without these objects, or without rows that `relatives` need."""
     start = read_start(logs, base, with_programs=True)
     doubt_owners(start.tracker, skipped)
+    for table, doubt in relatives.items():
+        start.tracker.add(table, doubt)
     return _route(logs, base, options, start)
 
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field, replace
 
+from hasteward_sql.mysql.manifest import LackingEntry
 from hasteward_sql.mysql.recovery.access import ObjectName
 from hasteward_sql.mysql.recovery.programs import StoredPrograms
 from hasteward_sql.mysql.recovery.table_changes import TableChange, is_write, normalised, read_change
@@ -24,8 +25,22 @@ class TableDoubt:
     is_of_base: bool = False
     #: the columns that were filled anew; empty if any column may differ
     columns: frozenset[str] = frozenset()
-    #: whether an index or a constraint is missing, so that the table differs even without rows
-    lacks_object: bool = False
+    #: the indexes and constraints that are missing
+    lacking: tuple[LackingEntry, ...] = ()
+    #: whether the cause lies in a key of the table, which TRUNCATE does not change
+    outlasts_rows: bool = False
+
+    def joined(self, later: TableDoubt) -> TableDoubt:
+        """Both doubts as one. The first reason stays, and every missing object is named."""
+        also_lacking = [entry for entry in later.lacking if entry not in self.lacking]
+        are_columns_known = self.columns and later.columns
+        return replace(
+            self,
+            reason=f"{self.reason}; {later.reason}" if also_lacking else self.reason,
+            columns=self.columns | later.columns if are_columns_known else frozenset(),
+            lacking=(*self.lacking, *also_lacking),
+            outlasts_rows=self.outlasts_rows or later.outlasts_rows,
+        )
 
 
 @dataclass(slots=True)
@@ -44,6 +59,10 @@ class DoubtTracker:
     used_since_restart: set[ObjectName] | None = None
     #: whether a write was logged as a statement, so that `programs` matter
     has_statements: bool = False
+    #: child and parent of the foreign keys that the log has created
+    references: set[tuple[ObjectName, ObjectName]] = field(default_factory=set)
+    #: old and new name of the tables that the log has renamed
+    renames: set[tuple[ObjectName, ObjectName]] = field(default_factory=set)
     _temporary: set[ObjectName] = field(default_factory=set)
     _empty: set[ObjectName] = field(default_factory=set)
 
@@ -57,12 +76,9 @@ class DoubtTracker:
         return table in self._temporary and table not in self.permanent
 
     def add(self, table: ObjectName, doubt: TableDoubt) -> None:
-        """Put a table in doubt. Its first reason stays, and every missing object is named."""
+        """Put a table in doubt."""
         if earlier := self.doubts.get(table):
-            if doubt.lacks_object and doubt.reason not in earlier.reason:
-                earlier = replace(earlier, reason=f"{earlier.reason}; {doubt.reason}", lacks_object=True)
-            both_known = earlier.columns and doubt.columns
-            doubt = replace(earlier, columns=earlier.columns | doubt.columns if both_known else frozenset())
+            doubt = earlier.joined(doubt)
         self.doubts = {**self.doubts, table: doubt}
         self.ever_doubted.add(table)
 
@@ -155,7 +171,7 @@ class DoubtTracker:
                 return
         elif change.verb == "TRUNCATE":
             tables -= self._temporary
-            tables -= {table for table, doubt in self.doubts.items() if doubt.lacks_object}
+            tables -= {table for table, doubt in self.doubts.items() if doubt.outlasts_rows}
         elif change.verb == "DROP SCHEMA":
             schema = change.tables[0].schema
             tables = {table for table in self.permanent.union(self.doubts) if table.schema == schema}
@@ -167,19 +183,21 @@ class DoubtTracker:
 
     def _copy_definition(self, change: TableChange) -> None:
         doubt = self.doubts.get(change.template) if change.template else None
-        if doubt and doubt.lacks_object:
+        if doubt and doubt.lacking:
             self.add(change.tables[0], doubt)
 
     def _refer(self, change: TableChange) -> None:
         """A foreign key to other values cascades to other rows, and the log has no cascades."""
         for parent, columns in change.references:
+            self.references.add((change.tables[0], parent))
             doubt = self.doubts.get(parent)
             if doubt is None or (columns and doubt.columns and columns.isdisjoint(doubt.columns)):
                 continue
             reason = f"it has a foreign key to values of {parent} that were in doubt"
-            self.add(change.tables[0], TableDoubt(reason, doubt.is_of_base))
+            self.add(change.tables[0], TableDoubt(reason, doubt.is_of_base, outlasts_rows=True))
 
     def _rename(self, old: ObjectName, new: ObjectName) -> None:
+        self.renames.add((old, new))
         doubt = self.doubts.get(old)
         self._clear(old)
         if doubt:

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from hasteward import SkippedObject
+from hasteward_sql.mysql.manifest import LackingEntry
 from hasteward_sql.mysql.recovery.access import ObjectName, TableAccess
 from hasteward_sql.mysql.recovery.doubts import DoubtTracker, TableDoubt
 
@@ -13,13 +14,23 @@ def doubt_owners(tracker: DoubtTracker, skipped_objects: Iterable[SkippedObject]
     """Add the doubts to a tracker that has not seen the log yet."""
     for skipped in skipped_objects:
         reason = f"the backup's {skipped.kind} {skipped.name} cannot be created ({skipped.reason})"
+        reason += f": {skipped.sql.rstrip(';')}"
         for table in _owners(tracker, skipped):
-            tracker.add(table, TableDoubt(f"{reason}: {skipped.sql.rstrip(';')}", lacks_object=True))
+            lacking = LackingEntry(
+                schema=skipped.database,
+                table=table.name,
+                kind=skipped.kind,
+                name=skipped.name,
+                reason=skipped.reason,
+                sql=skipped.sql,
+            )
+            tracker.add(table, TableDoubt(reason, lacking=(lacking,), outlasts_rows=True))
             if "FOREIGN KEY" in skipped.sql:
                 # a cascade that does not reach this table does not reach its children either
                 cascade = TableAccess(writes={("UPDATE", table), ("DELETE", table)})
                 for child in tracker.programs.reach(cascade).written:
-                    tracker.add(child, TableDoubt(f"it depends on {table}, which lacks a foreign key"))
+                    cause = f"it depends on {table}, which lacks a foreign key"
+                    tracker.add(child, TableDoubt(cause, outlasts_rows=True))
 
 
 def _owners(tracker: DoubtTracker, skipped: SkippedObject) -> list[ObjectName]:

@@ -1,4 +1,4 @@
-"""Finds the doubts with which a replay begins, from what was logged while its backup was made.
+"""Finds the doubts with which a replay begins: rows that its backup lacks, and what was logged meanwhile.
 
 A table without a snapshot was dumped at some time between the position and the dump's end. If the log has no
 change of the table in between, the dump has the rows of the position.
@@ -15,7 +15,7 @@ from dataclasses import dataclass, field
 from hasteward import RestoreSource
 from hasteward_sql.mysql.binlog import without_snapshot
 from hasteward_sql.mysql.client import shown
-from hasteward_sql.mysql.manifest import ConditionalPosition, catalog_of
+from hasteward_sql.mysql.manifest import ConditionalPosition, catalog_of, tables_without_rows
 from hasteward_sql.mysql.recovery.access import ObjectName, TableAccess
 from hasteward_sql.mysql.recovery.doubts import DoubtTracker, TableDoubt
 from hasteward_sql.mysql.recovery.log_events import ROWS, STATEMENTS, TABLE_ID_SIZE, TABLE_MAP, LogEvent
@@ -55,6 +55,9 @@ def read_start(logs: BinaryLogs, base: RestoreSource, *, with_programs: bool = F
         tracker.permanent.update(tracker.name(schema, table) for table in entry["tables"])
         for name in without_snapshot(entry["tables"], entry.get("sequences", ())):
             engines[tracker.name(schema, name)] = entry["tables"][name]
+        for name in tables_without_rows(catalog, schema):
+            reason = f"backup {base.snapshot_id[:8]} has left out its rows, so only newer rows come back"
+            tracker.add(tracker.name(schema, name), TableDoubt(reason, is_of_base=True))
     if with_programs:
         _read_programs(base, tracker)
         _read_cascades(logs, tracker)

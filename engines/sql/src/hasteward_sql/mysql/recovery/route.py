@@ -119,7 +119,10 @@ class ReplayRoute:
             if is_ours(table.schema) or self.tracker.is_temporary(table):
                 continue
             if doubt.is_of_base or not only_of_base:
-                entries.append(DoubtEntry(schema=table.schema, table=table.name, reason=doubt.reason))
+                entry = DoubtEntry(schema=table.schema, table=table.name, reason=doubt.reason)
+                if doubt.lacking:
+                    entry["lacking"] = list(doubt.lacking)
+                entries.append(entry)
         return entries
 
 

@@ -1,0 +1,80 @@
+# ruff: noqa: S608 - statements of the tests
+"""A backup without the rows of one table still gives the other tables a point in time."""
+
+from __future__ import annotations
+
+import re
+
+import pytest
+from binlog_kit import logged_site, moment
+from mysql_kit import needs_mysql
+
+pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(600)]
+
+SERVERS = [
+    pytest.param(False, "MIXED", id="mariadb-mixed"),
+    pytest.param(False, "ROW", id="mariadb-row", marks=pytest.mark.long),
+    pytest.param(True, "ROW", id="oracle", marks=[pytest.mark.long, needs_mysql]),
+]
+
+
+def named(text: str) -> set[str]:
+    return set(re.findall(r"table (\S+) may differ", text))
+
+
+@pytest.mark.parametrize(("mysql", "log_format"), SERVERS)
+def test_only_the_table_without_rows_is_in_doubt(mysql: bool, log_format: str) -> None:
+    with logged_site(f"--binlog-format={log_format}", mysql=mysql) as site:
+        site.sql(
+            "USE a; CREATE TABLE sessions (n INT PRIMARY KEY, user INT, FOREIGN KEY (user) REFERENCES t (n));"
+            " INSERT INTO sessions VALUES (1, 1), (2, 1)"
+        )
+        site.said("backup", "--exclude-table-data", "sessions")
+        site.sql(
+            "USE a; INSERT INTO t VALUES (2, ''); UPDATE sessions SET user = 2;"
+            " DELETE FROM sessions WHERE n = 1; INSERT INTO sessions VALUES (3, 1)"
+        )
+        at = ("--at", moment())
+        site.sql("DROP DATABASE a")
+
+        site.said("restore", *at, "--database", "b", "--dry-run")
+        assert named(site.refusal(*at)) == {"a.sessions"}
+        assert named(site.said("restore", *at, "--database", "a", "--force", "--yes")) == {"a.sessions"}
+        assert (site.numbers("a.t"), site.numbers("a.sessions")) == ("1,2", "3")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("mysql", "log_format"), SERVERS)
+def test_a_cascade_from_missing_rows_is_noticed_after_its_schema_was_dropped(
+    mysql: bool, log_format: str
+) -> None:
+    child = "CREATE TABLE {} (n INT PRIMARY KEY, FOREIGN KEY (n) REFERENCES {} (n) ON DELETE CASCADE);"
+    with logged_site(f"--binlog-format={log_format}", mysql=mysql) as site:
+        site.sql(
+            "USE b; CREATE TABLE carts (n INT PRIMARY KEY); INSERT INTO carts VALUES (1), (2);"
+            + child.format("items", "carts")
+            + child.format("notes", "items")
+        )
+        site.said("backup", "--exclude-table-data", "carts")
+        site.sql(
+            "USE b; TRUNCATE notes; INSERT INTO items VALUES (1); INSERT INTO notes VALUES (1);"
+            " DELETE FROM carts WHERE n = 1; INSERT INTO a.t VALUES (2, '')"
+        )
+        at = ("--at", moment())
+        site.sql("DROP DATABASE b; CREATE DATABASE b")
+
+        refusal = site.refusal(*at, "--database", "b", "--table", "notes", "--as", "copy")
+        assert "not exact: table b.notes may differ" in refusal
+        site.said("restore", *at, "--database", "a", "--as", "c", "--yes")
+        assert site.numbers("c.t") == "1,2"
+
+
+@pytest.mark.long
+def test_an_older_backup_with_all_rows_is_preferred() -> None:
+    with logged_site() as site:
+        whole = site.json("backup")["snapshot"][:8]
+        site.said("backup", "--exclude-table-data", "b.t")
+
+        assert f"load backup {whole}" in site.said(
+            "restore", "--at", moment(), "--database", "a", "--dry-run"
+        )
