@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import os
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Callable, Iterator, Sequence
 from pathlib import Path
 from typing import Any
 
@@ -152,6 +152,62 @@ def test_the_database_comes_back_if_that_load_ends_early(
     assert server.psql(ROWS, "shop") == "2"
     keeper.discard(force=True)
     assert server.names() == ["shop"]
+
+
+def kill_restore(keeper: Any, is_due: Callable[[Sequence[str]], bool]) -> None:
+    """Run a forced restore that dies before the first program for which `is_due` holds."""
+    host, is_dead = keeper.host, False
+
+    def interrupt(argv: Sequence[str]) -> None:
+        nonlocal is_dead
+        if is_dead := is_dead or is_due(argv):
+            raise Death
+
+    keeper.host = Watched(host, interrupt)
+    with pytest.raises(Death):
+        keeper.restore(force=True)
+    keeper.host = host
+
+
+@pytest.mark.long
+class TestKilledBeforeThatLoad:
+    @pytest.fixture(autouse=True)
+    def killed(self, server: Postgres, keeper: Any) -> None:
+        keeper.options["db_user"] = "customer"
+        kill_restore(keeper, lambda _argv: "shop" not in server.names())
+
+    @pytest.mark.parametrize("force", [False, True])
+    def test_the_only_copy_is_not_discarded(self, server: Postgres, keeper: Any, force: bool) -> None:
+        with pytest.raises(Refused, match="needed to undo the unfinished restore of shop"):
+            keeper.discard(force=force)
+
+        keeper.undo()
+        assert server.psql(ROWS, "shop") == "2"
+
+    def test_nor_after_a_second_killed_restore(self, keeper: Any) -> None:
+        keeper.approval.plans.clear()
+        kill_restore(keeper, lambda argv: "dbname='shop'" in argv and bool(keeper.approval.plans))
+
+        with pytest.raises(Refused, match="needed to undo the unfinished restore of shop"):
+            keeper.discard()
+
+    def test_it_takes_force_if_somebody_else_creates_the_database(
+        self, server: Postgres, keeper: Any
+    ) -> None:
+        server.psql("CREATE DATABASE shop OWNER customer")
+
+        with pytest.raises(Refused, match="may be the only copy of shop"):
+            keeper.discard()
+
+        keeper.discard(force=True)
+        assert server.names() == ["shop"]
+
+    def test_it_is_discarded_after_a_restore_that_finishes(self, server: Postgres, keeper: Any) -> None:
+        keeper.restore(force=True)
+
+        keeper.discard()
+
+        assert (server.names(), server.psql(ROWS, "shop")) == (["shop"], "1")
 
 
 @pytest.mark.parametrize(

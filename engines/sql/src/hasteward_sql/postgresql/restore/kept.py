@@ -11,7 +11,7 @@ from hasteward_sql.postgresql.facts.marks import read_kept, read_mark
 from hasteward_sql.postgresql.names import OLD_PREFIX
 from hasteward_sql.postgresql.restore.cleanup import drop_load_roles, drop_loading_table, drop_ours
 from hasteward_sql.postgresql.restore.exclusive import Exclusive, exclusive
-from hasteward_sql.postgresql.restore.history import restores_of
+from hasteward_sql.postgresql.restore.history import restores_of, swaps_of
 from hasteward_sql.postgresql.restore.kept_writes import database_was_written, table_was_written
 from hasteward_sql.postgresql.restore.survey import leftovers, survey
 from hasteward_sql.postgresql.restore.table_undo import LiveTable, added_tables
@@ -28,12 +28,19 @@ def list_kept(context: EngineContext, destination: Destination) -> tuple[KeptDat
 
 
 def in_use(context: EngineContext, destination: Destination, chosen: Sequence[KeptData]) -> dict[str, str]:
-    """Return the kept data that was written to, by name. A session makes `discard` refuse, even if forced."""
+    """Return the kept data that was written to or may be the only copy, by name.
+
+    A session makes `discard` refuse, even if forced.
+    """
     login = destination.login
     found = survey(context, login)
     tables = {str(table): table for table in added_tables(context, login, found).values()}
     used = {}
     for data in chosen:
+        name = _vacated_name(found, data)
+        if name and _is_whole(found, name) and not _is_restored(found, name):
+            used[data.name] = f"its restore did not finish, and it may be the only copy of {name}"
+            continue
         database, table = found.databases.get(data.name), tables.get(data.name)
         written = False
         try:
@@ -79,15 +86,35 @@ def _check_unused(found: Survey, chosen: Sequence[KeptData]) -> None:
 def _check_replaced(server: Survey, chosen: Sequence[KeptData]) -> None:
     """Refuse a database that was set aside for a load which did not finish: it is the only whole one."""
     for data in chosen:
-        database = server.databases.get(data.name)
-        kept = read_kept(data.name, database.kept) if database else None
-        live = server.databases.get(kept.database) if kept else None
-        if live and live.incomplete and live.loaded_by == data.run:
+        name = _vacated_name(server, data)
+        if name and not _is_whole(server, name):
             raise Refused(
-                f"{data.name} is needed to undo the unfinished restore of {live.name}; nothing was discarded",
+                f"{data.name} is needed to undo the unfinished restore of {name}; nothing was discarded",
                 hint=f"undo run {data.run} or restore again, or name only other kept data",
                 code="discard.needed",
             )
+
+
+def _vacated_name(server: Survey, data: KeptData) -> str | None:
+    """Return the former name of a database that was set aside for a load which did not finish."""
+    database = server.databases.get(data.name)
+    kept = read_kept(data.name, database.kept) if database else None
+    # the swap at the end of the load records the successor
+    return kept.database if kept and kept.successor is None and not kept.swap.undo else None
+
+
+def _is_whole(server: Survey, name: str) -> bool:
+    live = server.databases.get(name)
+    return live is not None and not live.incomplete
+
+
+def _is_restored(server: Survey, name: str) -> bool:
+    """Whether a recorded swap has made this database live. An application may have created an empty one."""
+    oid = server.databases[name].oid
+    return any(
+        swap.free.get(name) == oid or any(kept.successor == oid for kept in replaced)
+        for swap, replaced in swaps_of(server).values()
+    )
 
 
 def _kept(
