@@ -105,7 +105,8 @@ def test_missing_keys_follow_the_definition_of_their_table() -> None:
 @pytest.mark.parametrize(
     ("emptied", "log", "expected"),
     [
-        ("items", [], ""),
+        ("items", ["DELETE FROM carts", "INSERT IGNORE carts VALUES (1)", "DELETE IGNORE FROM authors"], ""),
+        ("items", ["DELETE IGNORE FROM carts"], "carts items products"),
         ("carts", [], "carts items products"),
         (
             "old",

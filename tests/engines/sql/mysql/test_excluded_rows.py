@@ -78,3 +78,28 @@ def test_an_older_backup_with_all_rows_is_preferred() -> None:
         assert f"load backup {whole}" in site.said(
             "restore", "--at", moment(), "--database", "a", "--dry-run"
         )
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("mysql", "log_format"), SERVERS)
+def test_an_audit_trigger_stops_no_cascade_and_new_children_stay(mysql: bool, log_format: str) -> None:
+    with logged_site(f"--binlog-format={log_format}", mysql=mysql) as site:
+        site.sql(
+            "USE a; CREATE TABLE audit (id SERIAL, n INT); INSERT INTO t VALUES (2, '');"
+            " CREATE TABLE items (n INT, FOREIGN KEY (n) REFERENCES t (n) ON DELETE CASCADE);"
+            " INSERT INTO items VALUES (1), (2);"
+            " CREATE TRIGGER g BEFORE DELETE ON t FOR EACH ROW INSERT INTO audit (n) VALUES (OLD.n);"
+            " USE b; INSERT INTO t VALUES (1, '');"
+            " CREATE TABLE items (n SERIAL, parent INT, FOREIGN KEY (parent) REFERENCES t (n))"
+        )
+        site.said("backup", "--exclude-table-data", "audit", "--exclude-table-data", "b.t")
+        site.sql(
+            "DELETE FROM a.t WHERE n = 1; REPLACE INTO b.items VALUES (1, 1);"
+            " BEGIN; INSERT INTO b.items (parent) VALUES (1); ROLLBACK;"
+            " INSERT INTO b.items (parent) VALUES (1)"
+        )
+
+        output = site.said("restore", "--at", moment(), "--force", "--yes")
+
+        assert named(output) == {"a.audit", "b.t", "b.items"}
+        assert [site.numbers(table) for table in ("a.items", "a.audit", "b.items")] == ["2", "1", "1,3"]

@@ -172,3 +172,15 @@ def test_the_clock_of_the_client_does_not_choose_the_base(mysql: bool) -> None:
         back_up(2)
         site.said("restore", "--at", at, "--database", "a", "--as", "c", "--yes")
         assert site.numbers("c.t") == "1"
+
+
+@pytest.mark.long
+def test_a_doubt_follows_the_cascades_of_a_schema_that_was_dropped() -> None:
+    with logged_site("--binlog-format=MIXED") as site:
+        site.sql("USE a; CREATE TABLE items (n INT, FOREIGN KEY (n) REFERENCES t (n) ON DELETE CASCADE)")
+        site.said("backup")
+        site.sql("SET binlog_format = STATEMENT; DELETE FROM a.t WHERE UUID() <> x")
+        at = moment()
+        site.sql("DROP DATABASE a")
+
+        assert named(site.said("restore", "--at", at, "--force", "--yes")) == {"a.t", "a.items"}

@@ -43,7 +43,7 @@ def check_doubts(doubts: Sequence[DoubtEntry], options: RestoreOptions) -> list[
     return notes
 
 
-def lacking_objects(doubts: Iterable[DoubtEntry], options: RestoreOptions) -> list[SkippedObject]:
+def skipped_objects(doubts: Iterable[DoubtEntry], options: RestoreOptions) -> list[SkippedObject]:
     """The objects that the recovery has skipped, under the names that this restore gives their tables."""
     skipped = []
     for doubt in restored_doubts(doubts, options):
@@ -53,7 +53,12 @@ def lacking_objects(doubts: Iterable[DoubtEntry], options: RestoreOptions) -> li
         else:
             schema = options.rename or schema
         skipped += [_moved(lacking, schema, table) for lacking in doubt.get("lacking", ())]
-    return skipped
+    foreign_keys = [key for key in skipped if "FOREIGN KEY" in key.sql]
+    others = [other for other in skipped if other not in foreign_keys]
+    if options.table and options.rename:  # such a copy never gets foreign keys
+        return others
+    # a foreign key needs the index of its parent first
+    return others + foreign_keys
 
 
 def _moved(lacking: LackingEntry, schema: str, table: str) -> SkippedObject:

@@ -38,7 +38,7 @@ from hasteward_sql.mysql.catalog import (
 )
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.counters import CounterRaiser
-from hasteward_sql.mysql.doubted import check_doubts, lacking_objects
+from hasteward_sql.mysql.doubted import check_doubts, skipped_objects
 from hasteward_sql.mysql.dropped import Belongings, warn_of_incoming
 from hasteward_sql.mysql.events import idle_scheduler
 from hasteward_sql.mysql.exposure import triggered_tables, with_barriers
@@ -114,7 +114,7 @@ def restore(
     for text in move.notes(target.accounts):
         context.reporter.emit(Warned("restore.converted", text))
     checks += [*outcome.checks, *counters.raised]
-    skipped = (*lacking_objects(doubted_tables, options), *omissions.skipped)
+    skipped = (*skipped_objects(doubted_tables, options), *omissions.skipped)
     return replace(outcome, checks=tuple(checks), skipped=skipped)
 
 

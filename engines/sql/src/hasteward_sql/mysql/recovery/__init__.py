@@ -27,6 +27,7 @@ from hasteward import (
     RecoveryOptions,
     RecoveryWindow,
     Refused,
+    RestoreOptions,
     RestoreSource,
     Reversal,
     Step,
@@ -39,26 +40,22 @@ from hasteward import (
 from hasteward_sql.formatting import counted, human
 from hasteward_sql.mysql.catalog import is_ours
 from hasteward_sql.mysql.client import Flavour, Server
-from hasteward_sql.mysql.doubted import check_doubts, describe_doubt
-from hasteward_sql.mysql.keys import read_parents
-from hasteward_sql.mysql.manifest import catalog_of, lacks_rows, position_of
+from hasteward_sql.mysql.doubted import check_doubts, describe_doubt, skipped_objects
+from hasteward_sql.mysql.manifest import catalog_of, position_of
 from hasteward_sql.mysql.mysql_log import OLDEST
-from hasteward_sql.mysql.recovery.access import ObjectName
 from hasteward_sql.mysql.recovery.accidents import changes
 from hasteward_sql.mysql.recovery.bases import dump_time, earliest, usable_dumps
 from hasteward_sql.mysql.recovery.choice import (
     choose_base,
     events_after,
     log_format,
-    route_without,
+    revised_route,
     selected_doubts,
 )
-from hasteward_sql.mysql.recovery.doubts import DoubtTracker, TableDoubt
 from hasteward_sql.mysql.recovery.logs import BinaryLogs, find_logs
 from hasteward_sql.mysql.recovery.memory_tables import empty_after_restart
 from hasteward_sql.mysql.recovery.mysql_events import is_transaction_id
 from hasteward_sql.mysql.recovery.overlap import read_start
-from hasteward_sql.mysql.recovery.relatives import doubted_relatives
 from hasteward_sql.mysql.recovery.replay import replay, store
 from hasteward_sql.mysql.recovery.route import ReplayRoute, no_such_change, utc
 from hasteward_sql.mysql.recovery.server import (
@@ -200,17 +197,6 @@ def _store_logs(logs: BinaryLogs, base: RestoreSource, route: ReplayRoute, scrat
             store(logs.context, scratch, events, route)
 
 
-def _read_relatives(
-    context: EngineContext, scratch: Server, tracker: DoubtTracker
-) -> dict[ObjectName, TableDoubt]:
-    """Ask the loaded backup for its foreign keys, since the accident may have dropped the live ones."""
-    references = [
-        (tracker.name(schema, child), tracker.name(*parent))
-        for (schema, child, _), parent in read_parents(context, scratch).items()
-    ]
-    return doubted_relatives(tracker, references)
-
-
 @contextmanager
 def _recovered(
     cluster: ClusterRef, logs: BinaryLogs, base: RestoreSource, route: ReplayRoute, options: RecoveryOptions
@@ -232,9 +218,9 @@ def _recovered(
             started = min(started, int(options.target.time.timestamp()))
         is_verification = not options.restore and not options.keep
         skipped = load_base(scratch, base, started, may_skip=not is_verification)
-        relatives = _read_relatives(context, scratch.server, route.tracker) if lacks_rows(catalog) else {}
-        if skipped or relatives:
-            route = replace(route_without(logs, base, options, skipped, relatives), doubts=route.doubts)
+        revised = revised_route(logs, base, options, route, scratch=scratch.server, skipped=skipped)
+        if revised is not route:
+            route = replace(revised, doubts=route.doubts)
             if options.restore:
                 check_doubts(selected_doubts(route, options), options.restore)
             # again, because the stored events tolerate errors only on the tables in doubt
@@ -251,4 +237,6 @@ def _recovered(
         unreported = tables if options.keep or not options.restore else []
         for doubt in (*route.doubts, *map(describe_doubt, unreported)):
             context.reporter.emit(Warned("recovery.doubt", doubt))
+        for lacking in skipped_objects(unreported, RestoreOptions()):
+            context.reporter.emit(Warned("recovery.doubt", f"the recovered server lacks: {lacking.sql}"))
         yield RecoveredMariadb(scratch, location, last, live, tables)

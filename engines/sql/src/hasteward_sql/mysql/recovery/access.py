@@ -21,7 +21,7 @@ _EVENTS = {
     b"DELETE": ("DELETE",),
 }
 _NO_VERB_AFTER = {b"KEY", b"FOR", b"ON", b"OR"}
-_MODIFIERS = {b"INTO", b"IGNORE", b"LOW_PRIORITY", b"HIGH_PRIORITY", b"DELAYED"}
+_MODIFIERS = {b"INTO", b"LOW_PRIORITY", b"HIGH_PRIORITY", b"DELAYED"}
 _BEFORE_TABLES = {b"FROM", b"JOIN", b"STRAIGHT_JOIN", b"TABLE"}
 _AFTER_TABLES = {b"SELECT", b"SET", b"WHERE", b"VALUES", b"VALUE", b"ORDER", b"GROUP", b"RETURNING", b";"}
 
@@ -59,6 +59,8 @@ class TableAccess:
     calls: set[ObjectName] = field(default_factory=set)
     #: a function or clause whose result the log does not hold, such as ``UUID()``
     volatile: str = ""
+    #: whether an UPDATE or DELETE has IGNORE, and so spares the rows that foreign keys refer to
+    spares_parents: bool = False
 
     @property
     def written(self) -> set[ObjectName]:
@@ -71,6 +73,7 @@ class TableAccess:
         self.writes |= other.writes
         self.calls |= other.calls
         self.volatile = self.volatile or other.volatile
+        self.spares_parents |= other.spares_parents
 
 
 @dataclass(slots=True)
@@ -120,6 +123,8 @@ def find_access(selected: str, outlined: bytes) -> TableAccess:
             clauses = clauses[:-1] or [_Clause()]
         elif (previous, word) == (b"KEY", b"UPDATE"):
             access.writes |= {("UPDATE", table) for table in access.written}
+        elif word == b"IGNORE":
+            access.spares_parents |= "UPDATE" in clause.events or "DELETE" in clause.events
         elif clause.take(previous, word, following):
             table = object_name(selected, token)
             access.reads.add(table)

@@ -13,9 +13,10 @@ from hasteward import (
     RestoreSource,
     SkippedObject,
 )
-from hasteward_sql.mysql.client import Flavour
+from hasteward_sql.mysql.client import Flavour, Server
 from hasteward_sql.mysql.doubted import restored_doubts
 from hasteward_sql.mysql.gates import variables
+from hasteward_sql.mysql.keys import read_parents
 from hasteward_sql.mysql.manifest import DoubtEntry, catalog_of, lacks_rows, position_of
 from hasteward_sql.mysql.recovery.access import ObjectName
 from hasteward_sql.mysql.recovery.bases import usable_dumps
@@ -23,7 +24,8 @@ from hasteward_sql.mysql.recovery.doubts import TableDoubt
 from hasteward_sql.mysql.recovery.lacking_objects import doubt_owners
 from hasteward_sql.mysql.recovery.log_events import LogEvent
 from hasteward_sql.mysql.recovery.logs import BinaryLogs
-from hasteward_sql.mysql.recovery.overlap import ReplayStart, read_start
+from hasteward_sql.mysql.recovery.overlap import ReplayStart, read_cascades, read_start
+from hasteward_sql.mysql.recovery.relatives import doubted_relatives
 from hasteward_sql.mysql.recovery.route import ReplayRoute, find_route
 
 
@@ -87,19 +89,43 @@ def _candidate(logs: BinaryLogs, base: RestoreSource, options: RecoveryOptions) 
     return _Candidate(base, route, flaws, first_doubts)
 
 
-def route_without(
+def revised_route(
     logs: BinaryLogs,
     base: RestoreSource,
     options: RecoveryOptions,
+    route: ReplayRoute,
+    *,
+    scratch: Server,
     skipped: Sequence[SkippedObject],
-    relatives: Mapping[ObjectName, TableDoubt],
 ) -> ReplayRoute:
-    """The route from a base that was loaded without these objects, or without rows that `relatives` need."""
-    start = read_start(logs, base, with_programs=True)
-    doubt_owners(start.tracker, skipped)
-    for table, doubt in relatives.items():
-        start.tracker.add(table, doubt)
-    return _route(logs, base, options, start)
+    """Return the route with the doubts that show once the base is in `scratch`; `route` if there can be none.
+
+    The foreign keys are read there, because the accident may have dropped those of the live server.
+    """
+
+    def route_with(relatives: Mapping[ObjectName, TableDoubt]) -> ReplayRoute:
+        start = read_start(logs, base, with_programs=True)
+        read_cascades(logs.context, scratch, start.tracker)
+        doubt_owners(start.tracker, skipped)
+        start.tracker.relatives.update(relatives)
+        for table, doubt in relatives.items():
+            start.tracker.add(table, doubt)
+        return _route(logs, base, options, start)
+
+    if skipped or (route.tracker.has_statements and route.tracker.ever_doubted):
+        route = route_with({})
+    if not lacks_rows(catalog_of(base.manifest)):
+        return route
+    references = [
+        (route.tracker.name(schema, child), route.tracker.name(*parent))
+        for (schema, child, _), parent in read_parents(logs.context, scratch).items()
+    ]
+    relatives: dict[ObjectName, TableDoubt] = {}
+    # statements can carry the doubt from these relatives to the parents of others
+    while (found := doubted_relatives(route.tracker, references)).keys() - relatives.keys():
+        relatives = found | relatives
+        route = route_with(relatives)
+    return route
 
 
 def selected_doubts(

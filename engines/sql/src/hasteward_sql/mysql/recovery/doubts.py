@@ -11,6 +11,7 @@ from dataclasses import dataclass, field, replace
 
 from hasteward_sql.mysql.manifest import LackingEntry
 from hasteward_sql.mysql.recovery.access import ObjectName
+from hasteward_sql.mysql.recovery.dropped_keys import without_drop
 from hasteward_sql.mysql.recovery.programs import StoredPrograms
 from hasteward_sql.mysql.recovery.table_changes import TableChange, is_write, normalised, read_change
 from hasteward_sql.mysql.recovery.volatility import may_be_volatile
@@ -63,6 +64,12 @@ class DoubtTracker:
     references: set[tuple[ObjectName, ObjectName]] = field(default_factory=set)
     #: old and new name of the tables that the log has renamed
     renames: set[tuple[ObjectName, ObjectName]] = field(default_factory=set)
+    #: the tables of statements with `TableAccess.spares_parents`
+    spared: set[ObjectName] = field(default_factory=set)
+    #: the `doubted_relatives`, whose rows may lack their parents
+    relatives: set[ObjectName] = field(default_factory=set)
+    #: by transaction, the statements that are replayed without the DROP of a missing key
+    shortened_alters: dict[str, bytes] = field(default_factory=dict)
     _temporary: set[ObjectName] = field(default_factory=set)
     _empty: set[ObjectName] = field(default_factory=set)
 
@@ -98,6 +105,7 @@ class DoubtTracker:
             return
         change = self.read(selected, text)
         if change.verb == "ALTER":
+            self._drop_lacking(change.tables[0], text, transaction)
             self._alter(change, transaction)
         elif change.verb != "WRITE":
             self._create_or_remove(change)
@@ -137,6 +145,8 @@ class DoubtTracker:
         access = self.programs.reach(change.access)
         self._empty.clear()
         self._use(access.written)
+        if access.spares_parents:
+            self.spared |= access.written
         if access.volatile:
             doubt = TableDoubt(f"{transaction} wrote it by a statement with {access.volatile}")
         elif sources := access.reads & self.doubts.keys():
@@ -147,6 +157,20 @@ class DoubtTracker:
             return
         for table in access.written:
             self.add(table, doubt)
+
+    def _drop_lacking(self, table: ObjectName, statement: bytes, transaction: str) -> None:
+        """A dropped key is no longer missing. The rows stay in doubt: they were written without it."""
+        doubt = self.doubts.get(table)
+        if doubt is None:
+            return
+        still_lacking = []
+        for key in doubt.lacking:
+            shortened = without_drop(statement, key)
+            if shortened == statement:
+                still_lacking.append(key)
+            else:
+                statement = self.shortened_alters[transaction] = shortened
+        self.doubts = {**self.doubts, table: replace(doubt, lacking=tuple(still_lacking))}
 
     def _alter(self, change: TableChange, transaction: str) -> None:
         table = change.tables[0]

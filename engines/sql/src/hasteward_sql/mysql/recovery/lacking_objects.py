@@ -14,7 +14,6 @@ def doubt_owners(tracker: DoubtTracker, skipped_objects: Iterable[SkippedObject]
     """Add the doubts to a tracker that has not seen the log yet."""
     for skipped in skipped_objects:
         reason = f"the backup's {skipped.kind} {skipped.name} cannot be created ({skipped.reason})"
-        reason += f": {skipped.sql.rstrip(';')}"
         for table in _owners(tracker, skipped):
             lacking = LackingEntry(
                 schema=skipped.database,

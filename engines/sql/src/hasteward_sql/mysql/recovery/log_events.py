@@ -33,6 +33,8 @@ ROWS = {23: "INSERT", 24: "UPDATE", 25: "DELETE", 166: "INSERT", 167: "UPDATE", 
 _ONE_BYTE_MAX = 250
 #: a table map and a row event begin with a table's id, and two bytes of flags
 TABLE_ID_SIZE = 6
+#: the flag of a statement's last row event
+STATEMENT_END = 1
 #: thread, seconds that it ran, length of the schema, error number, length of the session's variables
 _STATEMENT = struct.Struct("<IiBHH")
 _COUNTED = b"(?:%b)" % b"|".join(b"\\x%02x.{%d}" % (length, length) for length in range(256))
@@ -77,6 +79,12 @@ class LogEvent(NamedTuple):
     def changed(self, body: bytes, kind: int) -> LogEvent:
         """Return another event for the same place in the log."""
         return self._replace(kind=kind, body=body, data=self.with_body(body, kind))
+
+    def with_flags(self, flags: int) -> LogEvent:
+        """Return this row event with more flags set."""
+        body = bytearray(self.body)
+        body[TABLE_ID_SIZE] |= flags
+        return self.changed(bytes(body), self.kind)
 
     @property
     def gtid(self) -> str:

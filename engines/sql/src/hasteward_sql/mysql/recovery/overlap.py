@@ -12,9 +12,9 @@ from collections.abc import Iterable, Iterator
 from contextlib import closing
 from dataclasses import dataclass, field
 
-from hasteward import RestoreSource
+from hasteward import EngineContext, RestoreSource
 from hasteward_sql.mysql.binlog import without_snapshot
-from hasteward_sql.mysql.client import shown
+from hasteward_sql.mysql.client import Server, shown
 from hasteward_sql.mysql.manifest import ConditionalPosition, catalog_of, tables_without_rows
 from hasteward_sql.mysql.recovery.access import ObjectName, TableAccess
 from hasteward_sql.mysql.recovery.doubts import DoubtTracker, TableDoubt
@@ -60,7 +60,8 @@ def read_start(logs: BinaryLogs, base: RestoreSource, *, with_programs: bool = F
             tracker.add(tracker.name(schema, name), TableDoubt(reason, is_of_base=True))
     if with_programs:
         _read_programs(base, tracker)
-        _read_cascades(logs, tracker)
+        # the live foreign keys stand in for those of the backup, which lie between all its rows
+        read_cascades(logs.context, logs.server, tracker)
     if "conditional_binlog" not in catalog:
         return ReplayStart(tracker)
 
@@ -95,10 +96,10 @@ def _read_programs(base: RestoreSource, tracker: DoubtTracker) -> None:
                 tracker.read(section.name.encode(), unit.data)
 
 
-def _read_cascades(logs: BinaryLogs, tracker: DoubtTracker) -> None:
-    """The live server's foreign keys stand in for those of the backup, which lie between all its rows."""
+def read_cascades(context: EngineContext, server: Server, tracker: DoubtTracker) -> None:
+    """Add the cascades of the server's foreign keys to the tracker."""
     query = _FOREIGN_KEYS.format(", ".join(map(shown, _KEY_COLUMNS)))
-    for on_update, on_delete, *encoded in logs.server.table(logs.context, query):
+    for on_update, on_delete, *encoded in server.table(context, query):
         names = [bytes.fromhex(name).decode() for name in encoded]
         parent, child = tracker.name(*names[:2]), tracker.name(*names[2:])
         for event, rule in (("UPDATE", on_update), ("DELETE", on_delete)):

@@ -2,12 +2,13 @@
 
 The log has no cascades. If a parent row is missing in the replay, its deletion leaves the children behind,
 and those children can keep their other parents from being deleted. So the doubt spreads in both directions.
+A missing child matters only to a DELETE IGNORE or UPDATE IGNORE, which had spared its parent.
 """
 
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 
 from hasteward_sql.mysql.recovery.access import ObjectName
 from hasteward_sql.mysql.recovery.doubts import DoubtTracker, TableDoubt
@@ -16,7 +17,7 @@ from hasteward_sql.mysql.recovery.doubts import DoubtTracker, TableDoubt
 def doubted_relatives(
     tracker: DoubtTracker, base_references: Iterable[tuple[ObjectName, ObjectName]]
 ) -> dict[ObjectName, TableDoubt]:
-    """Return a doubt for each table that is linked to a parent in doubt.
+    """Return a doubt for each table that a missing parent or child may change.
 
     `tracker` has followed the log. `base_references` are child and parent of the backup's foreign keys.
     """
@@ -28,11 +29,20 @@ def doubted_relatives(
 
     doubts: dict[ObjectName, TableDoubt] = {}
     parents = {parent for _, parent in references}
-    for parent in sorted(parents & tracker.ever_doubted):
-        doubt = TableDoubt(f"foreign keys link it to {parent}, which may lack rows", outlasts_rows=True)
-        pending = [parent]
-        while pending:
-            table = pending.pop()
-            doubts.setdefault(table, doubt)
-            pending += neighbours.pop(table, ())
+    for table in sorted(tracker.ever_doubted):
+        if table in doubts:
+            continue
+        linked = _linked(table, neighbours)
+        if table in parents or linked & parents & tracker.spared:
+            doubt = TableDoubt(f"foreign keys link it to {table}, which may lack rows", outlasts_rows=True)
+            doubts |= dict.fromkeys(linked, doubt)
     return doubts
+
+
+def _linked(table: ObjectName, neighbours: Mapping[ObjectName, set[ObjectName]]) -> set[ObjectName]:
+    linked, pending = {table}, [table]
+    while pending:
+        new = neighbours.get(pending.pop(), set()) - linked
+        linked |= new
+        pending += new
+    return linked

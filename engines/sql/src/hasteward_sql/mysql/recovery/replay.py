@@ -17,6 +17,7 @@ from hasteward_sql.mysql.recovery.log_events import (
     MAGIC,
     QUERY,
     ROWS,
+    STATEMENT_END,
     STATEMENTS,
     TABLE_ID_SIZE,
     TABLE_MAP,
@@ -28,8 +29,6 @@ from hasteward_sql.mysql.recovery.route import ReplayRoute
 from hasteward_sql.mysql.recovery.tolerance import ReplayTolerance
 
 _PIECE = 1024 * 1024
-#: the flag of a statement's last row event
-_STATEMENT_END = 1
 _ALTER_EVENT = re.compile(rb"(?is)(?>(?:\s|/\*.*?\*/|(?:--\s|#)[^\n]*)*)ALTER(?=\s+EVENT\b)")
 #: $1 follows the events, if the program $2 could print them all.
 #: A second session reports progress while the server answers.
@@ -93,13 +92,11 @@ def _chunks(events: Iterable[LogEvent]) -> Iterator[bytes]:
         data, body = event.data, event.body
         if event.kind == TABLE_MAP:
             maps += data
-        elif event.kind in ROWS and body[TABLE_ID_SIZE] & _STATEMENT_END:
+        elif event.kind in ROWS and body[TABLE_ID_SIZE] & STATEMENT_END:
             maps = b""
         elif event.kind in ROWS and len(chunk) + len(data) >= _PIECE:
             # All rows up to this flag become one packet, and a huge statement would exceed every limit.
-            flagged = bytearray(body)
-            flagged[TABLE_ID_SIZE] |= _STATEMENT_END
-            data = event.with_body(bytes(flagged)) + maps
+            data = event.with_flags(STATEMENT_END).data + maps
         elif event.kind in STATEMENTS:
             data = _with_definer(event)
         chunk += data
@@ -170,7 +167,8 @@ def _failure(said: str, route: ReplayRoute, program: str) -> HastewardError:
     text = errors[-1][1] if number in _OF_NAMES else "its text may quote a row, and is not shown"
     return Refused(
         f"the replay failed with error {number} ({text}): the log needs something that the backup lacks, such"
-        " as data that a restore had kept, a temporary table, a plugin, or a change under sql_log_bin=0",
+        " as excluded rows, data that a restore had kept, a temporary table, a plugin, or a change under"
+        " sql_log_bin=0",
         hint="recover to a moment before that change, or after the next backup",
         code="recovery.replay",
     )

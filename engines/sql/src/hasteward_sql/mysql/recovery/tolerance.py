@@ -1,7 +1,7 @@
 """Keeps a replay from failing on the tables that are in doubt. Pure.
 
-Such a table may have a row already that the log inserts, or lack a row that the log changes. The server is
-told to overlook that for each statement that writes the table, and for no other.
+Such a table may have a row already that the log inserts, or lack a row that the log changes. The server
+overlooks that in the changes of this table, and of no other.
 """
 
 from __future__ import annotations
@@ -12,8 +12,11 @@ from dataclasses import dataclass, field
 from hasteward_sql.mysql.client import Flavour
 from hasteward_sql.mysql.recovery.doubts import DoubtTracker
 from hasteward_sql.mysql.recovery.log_events import (
+    GTID,
+    LOAD,
     QUERY,
     ROWS,
+    STATEMENT_END,
     STATEMENTS,
     TABLE_ID_SIZE,
     TABLE_MAP,
@@ -38,35 +41,49 @@ class ReplayTolerance:
 
     tracker: DoubtTracker
     flavour: Flavour
-    _maps: list[LogEvent] = field(default_factory=list)
+    #: the table maps of the present statement, by their id
+    _maps: dict[bytes, LogEvent] = field(default_factory=dict)
     _is_tolerant: bool = False
+    _transaction: str = ""
 
     def take(self, event: LogEvent) -> list[LogEvent]:
-        """The events to replay in place of `event`. Table maps wait for their first rows."""
+        """The events to replay in place of `event`. Table maps wait for their rows."""
         if not self.tracker.ever_doubted:
             return [event]
         if event.kind == TABLE_MAP:
-            self._maps.append(event)
+            self._maps[event.body[:TABLE_ID_SIZE]] = event
             return []
-        events = self._release_maps()
+        if event.kind in ROWS:
+            return self._rows(event)
         if event.kind in STATEMENTS:
-            return events + self._statement(event)
-        if self._is_tolerant and ROWS.get(event.kind) == "INSERT":
-            # the server would silently skip a row whose parent has other values
-            body = bytearray(event.body)
-            body[TABLE_ID_SIZE] |= _NO_FOREIGN_KEY_CHECKS
-            event = event.changed(bytes(body), event.kind)
-        return [*events, event]
+            return self._statement(event)
+        if event.kind == GTID:
+            self._transaction = event.gtid
+            self._maps.clear()
+        return [event]
 
-    def _release_maps(self) -> list[LogEvent]:
-        maps, self._maps = self._maps, []
-        tables = {self.tracker.name(*mapped_table(event.body)[0]) for event in maps}
-        is_doubted = not tables.isdisjoint(self.tracker.ever_doubted)
-        if not maps or is_doubted == self._is_tolerant:
-            return maps
-        self._is_tolerant = is_doubted
-        mode = b"IDEMPOTENT" if is_doubted else b"STRICT"
-        return [maps[0].changed(_BARE_HEAD + _MODE[self.flavour] + mode, QUERY), *maps]
+    def _rows(self, event: LogEvent) -> list[LogEvent]:
+        """Make the event a statement of its own.
+
+        The server applies the flags of a statement's first rows to all its rows. So a trigger's insert into a
+        table in doubt would switch off the cascades of the table that has fired it.
+        """
+        table_map = self._maps.get(event.body[:TABLE_ID_SIZE])
+        if table_map is None:  # it only marks the end of a statement
+            return []
+        is_doubted = self.tracker.name(*mapped_table(table_map.body)[0]) in self.tracker.ever_doubted
+        flags = STATEMENT_END
+        if is_doubted and ROWS[event.kind] == "INSERT":
+            # the server would silently skip a row whose parent has other values
+            flags |= _NO_FOREIGN_KEY_CHECKS
+        events = [*self._maps.values(), event.with_flags(flags)]
+        if event.body[TABLE_ID_SIZE] & STATEMENT_END:
+            self._maps.clear()
+        if is_doubted != self._is_tolerant:
+            self._is_tolerant = is_doubted
+            mode = b"IDEMPOTENT" if is_doubted else b"STRICT"
+            events.insert(0, table_map.changed(_BARE_HEAD + _MODE[self.flavour] + mode, QUERY))
+        return events
 
     def _statement(self, event: LogEvent) -> list[LogEvent]:
         head, selected, text = event.statement()
@@ -74,11 +91,17 @@ class ReplayTolerance:
             return [event.changed(head + b"DO 0", QUERY)]
         change = self.tracker.read(selected, text)
         doubted = self.tracker.ever_doubted
-        if change.verb == "ALTER" and any(parent in doubted for parent, _ in change.references):
+        verb = _WITHOUT_IGNORE.match(text)
+        if verb and change.access.written & doubted:
+            event = event.changed(head + verb[0] + b" IGNORE " + text[verb.end() :], QUERY)
+        elif change.verb == "ALTER" and self._transaction in self.tracker.shortened_alters:
+            event = event.changed(head + self.tracker.shortened_alters[self._transaction], QUERY)
+
+        adds_key = change.verb == "ALTER" and any(parent in doubted for parent, _ in change.references)
+        inserted = {table for action, table in change.access.writes if action == "INSERT"}
+        adds_children = event.kind != LOAD and bool(inserted & self.tracker.relatives)
+        if adds_key or adds_children:
             before = b"SET @hasteward_checks = @@foreign_key_checks, foreign_key_checks = 0"
             after = b"SET foreign_key_checks = @hasteward_checks"
             return [event.changed(head + before, QUERY), event, event.changed(head + after, QUERY)]
-        verb = _WITHOUT_IGNORE.match(text)
-        if verb and change.access.written & doubted:
-            return [event.changed(head + verb[0] + b" IGNORE " + text[verb.end() :], QUERY)]
         return [event]
