@@ -103,3 +103,20 @@ def test_an_audit_trigger_stops_no_cascade_and_new_children_stay(mysql: bool, lo
 
         assert named(output) == {"a.audit", "b.t", "b.items"}
         assert [site.numbers(table) for table in ("a.items", "a.audit", "b.items")] == ["2", "1", "1,3"]
+
+
+@pytest.mark.long
+def test_tables_that_were_created_again_are_exact() -> None:
+    schema = (
+        "DROP DATABASE b; CREATE DATABASE b; USE b; CREATE TABLE carts (n INT PRIMARY KEY);"
+        " CREATE TABLE items (n INT, FOREIGN KEY (n) REFERENCES carts (n) ON DELETE CASCADE);"
+        " INSERT INTO carts VALUES (1), (2); INSERT INTO items VALUES (1), (2);"
+    )
+    with logged_site("--binlog-format=MIXED") as site:
+        site.sql(schema)
+        site.said("backup", "--exclude-table-data", "carts")
+        site.sql(f"{schema} REPLACE INTO carts VALUES (1)")
+
+        site.said("restore", "--at", moment(), "--database", "b", "--as", "c", "--yes")
+
+        assert site.numbers("c.items") == "2"

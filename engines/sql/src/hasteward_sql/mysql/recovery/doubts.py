@@ -66,7 +66,7 @@ class DoubtTracker:
     renames: set[tuple[ObjectName, ObjectName]] = field(default_factory=set)
     #: the tables of statements with `TableAccess.spares_parents`
     spared: set[ObjectName] = field(default_factory=set)
-    #: the `doubted_relatives`, whose rows may lack their parents
+    #: the `doubted_relatives` that were in doubt all along; their inserts replay without foreign key checks
     relatives: set[ObjectName] = field(default_factory=set)
     #: by transaction, the statements that are replayed without the DROP of a missing key
     shortened_alters: dict[str, bytes] = field(default_factory=dict)
@@ -233,6 +233,7 @@ class DoubtTracker:
             self._use([new])
 
     def _clear(self, table: ObjectName) -> None:
+        self.relatives.discard(table)
         if table in self.doubts:
             self.doubts = {name: doubt for name, doubt in self.doubts.items() if name != table}
 
