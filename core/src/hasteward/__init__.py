@@ -289,6 +289,13 @@ if TYPE_CHECKING:
     from hasteward.ports.recovery import RecoveryWindow as RecoveryWindow
     from hasteward.ports.recovery import LoggedChange as LoggedChange
 
+    # Comparing rows
+    from hasteward.ports.comparison import CompareOptions as CompareOptions
+    from hasteward.ports.comparison import RowComparison as RowComparison
+    from hasteward.ports.comparison import ComparedTable as ComparedTable
+    from hasteward.ports.comparison import RowCounts as RowCounts
+    from hasteward.ports.comparison import TableNote as TableNote
+
     # Text and small files
     from hasteward.cli.paint import Paint as Paint
     from hasteward.cli.human import dry_run as dry_run

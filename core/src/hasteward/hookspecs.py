@@ -50,6 +50,7 @@ if TYPE_CHECKING:
     from hasteward.domain.report import TriageReport
     from hasteward.domain.retention_policy import ConfiguredRetention
     from hasteward.domain.run import RunInfo, RunOutcome, RunPart
+    from hasteward.ports.comparison import CompareOptions, RowComparison
     from hasteward.ports.context import (
         Captures,
         DumpOptions,
@@ -600,6 +601,22 @@ class EngineSpec(PluginSpec):
 
         MUST NOT connect to anything, and MUST NOT give out what a table or a file contains. It need not read
         a section to its end. Optional: without this hook, or after None, the sections are listed.
+        """
+        raise NotImplementedError
+
+    @hookspec
+    def compare_rows(
+        self, context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: CompareOptions
+    ) -> RowComparison:
+        """Compare the rows of a database in `source` with the live data or with a second backup, for
+        ``hasteward diff --rows``.
+
+        MUST only read the live server, with the rights of `dump`, and MUST NOT execute anything from a
+        snapshot there. With `CompareOptions.against` it MUST NOT connect to anything. The content of a row
+        goes only into `CompareOptions.script`, and into private temporary files that do not outlast a kill.
+        The script MUST NOT delete, MUST apply wholly or not at all, and MUST stop if a row has changed since
+        the comparison. A table that cannot be compared gets a note, and the others are still compared. Raises
+        InvalidInput for a name that does not exist. Optional.
         """
         raise NotImplementedError
 

@@ -1,0 +1,109 @@
+"""What PostgreSQL and MySQL each provide for a comparison, and the script that they are asked to write."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any, Protocol
+
+from hasteward import DumpProof, DumpSink, Manifest
+from hasteward_sql.comparison.tables import Column, Table, TableName
+
+#: Takes whole rows of a table, each with its line break. A value has one spelling, however it was dumped.
+TakeRows = Callable[[TableName, bytes], None]
+#: Dumps the live database through a `SectionWriter`. It may leave out the rows of the tables that are given.
+LiveDump = Callable[[DumpSink, Sequence[TableName]], DumpProof]
+
+
+class DumpReader(Protocol):
+    """Reads one database from a dump in flat memory, and passes its rows on."""
+
+    def begin(self, kind: str, name: str) -> None:
+        """Start a section, which may be of no interest."""
+
+    def write(self, data: bytes | memoryview) -> None:
+        """Read the next bytes; `data` is valid until this returns."""
+
+    def finish(self, catalog: Mapping[str, Any]) -> Mapping[TableName, Table]:
+        """Pass on the last rows, and return the tables. `catalog` is that of the dump's manifest."""
+
+
+@dataclass(frozen=True, slots=True)
+class Insert:
+    """A missing row. With `has_twin`, a new row differs from it only in its key."""
+
+    values: Sequence[bytes]
+    has_twin: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Update:
+    """A changed row: all its `current` values, and the `restored` values of `UpdateGroup.columns`."""
+
+    current: Sequence[bytes]
+    restored: Sequence[bytes]
+
+
+@dataclass(frozen=True, slots=True)
+class UpdateGroup:
+    """The rows of a table in which the same `columns` are put back. A row is in one group only."""
+
+    columns: tuple[str, ...]
+    count: int
+    rows: Callable[[], Iterator[Update]]
+
+
+@dataclass(frozen=True, slots=True)
+class TableScript:
+    """What the script does to a table.
+
+    `table` is the definition on the newer side. Rows have the values of `columns`, which lack the columns
+    that were added since the snapshot.
+    """
+
+    table: Table
+    columns: tuple[Column, ...]
+    key: tuple[str, ...]
+    insert_count: int
+    inserts: Callable[[], Iterator[Insert]]
+    updates: tuple[UpdateGroup, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Script:
+    """The content of the file that puts rows back.
+
+    `comments` open the file, and may contain any character. `tables` have parents before their children,
+    except in circles; there may be none. If `checks_whole_rows`, an update stops the script when any column
+    of its row differs from `Update.current`; otherwise only when a column differs that is put back.
+    """
+
+    database: str
+    comments: tuple[str, ...]
+    tables: tuple[TableScript, ...]
+    checks_whole_rows: bool
+
+
+class Dialect(Protocol):
+    """One kind of server. An instance serves one comparison of one database."""
+
+    def sections(self, manifest: Manifest) -> Collection[str]:
+        """The keys of the sections to read. Raises InvalidInput if the snapshot lacks the database."""
+
+    def reader(self, take_rows: TakeRows, wants_rows: Callable[[TableName], bool]) -> DumpReader:
+        """A reader for one dump. The last reader that is asked for gets the newer side."""
+
+    def shown(self, table: TableName) -> str:
+        """The name as ``--table`` takes it."""
+
+    def find_table(self, typed: str, tables: Collection[TableName]) -> TableName | None:
+        """The table that the user means. Raises InvalidInput if the name is ambiguous."""
+
+    def keeps_values(self, old: Column, new: Column) -> bool:
+        """Whether values have the same spelling and meaning in both types, as in ``int`` and ``bigint``."""
+
+    def write_script(self, script: Script) -> Iterable[bytes]:
+        """The SQL, in pieces."""
+
+    def client(self) -> tuple[str, ...]:
+        """See `RowComparison.client`."""
