@@ -71,6 +71,7 @@ class HastewardError(Exception):
     retryable: bool = False
     is_forcible: bool = False
     forcing_flag: str = "--force"
+    is_of_existing_table: bool = False
 
     def __init__(self, message: str, *, hint: str = "", code: str = "") -> None:
         super().__init__(message)
@@ -86,6 +87,14 @@ class HastewardError(Exception):
         """Mark an error of a restore that `flag` gets past. Core adds that command to the hint."""
         self.is_forcible = True
         self.forcing_flag = flag
+        return self
+
+    def of_existing_table(self) -> Self:
+        """Mark the refusal of a table that the engine replaces with `RestoreOptions.may_replace_table`.
+
+        Core replaces the hint by the commands for ``diff --rows``, ``--as`` and ``--force``.
+        """
+        self.is_of_existing_table = True
         return self
 
     def add_hint(self, line: str) -> None:

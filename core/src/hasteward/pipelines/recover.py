@@ -29,6 +29,7 @@ from hasteward.pipelines import elsewhere
 from hasteward.pipelines.backup import SnapshotSink, save, tags_of
 from hasteward.pipelines.catalog import backups
 from hasteward.pipelines.dropped import dated
+from hasteward.pipelines.existing_table import ways_forward
 from hasteward.pipelines.extract import wanted_snapshot
 from hasteward.pipelines.manifests import manifest_of
 from hasteward.pipelines.owner import identifiers
@@ -230,7 +231,7 @@ def _restore(history: ClusterHistory, request: RestoreParameters, confirmed: Pla
         confirming = replace(context, approve=approve)
         return restore(history.engine, confirming, history.cluster, history.repository, request)
     except HastewardError as error:
-        if not error.is_forcible:  # such an error has its command already
+        if not (error.is_forcible or error.is_of_existing_table):  # these have their commands already
             command = request.command + (" --force" if request.options.explicit_force else "")
             error.add_hint(f"to go on without a new recovery: {command} --snapshot {request.snapshot[:8]}")
         raise
@@ -241,7 +242,10 @@ def _naming_a_backup(history: ClusterHistory, options: RecoveryOptions, command:
     try:
         yield
     except HastewardError as error:
-        if error.is_forcible:
+        if error.is_of_existing_table and options.restore:
+            moment = _target_flags(replace(options, keep=False))
+            error.hint = ways_forward(history.engine, options.restore, command, moment=moment)
+        elif error.is_forcible:
             error.add_hint(f"to go on anyway: {command} {_target_flags(options)} {error.forcing_flag}")
         if not isinstance(error, Refused | Untried) or error.code.startswith(_RESTORE_GATES):
             raise

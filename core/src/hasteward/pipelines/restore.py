@@ -27,6 +27,7 @@ from hasteward.pipelines import elsewhere
 from hasteward.pipelines.approval import guarded, sharing_host
 from hasteward.pipelines.catalog import LATEST, LATEST_VERIFIED, Choose
 from hasteward.pipelines.dropped import OLDER
+from hasteward.pipelines.existing_table import ways_forward
 from hasteward.pipelines.extract import choose, extract, is_capture
 from hasteward.pipelines.holding import snapshot_hold
 from hasteward.pipelines.manifests import manifest_of, require_format, require_proven
@@ -316,6 +317,8 @@ class _Restore:
             error.hint += f"\nhasteward ls --snapshot {short_id} --database {database}"
         elif error.code == "restore.no_such_file":
             error.hint += _earlier_backup(self.repository, entry, command)
+        elif error.is_of_existing_table:
+            error.hint = ways_forward(self.engine, self.request.options, command, snapshot=short_id)
         elif error.is_forcible:
             purpose = "to go on without it" if error.code == OBJECT_FAILED else "to go on anyway"
             error.add_hint(f"{purpose}: {command} --snapshot {short_id} {error.forcing_flag}")

@@ -266,8 +266,8 @@ class RestoreOptions:
 
     With `rename`, the one database in `databases` is restored under this name. With `table` too, only that
     table is restored, into the live database, and `rename` is its new name. `table` alone brings a dropped
-    table back under its own name, with all that belongs to it (see `EngineInfo.dropped_tables`). None of
-    these replaces anything: the engine MUST refuse a name that exists. `from_cluster` is set if the data is
+    table back under its own name, with all that belongs to it (see `EngineInfo.dropped_tables`). The engine
+    MUST refuse a name that exists, unless `may_replace_table` allows it. `from_cluster` is set if the data is
     another cluster's; the target then MUST keep its passwords, and what its operator manages.
 
     `force_is_inherited` means that `force` comes from the environment or a configuration file. `skip_broken`
@@ -300,13 +300,25 @@ class RestoreOptions:
         return self.skip_broken or self.explicit_force
 
     @property
+    def may_replace_table(self) -> bool:
+        """Whether the rows of `table` may be replaced if it still exists. An engine may refuse all the same.
+
+        The plan MUST name the table in `Plan.gives_up`, and no other table may change. With `keep_old`, the
+        live rows MUST be kept under the lock that replaces them.
+        """
+        return bool(self.table) and not self.rename and self.explicit_force
+
+    @property
     def original_is_gone(self) -> bool:
         """Whether a person has confirmed that the snapshot's source is gone, and the target replaces it."""
         return False
 
     @property
     def only_adds(self) -> bool:
-        """Whether one database or table is added to the live data, and nothing replaced."""
+        """Whether one database or table is added to the live data, and no database replaced.
+
+        This is also true with `may_replace_table`: accounts, settings and all other tables stay as they are.
+        """
         return bool(self.rename or self.table)
 
     @property

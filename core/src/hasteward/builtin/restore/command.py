@@ -212,11 +212,12 @@ COMMAND = Command(
         "snapshot": "An id, `latest`, or `latest-verified` (the newest verified one).",
         "programs": "With --at or --before: the directory of the scratch server's programs, where it runs.",
         "dry_run": "Check and print the plan, but change nothing.",
-        "force": "Override the safety checks that allow it. As a flag, it includes --skip-broken.",
+        "force": "Override the safety checks that allow it. As a flag, it includes --skip-broken, and lets"
+        " --table replace the rows of a table that exists.",
         "instance": "Restore the diverged snapshot of this member. Captured files are converted to a dump"
         " first, in a temporary scratch server.",
         "table": f"{TABLE.help} Without --as, a dropped table comes back with its keys, indexes, triggers"
-        " and grants.",
+        " and grants; one that still exists needs --force.",
     },
     needs_repository=lambda settings: settings.text("method") == "dump",
     data="hasteward.builtin.restore.request:RestoreData",
