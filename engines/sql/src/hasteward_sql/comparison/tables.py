@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass, field
+from functools import cached_property
 from typing import Final
 
 from hasteward import TableNote
@@ -40,7 +41,7 @@ class ForeignKey:
     sets_null: bool = False
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True)
 class Table:
     """A table. Partitions are part of their root."""
 
@@ -59,7 +60,7 @@ class Table:
     #: why no script may write to the table
     unwritable: TableNote | None = None
 
-    @property
+    @cached_property
     def column_names(self) -> tuple[str, ...]:
         """The names of `columns`."""
         return tuple(column.name for column in self.columns)

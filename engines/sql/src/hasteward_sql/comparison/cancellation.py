@@ -1,0 +1,92 @@
+"""Finds the rows that only one of two sides has, in flat memory and without parsing them.
+
+Both sides are divided by the hash of each row until a part fits into memory. Equal rows meet in one part.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Generator, Iterable, Sequence
+from math import ceil
+
+from hasteward_sql.comparison.storage import NoSpace, Spool, Storage
+
+Blocks = Iterable[list[bytes]]
+#: a row, and how many more times the older side has it than the newer side
+Surplus = tuple[bytes, int]
+
+#: bytes of memory for the rows of one part
+_MEMORY = 8 * 1024 * 1024
+#: what Python needs for a row besides its bytes
+_ROW_OVERHEAD = 100
+#: with more parts at once, their blocks would be too small to be stored quickly
+_MOST_PARTS = 64
+
+
+def parts_needed(older: Spool, newer: Spool) -> int:
+    """The number of parts with which each fits into memory."""
+    memory = older.size + newer.size + (older.rows + newer.rows) * _ROW_OVERHEAD
+    return ceil(memory / _MEMORY)
+
+
+def unmatched(
+    storage: Storage, older: Blocks, newer: Blocks, *, parts: int, divisor: int = 1
+) -> Generator[Surplus]:
+    """The rows that do not cancel. `divisor` skips the digits of the hash that were used to get this part."""
+    if parts <= 1:
+        yield from _unmatched_in_memory(older, newer)
+        return
+    width = min(parts, _MOST_PARTS)
+    older_parts = [Spool(storage) for _ in range(width)]
+    newer_parts = [Spool(storage) for _ in range(width)]
+    try:
+        _divide(older, older_parts, divisor)
+        _divide(newer, newer_parts, divisor)
+        for older_part, newer_part in zip(older_parts, newer_parts, strict=True):
+            yield from unmatched(
+                storage,
+                older_part.blocks(),
+                newer_part.blocks(),
+                parts=ceil(parts / width),
+                divisor=divisor * width,
+            )
+    except (NoSpace, GeneratorExit):
+        for part in older_parts + newer_parts:
+            part.clear()  # the next table needs the space
+        raise
+
+
+def _unmatched_in_memory(older: Blocks, newer: Blocks) -> Generator[Surplus]:
+    older_counts = _counted(older)
+    newer_counts = _counted(newer)
+    differing = {row for row, _count in older_counts.items() ^ newer_counts.items()}
+    for row in differing:
+        yield row, older_counts[row] - newer_counts[row]
+
+
+def _counted(blocks: Blocks) -> Counter[bytes]:
+    counts = Counter[bytes]()
+    for rows in blocks:
+        counts.update(rows)
+    return counts
+
+
+def _divide(blocks: Blocks, parts: Sequence[Spool], divisor: int) -> None:
+    width = len(parts)
+    buffers: list[list[bytes]] = [[] for _ in parts]
+    memory = 0
+    for rows in blocks:
+        for row in rows:
+            buffers[hash(row) // divisor % width].append(row)
+        memory += sum(map(len, rows)) + len(rows) * _ROW_OVERHEAD
+        if memory >= _MEMORY:
+            _flush(buffers, parts)
+            memory = 0
+    _flush(buffers, parts)
+
+
+def _flush(buffers: Sequence[list[bytes]], parts: Sequence[Spool]) -> None:
+    for rows, part in zip(buffers, parts, strict=True):
+        if rows:
+            part.append(b"\n".join(rows) + b"\n")
+            rows.clear()

@@ -1,0 +1,199 @@
+"""Carries out the hook `compare_rows`: loads both sides, compares them, and writes the script."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator, Mapping, Sequence
+
+from hasteward import (
+    ComparedTable,
+    CompareOptions,
+    EngineContext,
+    PhaseStarted,
+    RestoreSource,
+    RowComparison,
+    TableNote,
+)
+from hasteward_sql.comparison import report
+from hasteward_sql.comparison.conflicts import Conflicts
+from hasteward_sql.comparison.dialect import Dialect, LiveDump, Script, TableScript
+from hasteward_sql.comparison.differences import Differences
+from hasteward_sql.comparison.loading import Loader, StoredRows, read_snapshot
+from hasteward_sql.comparison.pairs import TablePair
+from hasteward_sql.comparison.repairs import TableRepair
+from hasteward_sql.comparison.scope import Relations, Scope, resolve
+from hasteward_sql.comparison.storage import NoSpace, open_storage
+from hasteward_sql.comparison.tables import Table, TableName
+
+Tables = Mapping[TableName, Table]
+
+#: The live dump leaves out a few large tables that are not needed. Each is an argument of the dump program.
+_MOST_SKIPPED = 20
+_WORTH_SKIPPING = 1024 * 1024
+
+
+def compare_rows(
+    context: EngineContext,
+    dialect: Dialect,
+    source: RestoreSource,
+    options: CompareOptions,
+    live_dump: LiveDump,
+) -> RowComparison:
+    """Compare `source` with the backup `options.against`, or else with what `live_dump` writes."""
+    with open_storage() as storage:
+        rows = StoredRows(storage)
+        context.reporter.emit(PhaseStarted("read", f"reading {_described(source)}"))
+        unrelated = _unrelated_tables(context, dialect, source, options)
+        loader = Loader(dialect, rows, rows.older, wants_rows=lambda table: table not in unrelated)
+        older = read_snapshot(context, dialect, source, loader)
+        scope = resolve(dialect, older, options)
+
+        loader = Loader(dialect, rows, rows.newer, wants_rows=scope.compares)
+        if options.against is None:
+            context.reporter.emit(PhaseStarted("dump", f"reading the live database {options.database}"))
+            proof = live_dump(loader, _tables_to_skip(older, unrelated))
+            newer = loader.finish(proof.catalog)
+        else:
+            context.reporter.emit(PhaseStarted("read", f"reading {_described(options.against)}"))
+            newer = read_snapshot(context, dialect, options.against, loader)
+
+        context.reporter.emit(PhaseStarted("compare", "comparing the rows"))
+        comparison = Comparison(dialect, rows, scope, older=older, newer=newer)
+        result = comparison.result()
+        if options.script is not None:
+            script = Script(
+                database=options.database,
+                comments=tuple(_comments(context, source, options, result.tables)),
+                tables=comparison.table_scripts(),
+                # rows go on changing after a second backup, and comparing again would not help
+                checks_whole_rows=options.against is None,
+            )
+            for piece in dialect.write_script(script):
+                options.script.write(piece)
+        return result
+
+
+class Comparison:
+    """Compares the stored `rows`, and decides which of them are put back."""
+
+    def __init__(
+        self, dialect: Dialect, rows: StoredRows, scope: Scope, *, older: Tables, newer: Tables
+    ) -> None:
+        self._dialect = dialect
+        self._rows = rows
+        self._scope = scope
+        self._older = older
+        self._newer = newer
+        self._relations = Relations([*older.values(), *newer.values()])
+        shared = [name for name in older if name in newer and scope.compares(name)]
+        tables = self._find_differences(shared)
+        conflicts = Conflicts(rows.storage, scope, tables, uncompared=shared - tables.keys())
+        conflicts.find(self._relations)
+        self._repairs = {name: TableRepair(rows.storage, conflicts, table) for name, table in tables.items()}
+
+    def result(self) -> RowComparison:
+        """The counts and notes of the tables that concern the user."""
+        names = sorted(filter(self._is_reported, self._older.keys() | self._newer.keys()))
+        doubted: set[TableName] = set()
+        for repair in self._repairs.values():
+            doubted.update(cause.table for cause in repair.left_out if cause.is_doubt)
+        return RowComparison(
+            tables=tuple(map(self._report, names)),
+            client=self._dialect.client(),
+            doubted_keys=tuple(map(self._dialect.shown, sorted(doubted))),
+            is_partial=bool(self._rows.given_up),
+        )
+
+    def table_scripts(self) -> tuple[TableScript, ...]:
+        """What is put back, parents first."""
+        names = [name for name, repair in self._repairs.items() if repair.inserts or repair.updates]
+        return tuple(self._repairs[name].script() for name in self._relations.parents_first(names))
+
+    def _find_differences(self, names: Sequence[TableName]) -> dict[TableName, Differences]:
+        rows, tables = self._rows, {}
+        # the largest table frees the most space for the others
+        for name in sorted(names, key=rows.size, reverse=True):
+            if self._why_unread(name):
+                continue
+            pair = TablePair(self._older[name], self._newer[name], self._dialect.keeps_values)
+            table = Differences(rows.storage, pair)
+            try:
+                table.find(rows.older[name], rows.newer[name], keep_equal_rows=self._passes_doubts_on(pair))
+            except NoSpace as error:
+                rows.give_up(name, error)
+            else:
+                tables[name] = table
+        return tables
+
+    def _passes_doubts_on(self, pair: TablePair) -> bool:
+        """Whether rows of the table can be equal by chance, and stand between a parent and its children."""
+        is_between = bool(pair.foreign_keys and self._relations.children[pair.newer.name])
+        return is_between and (self._scope.is_branch or pair.has_only_keys)
+
+    def _why_unread(self, name: TableName) -> TableNote | None:
+        for side in (self._older, self._newer):
+            if name in side and side[name].unread:
+                return side[name].unread
+        return self._rows.given_up.get(name)
+
+    def _is_reported(self, name: TableName) -> bool:
+        """A table that ``--table`` does not name is shown if rows return to it, or should but cannot."""
+        if self._scope.asks_for(name) or name in self._rows.given_up:
+            return True
+        repair = self._repairs.get(name)
+        if repair and repair.table.is_matched:
+            return bool(repair.inserts or repair.updates or repair.left_out)
+        may_lack_rows = repair is None or repair.table.missing > 0
+        return may_lack_rows and name in self._scope.descendants
+
+    def _report(self, name: TableName) -> ComparedTable:
+        shown = self._dialect.shown(name)
+        if note := self._why_unread(name):
+            return ComparedTable(shown, counts=None, notes=(note,))
+        if name not in self._newer:
+            return report.dropped_table(shown, self._rows.older[name].rows)
+        if name not in self._older:
+            return report.created_table(shown, self._rows.newer[name].rows)
+        return report.compared_table(self._dialect, self._repairs[name], is_branch=self._scope.is_branch)
+
+
+def _unrelated_tables(
+    context: EngineContext, dialect: Dialect, source: RestoreSource, options: CompareOptions
+) -> Counter[TableName]:
+    """The tables whose rows are not needed, with their bytes.
+
+    A dump may have its foreign keys after all rows. Reading it twice saves the space for these tables.
+    """
+    sizes = Counter[TableName]()
+    if not options.tables:
+        return sizes
+
+    def measure(table: TableName, lines: bytes) -> None:
+        sizes[table] += len(lines)
+
+    tables = read_snapshot(context, dialect, source, dialect.reader(measure, lambda _table: True))
+    for table in resolve(dialect, tables, options).related:
+        del sizes[table]
+    return sizes
+
+
+def _tables_to_skip(older: Tables, unrelated: Counter[TableName]) -> list[TableName]:
+    unread = [name for name, table in older.items() if table.unread]
+    large = [name for name, size in unrelated.most_common() if size >= _WORTH_SKIPPING]
+    return (unread + large)[:_MOST_SKIPPED]
+
+
+def _described(source: RestoreSource) -> str:
+    return f"snapshot {source.snapshot_id[:8]} of {source.manifest.dated}"
+
+
+def _comments(
+    context: EngineContext, source: RestoreSource, options: CompareOptions, tables: Sequence[ComparedTable]
+) -> Iterator[str]:
+    live = f"the live data of {context.run.started:%Y-%m-%dT%H:%M:%SZ}"
+    yield f"Puts rows of {_described(source)} back into database {options.database}."
+    yield f"The snapshot was compared with {_described(options.against) if options.against else live}."
+    yield "Rows that were removed on purpose in between come back too, unless you strike them out."
+    for table in tables:
+        for note in table.notes:
+            yield f"{table.name}: {note.text}"

@@ -1,0 +1,198 @@
+"""Finds the rows that must not be put back, because they could be mistaken for others or attached to them."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from itertools import chain
+
+from hasteward_sql.comparison.differences import Differences, Row, State
+from hasteward_sql.comparison.graph import Cause, Reason, Reference, RowGraph
+from hasteward_sql.comparison.scope import Relations, Scope
+from hasteward_sql.comparison.storage import Storage, ValueSet
+from hasteward_sql.comparison.tables import NULL, SEPARATOR, ForeignKey, TableName
+
+
+@dataclass(frozen=True, slots=True)
+class Link:
+    """A foreign key of `child`. `parent` is None if its rows were not matched."""
+
+    id: int
+    key: ForeignKey
+    child: Differences
+    parent: Differences | None
+
+    def needed_by(self, child_row: Sequence[bytes]) -> Reference | None:
+        """What a row of the child refers to; None if it has no parent."""
+        return self._reference(self.child.pair.pick(child_row, self.key.columns))
+
+    def offered_by(self, parent_row: Sequence[bytes]) -> Reference | None:
+        """What the children of a parent row refer to."""
+        if self.parent is None:
+            return None
+        return self._reference(self.parent.pair.pick(parent_row, self.key.parent_columns))
+
+    def needs(self, child_rows: Iterable[Row]) -> Iterator[tuple[int, Reference]]:
+        """Each row's id, with what it referred to in the snapshot."""
+        for row in child_rows:
+            if reference := self.needed_by(row.older):
+                yield row.id, reference
+
+    def offers(self, parent_rows: Iterable[Row]) -> Iterator[tuple[int, Reference]]:
+        """Each row's id, with what it offered in the snapshot."""
+        for row in parent_rows:
+            if reference := self.offered_by(row.older):
+                yield row.id, reference
+
+    def _reference(self, values: Sequence[bytes]) -> Reference | None:
+        if NULL in values:
+            return None
+        if self.parent is None:
+            return self.id, SEPARATOR.join(values)
+        return self.id, self.parent.pair.folded(self.key.parent_columns, values)
+
+
+class Conflicts:
+    """`tables` are the compared tables. `uncompared` are those that both sides have, with unknown rows."""
+
+    def __init__(
+        self,
+        storage: Storage,
+        scope: Scope,
+        tables: Mapping[TableName, Differences],
+        uncompared: Collection[TableName],
+    ) -> None:
+        self.graph = RowGraph(storage)
+        self.scope = scope
+        #: by child
+        self.links: dict[TableName, list[Link]] = defaultdict(list)
+        self._storage = storage
+        self._tables = tables
+        for table in tables.values():
+            for key in table.pair.foreign_keys:
+                parent = tables.get(key.parent)
+                if parent and parent.is_matched and parent.pair.compares(key.parent_columns):
+                    self.links[table.name].append(Link(storage.new_id(), key, table, parent))
+                elif key.parent in uncompared or (parent and (parent.missing or parent.changed)):
+                    self.links[table.name].append(Link(storage.new_id(), key, table, parent=None))
+
+    def find(self, relations: Relations) -> None:
+        """Fill `graph`."""
+        links = list(chain.from_iterable(self.links.values()))
+        self._connect(links, State.MISSING)
+        if self.scope.named:
+            self._hold_unwanted()
+        self._add_equal_rows(relations)
+        self._connect(links, State.EQUAL)
+        for table in self._tables.values():
+            self._hold_uninsertable(table)
+        for link in links:
+            self._block_doubtful_parents(link)
+        self.graph.spread()
+
+    def is_doubtful(self, table: Differences, row: Row) -> bool:
+        """Whether a changed row may be another row that has got the same key."""
+        if table.name in self.scope.trusted:
+            return False
+        if self.scope.is_branch:
+            return True
+        # a row is the same if the accident explains all that differs
+        unexplained = set(table.pair.differing(row.older, row.newer))
+        unexplained -= self.scope.changed.get(table.name, set())
+        for link in self.links[table.name]:
+            unexplained -= self.unlinked_columns(link, row)
+        return bool(unexplained)
+
+    def unlinked_columns(self, link: Link, row: Row) -> set[str]:
+        """The columns of a changed row that the deletion of its parent has set to NULL."""
+        if not link.key.sets_null:
+            return set()
+        pair = link.child.pair
+        columns = [name for name in pair.differing(row.older, row.newer) if name in link.key.columns]
+        if set(pair.pick(row.newer, columns)) != {NULL}:
+            return set()
+        reference = link.needed_by(row.older)
+        if reference is None or not self.graph.is_parent_missing(reference):
+            return set()
+        return set(columns)
+
+    def why_blocked(self, link: Link, reference: Reference) -> set[Cause]:
+        """The causes for which no row may be given this parent."""
+        if link.parent is None and link.key.parent not in self.scope.trusted:
+            return {Cause(Reason.UNKNOWN, link.key.parent)}
+        return self.graph.why_blocked(reference)
+
+    def _connect(self, links: Iterable[Link], state: State) -> None:
+        for link in links:
+            if link.parent is not None:
+                self.graph.add_offers(link.offers(link.parent.rows(state)))
+                self.graph.add_needs(link.needs(link.child.rows(state)), cascades=not link.key.sets_null)
+
+    def _hold_unwanted(self) -> None:
+        """Outside of the named tables, only the rows return that were deleted with a row of these tables."""
+        named = [table for table in self._tables.values() if table.name in self.scope.named]
+        self.graph.want(row.id for table in named for row in table.rows(State.MISSING))
+        for table in self._tables.values():
+            unwanted = (row.id for row in table.rows(State.MISSING) if not self.graph.is_wanted(row.id))
+            self.graph.hold(unwanted, Cause(Reason.NOT_ASKED, table.name))
+
+    def _add_equal_rows(self, relations: Relations) -> None:
+        """Two branches that each made a customer 7 may each have made an equal cart 7 for that customer.
+
+        The items of the cart are then in doubt too. So equal rows pass doubts on, in the tables between a
+        changed row and a row to put back.
+        """
+        below_doubt: set[TableName] = set()
+        above_loss: set[TableName] = set()
+        for name, table in self._tables.items():
+            if table.changed and name not in self.scope.trusted:
+                below_doubt |= relations.with_descendants(relations.children[name])
+            if table.missing or name in self.scope.changed:
+                above_loss |= relations.with_ancestors(relations.parents[name])
+        for name, table in self._tables.items():
+            if name in below_doubt and name in above_loss and name not in self.scope.trusted:
+                table.add_equal_rows()
+
+    def _hold_uninsertable(self, table: Differences) -> None:
+        if not table.missing:
+            return
+        pair = table.pair
+        if pair.insert_obstacle:
+            self.graph.hold((row.id for row in table.rows(State.MISSING)), Cause(Reason.OBSTACLE, table.name))
+        elif table.new or table.changed:
+            for key in filter(pair.compares, pair.newer.keys + pair.newer.nullable_keys):
+                self.graph.hold(self._displaced(table, key), Cause(Reason.TAKEN, table.name))
+
+    def _displaced(self, table: Differences, key: Sequence[str]) -> Iterator[int]:
+        """The missing rows whose value in a unique key now belongs to a new or changed row."""
+        pair = table.pair
+        live_rows = chain(table.rows(State.NEW), table.rows(State.CHANGED))
+        taken = ValueSet(self._storage, (pair.folded(key, pair.pick(row.newer, key)) for row in live_rows))
+        for row in table.rows(State.MISSING):
+            values = pair.pick(row.older, key)
+            if NULL not in values and pair.folded(key, values) in taken:
+                yield row.id
+
+    def _block_doubtful_parents(self, link: Link) -> None:
+        parent, name = link.parent, link.key.parent
+        if parent is None:
+            if name not in self.scope.trusted:
+                children = link.needs(link.child.rows(State.MISSING))
+                self.graph.hold((row for row, _ in children), Cause(Reason.UNKNOWN, name))
+            return
+        if not any(map(link.child.has, (State.MISSING, State.CHANGED, State.EQUAL))):
+            return
+        doubtful = (row for row in parent.rows(State.CHANGED) if self.is_doubtful(parent, row))
+        self.graph.block((reference for _, reference in link.offers(doubtful)), Cause(Reason.DIFFERS, name))
+        self.graph.block(self._withdrawn(link, parent), Cause(Reason.RENAMED, name))
+
+    def _withdrawn(self, link: Link, parent: Differences) -> Iterator[Reference]:
+        """The references that a changed parent no longer offers, and that ``--changed`` does not put back."""
+        differing = parent.columns.keys() & link.key.parent_columns
+        if differing <= self.scope.changed.get(parent.name, set()):
+            return
+        for row in parent.rows(State.CHANGED):
+            reference = link.offered_by(row.older)
+            if reference and reference != link.offered_by(row.newer):
+                yield reference

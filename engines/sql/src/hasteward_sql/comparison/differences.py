@@ -1,0 +1,155 @@
+"""The rows of a table that differ, matched by their key."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable, Iterator, Sequence
+from contextlib import closing
+from enum import Enum
+from typing import NamedTuple
+
+from hasteward_sql.comparison.cancellation import Blocks, Surplus, parts_needed, unmatched
+from hasteward_sql.comparison.pairs import TablePair
+from hasteward_sql.comparison.storage import NoSpace, Record, Spool, Storage
+from hasteward_sql.comparison.tables import SEPARATOR, Table
+
+_CREATE = """
+CREATE TABLE IF NOT EXISTS differences (
+  id INTEGER PRIMARY KEY, table_id INTEGER, key BLOB, older BLOB, newer BLOB, UNIQUE (table_id, key))
+"""
+_INSERT = "INSERT INTO differences (table_id, key, older, newer) VALUES (?, ?, ?, ?) "
+#: writes nothing if that side has had the key already
+_MATCH = """
+ON CONFLICT (table_id, key) DO UPDATE
+SET older = coalesce(older, excluded.older), newer = coalesce(newer, excluded.newer)
+WHERE (older IS NULL AND excluded.newer IS NULL) OR (newer IS NULL AND excluded.older IS NULL)
+"""
+
+
+class State(Enum):
+    """What has become of a row. The value is the condition that selects such rows."""
+
+    MISSING = "newer IS NULL"
+    NEW = "older IS NULL"
+    CHANGED = "older <> newer"
+    #: only after `Differences.add_equal_rows`
+    EQUAL = "older = newer"
+
+
+class Row(NamedTuple):
+    """The values of a row on each side, empty where it is absent. `id` is unique across all tables."""
+
+    id: int
+    older: list[bytes]
+    newer: list[bytes]
+
+
+class Differences:
+    """The differences of one table. Unless `is_matched`, only `missing` and `new` are known."""
+
+    def __init__(self, storage: Storage, pair: TablePair) -> None:
+        self.pair = pair
+        self.name = pair.newer.name
+        self.id = storage.new_id()
+        self.is_matched = False
+        self.missing = 0
+        self.changed = 0
+        self.new = 0
+        self.equal = 0
+        self.columns = Counter[str]()
+        self._storage = storage
+        self._kept: Spool | None = None
+        storage.sql.execute(_CREATE)
+
+    def find(self, older: Spool, newer: Spool, *, keep_equal_rows: bool) -> None:
+        """Compare the rows of both sides, which uses them up. Raises NoSpace, with nothing stored."""
+        self._kept = older if keep_equal_rows else None
+        surpluses = unmatched(
+            self._storage,
+            self._compared_columns(older.blocks(keep=keep_equal_rows), self.pair.older),
+            self._compared_columns(newer.blocks(), self.pair.newer),
+            parts=parts_needed(older, newer),
+        )
+        try:
+            with closing(surpluses):
+                written = self._storage.write(_INSERT + _MATCH, self._count_and_record(surpluses))
+        except NoSpace:
+            self._forget()
+            raise
+        # a damaged index admits a key twice, and nobody can tell which of the rows is meant
+        self.is_matched = bool(self.pair.key) and written == self.missing + self.new
+        if not self.is_matched:
+            self._forget()
+        for row in self._select(State.CHANGED):
+            self.changed += 1
+            self.columns.update(self.pair.differing(row.older, row.newer))
+        self.missing -= self.changed
+        self.new -= self.changed
+
+    def add_equal_rows(self) -> None:
+        """Make `State.EQUAL` available, if these rows were kept."""
+        if self._kept is None or not self.is_matched:
+            return
+        for lines in self._compared_columns(self._kept.blocks(), self.pair.older):
+            records = [(self.id, self._key(line), line, line) for line in lines]
+            self.equal += self._storage.write(_INSERT + "ON CONFLICT DO NOTHING", records)
+
+    def has(self, state: State) -> bool:
+        """Whether a row is in this state."""
+        counts = {
+            State.MISSING: self.missing,
+            State.NEW: self.new,
+            State.CHANGED: self.changed,
+            State.EQUAL: self.equal,
+        }
+        return counts[state] > 0
+
+    def rows(self, state: State) -> Iterable[Row]:
+        """The rows in this state, in the order of their keys."""
+        return self._select(state) if self.has(state) else ()
+
+    def _select(self, state: State) -> Iterator[Row]:
+        query = f"SELECT id, older, newer FROM differences WHERE table_id = ? AND {state.value} ORDER BY key"  # noqa: S608 - our own words
+        for row_id, older, newer in self._storage.sql.execute(query, (self.id,)):
+            yield Row(row_id, _values(older), _values(newer))
+
+    def _compared_columns(self, blocks: Blocks, table: Table) -> Blocks:
+        if table.column_names == self.pair.names:
+            return blocks
+        positions = [table.column_names.index(name) for name in self.pair.names]
+        return (_narrowed(lines, positions) for lines in blocks)
+
+    def _count_and_record(self, surpluses: Iterable[Surplus]) -> Iterator[Record]:
+        for line, surplus in surpluses:
+            if surplus > 0:
+                self.missing += surplus
+                older, newer = line, None
+            else:
+                self.new -= surplus
+                older, newer = None, line
+            if self.pair.key:
+                yield self.id, self._key(line), older, newer
+
+    def _key(self, line: bytes) -> bytes:
+        values = self.pair.pick(line.split(SEPARATOR), self.pair.key)
+        return SEPARATOR.join(map(_sortable, values))
+
+    def _forget(self) -> None:
+        self._storage.sql.execute("DELETE FROM differences WHERE table_id = ?", (self.id,))
+
+
+def _values(line: bytes | None) -> list[bytes]:
+    return [] if line is None else line.split(SEPARATOR)
+
+
+def _narrowed(lines: list[bytes], positions: Sequence[int]) -> list[bytes]:
+    narrowed = []
+    for line in lines:
+        values = line.split(SEPARATOR)
+        narrowed.append(SEPARATOR.join([values[position] for position in positions]))
+    return narrowed
+
+
+def _sortable(value: bytes) -> bytes:
+    """Numbers get their length in front, so that a reviewer finds 9 before 10."""
+    return b"%02d %b" % (len(value) if value.isdigit() else 0, value)

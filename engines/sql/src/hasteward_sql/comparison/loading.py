@@ -1,0 +1,125 @@
+"""Reads the two dumps, and stores their rows by table."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
+
+from hasteward import EngineContext, Progress, RestoreSource, RunFailed, TableNote
+from hasteward_sql.comparison.dialect import Dialect, DumpReader
+from hasteward_sql.comparison.storage import NoSpace, Spool, Storage
+from hasteward_sql.comparison.tables import Table, TableName
+
+_BLOCK = 256 * 1024
+_PROGRESS_BYTES = 16 * 1024 * 1024
+
+Side = dict[TableName, Spool]
+
+
+class StoredRows:
+    """The rows of both sides. When space runs out, the largest table makes room for the others."""
+
+    def __init__(self, storage: Storage) -> None:
+        self.storage = storage
+        self.older: Side = defaultdict(lambda: Spool(storage))
+        self.newer: Side = defaultdict(lambda: Spool(storage))
+        self.given_up: dict[TableName, TableNote] = {}
+
+    def append(self, side: Side, table: TableName, lines: bytes) -> None:
+        """Store whole rows, unless the table has to be given up."""
+        while table not in self.given_up:
+            try:
+                side[table].append(lines)
+            except NoSpace as error:
+                sizes = {name: self.size(name) for name in [*self.older, *self.newer]}
+                sizes[table] += len(lines)
+                self.give_up(max(sizes, key=sizes.__getitem__), error)
+            else:
+                return
+
+    def size(self, table: TableName) -> int:
+        """The bytes of a table on both sides."""
+        return self.older[table].size + self.newer[table].size
+
+    def give_up(self, table: TableName, error: NoSpace) -> None:
+        """Free the space of a table, which is then not compared."""
+        self.older[table].clear()
+        self.newer[table].clear()
+        self.given_up[table] = TableNote(error.code, f"{error.message}; {error.hint}")
+
+
+class Loader:
+    """Stores the rows of one dump. It is a `DumpReader`, and a `DumpSink` for the live dump."""
+
+    def __init__(
+        self, dialect: Dialect, rows: StoredRows, side: Side, wants_rows: Callable[[TableName], bool]
+    ) -> None:
+        self._dialect = dialect
+        self._rows = rows
+        self._side = side
+        self._wants_rows = wants_rows
+        self._start()
+
+    def begin(self, kind: str, name: str) -> None:
+        """Start a section."""
+        self._reader.begin(kind, name)
+
+    def write(self, data: bytes | memoryview) -> None:
+        """Read the next bytes."""
+        self.position += len(data)
+        self._reader.write(data)
+
+    def restart(self, without: Sequence[str], changing: Sequence[str]) -> None:
+        """Forget what was read, because the live dump begins again."""
+        if without or changing:
+            # the rows that such a dump lacks would be reported as missing
+            raise RunFailed(
+                f"database {', '.join([*without, *changing])} could not be dumped whole",
+                hint="compare again when no migration is running",
+                code="rows.live_dump",
+            )
+        for spool in self._side.values():
+            spool.clear()
+        self._start()
+
+    def finish(self, catalog: Mapping[str, Any]) -> Mapping[TableName, Table]:
+        """Store the last rows, and return the tables."""
+        tables = self._reader.finish(catalog)
+        self._flush()
+        return tables
+
+    def _start(self) -> None:
+        self.position = 0
+        self._table: TableName = ()
+        self._buffer = bytearray()
+        self._reader = self._dialect.reader(self._take_rows, self._wants_rows)
+
+    def _take_rows(self, table: TableName, lines: bytes) -> None:
+        if table != self._table or len(self._buffer) >= _BLOCK:
+            self._flush()
+        self._table = table
+        self._buffer += lines
+
+    def _flush(self) -> None:
+        if self._buffer:
+            self._rows.append(self._side, self._table, bytes(self._buffer))
+            self._buffer.clear()
+
+
+def read_snapshot(
+    context: EngineContext, dialect: Dialect, source: RestoreSource, reader: DumpReader
+) -> Mapping[TableName, Table]:
+    """Pass the database's sections to `reader`, and return its tables. Raises Unproven for damaged data."""
+    keys = dialect.sections(source.manifest)
+    total = sum(section.length for section in source.manifest.sections if section.key in keys)
+    done = reported = 0
+    for section, chunks in source.read(keys):
+        reader.begin(section.kind, section.name)
+        for chunk in chunks:
+            reader.write(chunk)
+            done += len(chunk)
+            if done - reported >= _PROGRESS_BYTES:
+                context.reporter.emit(Progress("read", done, total))
+                reported = done
+    return reader.finish(source.manifest.catalog)

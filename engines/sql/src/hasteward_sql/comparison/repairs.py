@@ -1,0 +1,130 @@
+"""Decides what the script does to each row of a table."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from functools import partial
+
+from hasteward_sql.comparison.conflicts import Conflicts
+from hasteward_sql.comparison.dialect import Insert, TableScript, Update, UpdateGroup
+from hasteward_sql.comparison.differences import Differences, Row, State
+from hasteward_sql.comparison.graph import Cause, Reason
+from hasteward_sql.comparison.storage import Storage, ValueSet
+from hasteward_sql.comparison.tables import SEPARATOR
+
+#: the names of columns that usually change with every update, also with that of the key
+_UPDATE_STAMP = re.compile(r"update|modified", re.IGNORECASE)
+
+
+class TableRepair:
+    """The inserts and updates of one table, and the numbers that the user is shown."""
+
+    def __init__(self, storage: Storage, conflicts: Conflicts, table: Differences) -> None:
+        self.table = table
+        self.inserts = 0
+        #: inserts for which a new row has the same values under another key
+        self.twins = 0
+        #: rows by the columns that are put back in them
+        self.updates = Counter[tuple[str, ...]]()
+        #: a row counts for each of its causes
+        self.left_out = Counter[Cause]()
+        self.conflicts = 0
+        self.named_columns = conflicts.scope.changed.get(table.name, set())
+        self._pair = table.pair
+        self._conflicts = conflicts
+        self._links = conflicts.links[table.name]
+        self._is_asked_for = conflicts.scope.asks_for(table.name)
+        self._content_columns = [
+            name for name in table.pair.names if name not in table.pair.key and not _UPDATE_STAMP.search(name)
+        ]
+        new_rows = table.rows(State.NEW) if table.missing else ()
+        self._new_contents = ValueSet(storage, (self._content(row.newer) for row in new_rows))
+        self._count_missing()
+        self._count_changed()
+
+    def script(self) -> TableScript:
+        """The table's part of the script. Its rows are read from the storage when they are written."""
+        pair = self._pair
+        groups = [
+            UpdateGroup(columns, count, partial(self._updates, columns))
+            for columns, count in sorted(self.updates.items())
+        ]
+        return TableScript(
+            table=pair.newer,
+            columns=tuple(map(pair.newer.column, pair.names)),
+            key=pair.key,
+            insert_count=self.inserts,
+            inserts=self._inserts,
+            updates=tuple(groups),
+        )
+
+    def _count_missing(self) -> None:
+        graph = self._conflicts.graph
+        for row in self.table.rows(State.MISSING):
+            causes = graph.why_held(row.id)
+            if not causes:
+                self.inserts += 1
+                self.twins += self._has_twin(row)
+            elif self._is_asked_for or graph.is_wanted(row.id):
+                self._leave_out(causes)
+
+    def _count_changed(self) -> None:
+        for row in self.table.rows(State.CHANGED):
+            columns = self._columns_to_restore(row)
+            causes = self._why_not_updated(row, columns)
+            if columns and not causes:
+                self.updates[columns] += 1
+            elif causes and (columns or self._is_asked_for):
+                self._leave_out(causes)
+
+    def _leave_out(self, causes: set[Cause]) -> None:
+        self.left_out.update(causes)
+        self.conflicts += any(cause.is_conflict for cause in causes)
+
+    def _inserts(self) -> Iterator[Insert]:
+        for row in self.table.rows(State.MISSING):
+            if not self._conflicts.graph.why_held(row.id):
+                yield Insert(row.older, has_twin=self.twins > 0 and self._has_twin(row))
+
+    def _updates(self, columns: tuple[str, ...]) -> Iterator[Update]:
+        for row in self.table.rows(State.CHANGED):
+            if self._columns_to_restore(row) == columns and not self._why_not_updated(row, columns):
+                yield Update(current=row.newer, restored=self._pair.pick(row.older, columns))
+
+    def _columns_to_restore(self, row: Row) -> tuple[str, ...]:
+        """The named columns that differ, and the foreign keys whose parent returns."""
+        columns = set(self.named_columns)
+        for link in self._links:
+            unlinked = self._conflicts.unlinked_columns(link, row)
+            reference = link.needed_by(row.older) if unlinked else None
+            if reference and not self._conflicts.why_blocked(link, reference):
+                columns |= unlinked
+        if not columns:
+            return ()
+        return tuple(name for name in self._pair.differing(row.older, row.newer) if name in columns)
+
+    def _why_not_updated(self, row: Row, columns: Sequence[str]) -> set[Cause]:
+        if self._conflicts.scope.is_branch and self._conflicts.is_doubtful(self.table, row):
+            return {Cause(Reason.DIFFERS, self.table.name)}
+        if columns and self._pair.obstacle:
+            return {Cause(Reason.OBSTACLE, self.table.name)}
+        updated = list(row.newer)
+        for name in columns:
+            position = self._pair.positions[name]
+            updated[position] = row.older[position]
+        causes: set[Cause] = set()
+        for link in self._links:
+            changes_parent = not set(columns).isdisjoint(link.key.columns)
+            if changes_parent and (reference := link.needed_by(updated)):
+                causes |= self._conflicts.why_blocked(link, reference)
+        return causes
+
+    def _has_twin(self, row: Row) -> bool:
+        if not self._content_columns or not self.table.new:
+            return False
+        return self._content(row.older) in self._new_contents
+
+    def _content(self, values: Sequence[bytes]) -> bytes:
+        return SEPARATOR.join(self._pair.pick(values, self._content_columns))

@@ -1,0 +1,139 @@
+"""Finds the tables and columns that the user has named, and the tables that are related to them. Pure."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterable, Mapping
+from dataclasses import dataclass
+
+from hasteward import CompareOptions, InvalidInput, some_of
+from hasteward_sql.comparison.dialect import Dialect
+from hasteward_sql.comparison.tables import Table, TableName
+
+
+class Relations:
+    """How foreign keys link tables."""
+
+    def __init__(self, tables: Iterable[Table]) -> None:
+        self.parents: dict[TableName, set[TableName]] = defaultdict(set)
+        self.children: dict[TableName, set[TableName]] = defaultdict(set)
+        for table in tables:
+            for key in table.foreign_keys:
+                self.parents[table.name].add(key.parent)
+                self.children[key.parent].add(table.name)
+
+    def with_ancestors(self, tables: Iterable[TableName]) -> set[TableName]:
+        """The tables, their parents, the parents of these, and so on."""
+        return _reachable(tables, self.parents)
+
+    def with_descendants(self, tables: Iterable[TableName]) -> set[TableName]:
+        """The tables, their children, the children of these, and so on."""
+        return _reachable(tables, self.children)
+
+    def parents_first(self, tables: Iterable[TableName]) -> list[TableName]:
+        """Sort tables. A child has more ancestors than its parent, unless both are in a circle."""
+        return sorted(tables, key=lambda table: (len(self.with_ancestors([table])), table))
+
+
+@dataclass(frozen=True, slots=True)
+class Scope:
+    """`CompareOptions` with the names of the snapshot.
+
+    `named` is empty without ``--table``. Rows may return to the `descendants` of the named tables. The
+    parents of all these are `related`, and are compared to see whether they are still the same rows.
+    """
+
+    named: set[TableName]
+    descendants: set[TableName]
+    related: set[TableName]
+    changed: Mapping[TableName, set[str]]
+    trusted: set[TableName]
+    is_branch: bool
+
+    def asks_for(self, table: TableName) -> bool:
+        """Whether all missing rows of the table are wanted."""
+        return not self.named or table in self.named
+
+    def compares(self, table: TableName) -> bool:
+        """Whether the rows of the table are needed."""
+        return not self.named or table in self.related
+
+
+def resolve(dialect: Dialect, tables: Mapping[TableName, Table], options: CompareOptions) -> Scope:
+    """Look up the names in `options` among the snapshot's `tables`. Raises InvalidInput."""
+    named = {_find_table(dialect, tables, "--table", typed) for typed in options.tables}
+    trusted = {_find_table(dialect, tables, "--trust-key", typed) for typed in options.trusted_keys}
+    changed: dict[TableName, set[str]] = {}
+    for typed in options.changed:
+        table, column = _find_column(dialect, tables, typed)
+        if named and table not in named:
+            raise InvalidInput(
+                f"--changed {typed} is in a table that --table does not name",
+                hint=f"add --table {dialect.shown(table)}",
+                code="setting.conflict",
+            )
+        changed.setdefault(table, set()).add(column)
+    relations = Relations(tables.values())
+    descendants = relations.with_descendants(named)
+    return Scope(
+        named=named,
+        descendants=descendants,
+        related=relations.with_ancestors(descendants),
+        changed=changed,
+        trusted=trusted,
+        is_branch=options.is_branch,
+    )
+
+
+def _find_table(dialect: Dialect, tables: Mapping[TableName, Table], flag: str, typed: str) -> TableName:
+    table = dialect.find_table(typed, tables)
+    if table is None:
+        raise InvalidInput(
+            f"{flag}: the snapshot has no table {typed} in this database",
+            hint=f"it has {some_of(sorted(map(dialect.shown, tables))) or 'no tables'}",
+            code="rows.table",
+        )
+    return table
+
+
+def _find_column(dialect: Dialect, tables: Mapping[TableName, Table], typed: str) -> tuple[TableName, str]:
+    # both names may contain dots
+    dots = [position for position, character in enumerate(typed) if character == "."]
+    for dot in reversed(dots):
+        table = dialect.find_table(typed[:dot], tables)
+        if table is not None:
+            return table, _column_to_restore(tables[table], dialect.shown(table), typed[dot + 1 :])
+    raise InvalidInput(
+        f"--changed {typed} names no table of the snapshot",
+        hint="write it as TABLE.COLUMN, once for each column",
+        code="rows.table",
+    )
+
+
+def _column_to_restore(table: Table, shown: str, typed: str) -> str:
+    bare = typed.strip('"`')
+    exact = [name for name in table.column_names if name in {typed, bare}]
+    matches = exact or [name for name in table.column_names if name.casefold() == bare.casefold()]
+    if len(matches) != 1:
+        raise InvalidInput(
+            f"--changed: in the snapshot, table {shown} has no column {typed}, or the column is generated",
+            hint=f"its columns are {', '.join(table.column_names)}",
+            code="rows.column",
+        )
+    if table.keys and matches[0] in table.keys[0]:
+        raise InvalidInput(
+            f"--changed: column {typed} is in the key that identifies the rows of {shown}",
+            hint="omit it: a row whose key was updated counts as missing and new",
+            code="rows.column",
+        )
+    return matches[0]
+
+
+def _reachable(start: Iterable[TableName], neighbours: Mapping[TableName, set[TableName]]) -> set[TableName]:
+    reached = set(start)
+    waiting = list(reached)
+    while waiting:
+        unseen = neighbours[waiting.pop()] - reached
+        reached |= unseen
+        waiting.extend(unseen)
+    return reached
