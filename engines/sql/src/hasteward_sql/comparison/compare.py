@@ -50,7 +50,7 @@ def compare_rows(
 
         loader = Loader(dialect, rows, rows.newer, wants_rows=scope.compares)
         if options.against is None:
-            context.reporter.emit(PhaseStarted("dump", f"reading the live database {options.database}"))
+            context.reporter.emit(PhaseStarted("read", f"reading the live database {options.database}"))
             proof = live_dump(loader, _tables_to_skip(older, unrelated))
             newer = loader.finish(proof.catalog)
         else:
