@@ -23,6 +23,7 @@ if TYPE_CHECKING:
     from hasteward import (
         Check,
         ClusterRef,
+        CompareOptions,
         Contents,
         DrillOptions,
         DumpOptions,
@@ -40,6 +41,7 @@ if TYPE_CHECKING:
         RestoreOptions,
         RestoreOutcome,
         RestoreSource,
+        RowComparison,
         ScratchServer,
         Target,
         TriageReport,
@@ -190,6 +192,15 @@ class GaleraEngine(EngineSpec):
         from hasteward_galera.restore import restore
 
         return restore(context, cluster, source, options)
+
+    @hookimpl
+    def compare_rows(
+        self, context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: CompareOptions
+    ) -> RowComparison:
+        """Compare one schema with a dump of a Synced member, or with a second backup."""
+        from hasteward_galera.dump.comparison import compare_rows
+
+        return compare_rows(context, cluster, source, options)
 
     @hookimpl
     def contents(self, source: RestoreSource, place: tuple[str, ...], recursive: bool) -> Contents | None:

@@ -1,0 +1,129 @@
+# ruff: noqa: S608 - every name and value is quoted
+"""The steps that stop a script when the live rows are not as they were reviewed. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from hasteward_sql.mysql.comparison.column_types import NUMBERS
+from hasteward_sql.mysql.comparison.definition import TRANSACTIONAL
+from hasteward_sql.mysql.comparison.staging import StagedRows
+from hasteward_sql.mysql.comparison.steps import StepChain
+from hasteward_sql.mysql.comparison.values import text_sql
+from hasteward_sql.mysql.quoting import identifier, qualified
+
+
+def checks_before(steps: StepChain, rows: StagedRows) -> Iterator[str]:
+    """The checks before the first write, which also lock the rows that will be updated."""
+    table = rows.table.name
+    yield steps.stop_if(
+        f"(SELECT COUNT(*) FROM {rows.name} AS staged WHERE NOT ({rows.is_row})) <> {rows.statement_count}",
+        f"table {table}: a row of the file is damaged, or this session has applied the file already",
+    )
+    if rows.group is None:
+        reason = f"table {table}: the key of a missing row exists now; was the file applied already?"
+        yield steps.stop_if(rows.is_row, reason, source=rows.joined())
+    else:
+        yield from _check_current(steps, rows)
+    # The transaction has read the table by now, so nobody can alter it any more.
+    yield steps.stop_if(
+        f"TABLE_SCHEMA = DATABASE() AND TABLE_NAME = {text_sql(table)}"
+        f" AND (UPPER(ENGINE) IN {TRANSACTIONAL}) IS NOT TRUE",
+        f"table {table}: it is not transactional",
+        source="information_schema.TABLES",
+    )
+
+
+def _check_current(steps: StepChain, rows: StagedRows) -> Iterator[str]:
+    yield _check_present(steps, rows, "a row to update is gone")
+    restored = {name: name for name in rows.written}
+    yield steps.stop_if(
+        differs(rows, restored),
+        f"table {rows.table.name}: a column to put back has changed since the comparison",
+        source=rows.joined(),
+        lock="FOR UPDATE",
+    )
+    whole_row = {name: name for name in rows.columns}
+    yield steps.stop_if(
+        f"@hasteward_check_whole_rows AND {differs(rows, whole_row)}",
+        f"table {rows.table.name}: a row has changed since the comparison, in other columns;"
+        " @hasteward_check_whole_rows = FALSE allows that",
+        source=rows.joined(),
+        lock="FOR UPDATE",
+    )
+
+
+def _check_present(steps: StepChain, rows: StagedRows, reason: str) -> str:
+    return steps.stop_if(
+        f"{rows.is_row} AND {_is_absent('live', rows.change.key)}",
+        f"table {rows.table.name}: {reason}",
+        source=rows.joined("LEFT JOIN"),
+        lock="FOR UPDATE",
+    )
+
+
+def _is_absent(alias: str, key: Sequence[str]) -> str:
+    """IS NULL would also be true of the date 0000-00-00."""
+    return f"{alias}.{identifier(key[0])} <=> NULL"
+
+
+def check_unique(steps: StepChain, rows: StagedRows) -> Iterator[str]:
+    """The server enforces unique keys too, but MariaDB's error does not name the table."""
+    for key in rows.table.unique_keys:
+        if key != rows.change.key and key not in rows.table.hashed_keys and set(key) <= set(rows.columns):
+            reason = f"table {rows.table.name}: another row has the unique {', '.join(key)} of a missing row"
+            yield steps.stop_if(rows.is_row, reason, source=rows.joined(key=key))
+
+
+def check_parents(steps: StepChain, rows: StagedRows) -> Iterator[str]:
+    """Find and lock the parents of rows that were inserted without foreign_key_checks."""
+    table = rows.table
+    yield steps.stop_if(
+        "(SELECT COUNT(*) FROM information_schema.REFERENTIAL_CONSTRAINTS WHERE CONSTRAINT_SCHEMA ="
+        f" DATABASE() AND TABLE_NAME = {text_sql(table.name)}) > {len(table.references)}",
+        f"table {table.name}: it has got another foreign key since the comparison",
+    )
+    for key in table.references:
+        parent = qualified(key.schema, key.parent) if key.schema else identifier(key.parent)
+        matches, conditions = [], [_is_absent("parent", key.parent_columns)]
+        for column, parent_column in zip(key.columns, key.parent_columns, strict=True):
+            matches.append(f"parent.{identifier(parent_column)} = live.{identifier(column)}")
+            conditions.append(f"live.{identifier(column)} IS NOT NULL")
+        yield steps.stop_if(
+            " AND ".join(conditions),
+            f"table {table.name}: the parent of a row is gone from {key.parent} (foreign key)",
+            source=f"{rows.joined()}\n  LEFT JOIN {parent} AS parent ON {' AND '.join(matches)}",
+            lock="LOCK IN SHARE MODE",
+        )
+
+
+def check_stored(steps: StepChain, rows: StagedRows) -> Iterator[str]:
+    """Compare what the table holds after all writes with what was reviewed."""
+    yield _check_present(steps, rows, "a trigger has removed a row or changed its key")
+    yield steps.stop_if(
+        f"NOT @hasteward_accept_trigger_changes AND {differs(rows, rows.written)}",
+        f"table {rows.table.name}: a trigger has changed a reviewed value;"
+        " @hasteward_accept_trigger_changes = TRUE allows that",
+        source=rows.joined(),
+        lock="FOR UPDATE",
+    )
+
+
+def differs(rows: StagedRows, columns: Mapping[str, str]) -> str:
+    """The condition that any of these live columns differs from its staged column."""
+    conditions = [_is_same(rows, live, staged) for live, staged in columns.items()]
+    return "NOT (" + "\n    AND ".join(conditions) + ")"
+
+
+def _is_same(rows: StagedRows, column: str, staged_column: str) -> str:
+    live, staged = f"live.{identifier(column)}", f"staged.{identifier(staged_column)}"
+    same_bytes = f"CAST({live} AS BINARY) <=> CAST({staged} AS BINARY)"
+    column_type = rows.type_of(column)
+    if column_type == "float":
+        # as text, the live value has the same six digits as in the dump
+        return f"({live} <=> {staged} OR {same_bytes})"
+    if column_type == "json":
+        # MySQL prints a DECIMAL within JSON as 1.10, and reads that as 1.1
+        read_again = f"CAST(CAST({live} AS CHAR) AS JSON)"
+        return f"({same_bytes} OR {read_again} <=> {staged})"
+    return f"{live} <=> {staged}" if column_type in NUMBERS else same_bytes

@@ -1,0 +1,90 @@
+"""The `Dialect` of MariaDB and MySQL."""
+
+from __future__ import annotations
+
+import glob
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Sequence
+from dataclasses import replace
+
+from hasteward import CompareOptions, Manifest, Selection
+from hasteward_sql.comparison.dialect import Script, TakeRows
+from hasteward_sql.comparison.tables import Column, TableName
+from hasteward_sql.mysql.client import Flavour
+from hasteward_sql.mysql.comparison.column_types import spelling
+from hasteward_sql.mysql.comparison.reader import SchemaReader
+from hasteward_sql.mysql.comparison.script import write_script
+from hasteward_sql.mysql.gates import check_source
+from hasteward_sql.mysql.manifest import catalog_of
+from hasteward_sql.mysql.scanner import unquoted
+
+
+class MysqlDialect:
+    """Serves one comparison.
+
+    `client` is the command that logs in to the server, and `lower_case` is its lower_case_table_names. For a
+    comparison of two backups, the second backup tells both.
+    """
+
+    def __init__(
+        self, run_id: str, options: CompareOptions, *, client: Sequence[str] = (), lower_case: int = 0
+    ) -> None:
+        if options.against is not None:
+            catalog = catalog_of(options.against.manifest)
+            client = client or ["mysql" if catalog["flavour"] == Flavour.MYSQL else "mariadb"]
+            lower_case = catalog.get("lower_case_table_names", 0)
+        self._run_id = run_id
+        self._client = client
+        self._lower_case = lower_case
+        # with 2, a server ignores the case of names, but stores them as they were given
+        self._schema = options.database.lower() if lower_case == 1 else options.database
+        self._readers: list[SchemaReader] = []
+
+    def _fold_name(self, name: str) -> str:
+        return name.lower() if self._lower_case else name
+
+    def sections(self, manifest: Manifest) -> Collection[str]:
+        """The schema's tables, and its programs for the triggers."""
+        spellings = {self._fold_name(name): name for name in catalog_of(manifest).get("schemas", {})}
+        schema = spellings.get(self._fold_name(self._schema), self._schema)
+        check_source(manifest, [schema])
+        return [f"tables:{schema}", f"programs:{schema}"]
+
+    def selection(self, without_rows: Sequence[TableName]) -> Selection:
+        """What the live dump must hold.
+
+        The dump program ignores the case of the names that it leaves out, so `Orders` keeps its rows if there
+        is also a table `orders`.
+        """
+        namesakes = Counter(name.lower() for name in self._readers[0].tables)
+        names = [f"{self._schema}.{name}" for (name,) in without_rows if namesakes[name.lower()] == 1]
+        return Selection(databases=(self._schema,), exclude_table_data=tuple(map(glob.escape, names)))
+
+    def reader(self, take_rows: TakeRows, wants_rows: Callable[[TableName], bool]) -> SchemaReader:
+        """A reader for one dump."""
+        self._readers.append(SchemaReader(self._schema, take_rows, wants_rows, self._fold_name))
+        return self._readers[-1]
+
+    def shown(self, table: TableName) -> str:
+        """The name without schema and quotes."""
+        return table[0]
+
+    def find_table(self, typed: str, tables: Collection[TableName]) -> TableName | None:
+        """The table of this name, which may also be given in backticks or with its schema."""
+        for name in (typed, unquoted(typed.removeprefix(f"{self._schema}."))):
+            table = (self._fold_name(name),)
+            if table in tables:
+                return table
+        return None
+
+    def keeps_values(self, old: Column, new: Column) -> bool:
+        """Whether both types are dumped alike."""
+        return spelling(old.type) == spelling(new.type)
+
+    def write_script(self, script: Script) -> Iterable[bytes]:
+        """The SQL, for the tables as the newer side defines them."""
+        return write_script(replace(script, database=self._schema), self._readers[-1].tables, self._run_id)
+
+    def client(self) -> tuple[str, ...]:
+        """The command that applies the script."""
+        return (*self._client, f"--database={self._schema}")

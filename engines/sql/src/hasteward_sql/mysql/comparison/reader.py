@@ -1,0 +1,226 @@
+"""Reads the tables and rows of one schema from a dump. Pure."""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import Any, cast
+
+from hasteward import TableNote, Unproven
+from hasteward_sql.comparison.dialect import TakeRows
+from hasteward_sql.comparison.tables import SEPARATOR, ForeignKey, Table, TableName
+from hasteward_sql.mysql.catalog import BARRIER_PREFIX, INCOMPLETE, MARK, SWAPPED, WAITING
+from hasteward_sql.mysql.comparison.definition import TRANSACTIONAL, DumpedTable, read_definition
+from hasteward_sql.mysql.comparison.values import as_lines
+from hasteward_sql.mysql.definitions import trigger_tables
+from hasteward_sql.mysql.feeds import feeds_of_programs
+from hasteward_sql.mysql.manifest import Catalog, tables_without_rows
+from hasteward_sql.mysql.parked import PARKED_PREFIX
+from hasteward_sql.mysql.rewrite import statements
+from hasteward_sql.mysql.scanner import Kind, Scanner, Unit, created, inserted
+
+_BLOCK_BYTES = 256 * 1024
+#: the ROW END of a current row: before and since MariaDB 11.5, and in a transaction-precise table
+_CURRENT = (b"2038-01-19 03:14:07.999999", b"2106-02-07 06:28:15.999999", b"18446744073709551615")
+
+
+class _RowConverter:
+    """Passes on the stored columns of a table's current rows. `listed` are the columns that INSERT names."""
+
+    def __init__(self, table: DumpedTable, listed: Sequence[str], take_rows: TakeRows) -> None:
+        names = list(listed or table.all_columns.names)
+        self.table = table
+        #: False if a migration has changed the table between its definition and its rows
+        self.fits = table.stored.keys() <= set(names)
+        self._take_rows = take_rows
+        self._width = len(names)
+        self._positions = [names.index(name) for name in table.stored if name in names]
+        self._row_end = names.index(table.row_end) if table.row_end in names else None
+        self._held = bytearray()
+
+    def add(self, piece: bytes) -> None:
+        self._held += piece
+        if len(self._held) >= _BLOCK_BYTES and b"\n" in piece:
+            self.flush()
+
+    def flush(self) -> None:
+        # A line break is always between rows, because those in values are escaped.
+        end = self._held.rfind(b"\n") + 1
+        lines = as_lines(bytes(self._held[:end]))
+        del self._held[:end]
+        if lines.count(SEPARATOR) != lines.count(b"\n") * (self._width - 1):
+            self.fits = False
+        if self.fits and self._positions != list(range(self._width)):
+            lines = b"".join(self._stored_values(lines))
+        if self.fits and lines:
+            self._take_rows((self.table.name,), lines)
+
+    def _stored_values(self, lines: bytes) -> Iterator[bytes]:
+        for line in lines.split(b"\n")[:-1]:
+            values = line.split(SEPARATOR)
+            if self._row_end is None or values[self._row_end] in _CURRENT:
+                yield SEPARATOR.join([values[position] for position in self._positions]) + b"\n"
+
+
+class SchemaReader:
+    """The `DumpReader` of MariaDB and MySQL. `fold_name` gives names as the newer side's server has them."""
+
+    def __init__(
+        self,
+        schema: str,
+        take_rows: TakeRows,
+        wants_rows: Callable[[TableName], bool],
+        fold_name: Callable[[str], str],
+    ) -> None:
+        self.tables: dict[str, DumpedTable] = {}
+        self._schema = schema
+        self._take_rows = take_rows
+        self._wants_rows = wants_rows
+        self._fold_name = fold_name
+        self._section = ""
+        self._scanner = Scanner()
+        self._programs = bytearray()
+        #: the head of the last INSERT; the next statements of its table have the same
+        self._head = b""
+        self._converter: _RowConverter | None = None
+        self._torn: set[str] = set()
+
+    def begin(self, kind: str, name: str) -> None:
+        """Start a section."""
+        self._section = ""
+        if kind in {"tables", "programs"} and self._fold_name(name) == self._fold_name(self._schema):
+            self._section, self._schema = kind, name
+
+    def write(self, data: bytes | memoryview) -> None:
+        """Read the next bytes of the section."""
+        if self._section == "programs":
+            self._programs += data
+        elif self._section == "tables":
+            for unit in self._scanner.feed(data):
+                self._follow(unit)
+
+    def finish(self, catalog: Mapping[str, Any]) -> Mapping[TableName, Table]:
+        """Pass on the last rows, and return the tables."""
+        for unit in self._scanner.end():
+            self._follow(unit)
+        self._end_rows()
+        self._add_trigger_feeds()
+        triggers = self._triggers()
+        unread = self._unread(cast("Catalog", catalog))
+        tables: dict[TableName, Table] = {}
+        for name, table in self.tables.items():
+            keys = _exact_keys(table)
+            tables[name,] = Table(
+                (name,),
+                tuple(table.stored.values()),
+                keys=tuple(key for key in keys if table.nullable.isdisjoint(key)),
+                nullable_keys=tuple(key for key in keys if table.nullable.intersection(key)),
+                foreign_keys=tuple(self._foreign_keys(table)),
+                insert_triggers=tuple(triggers[name, b"INSERT"]),
+                update_triggers=tuple(triggers[name, b"UPDATE"]),
+                unread=unread.get(name),
+                unwritable=_why_unwritable(table),
+            )
+        return tables
+
+    def _follow(self, unit: Unit) -> None:
+        if unit.kind is Kind.ROWS and self._converter:
+            self._converter.add(unit.data)
+        elif unit.kind is Kind.INSERT and unit.data != self._head:
+            self._end_rows()
+            self._head = unit.data
+            name, listed = inserted(unit)
+            table = self.tables.get(self._fold_name(name))
+            if table and table.stored and self._wants_rows((table.name,)):
+                self._converter = _RowConverter(table, listed, self._take_rows)
+        elif unit.kind is Kind.UNFINISHED:
+            raise Unproven(f"the dump of {self._schema} ends within a statement")
+        elif (title := created(unit)) and title[0] == "TABLE" and not _is_our_table(title[1]):
+            self._define(self._fold_name(title[1]), unit.data)
+
+    def _define(self, name: str, create: bytes) -> None:
+        table = read_definition(self._schema, name, create)
+        table.references = [replace(key, parent=self._fold_name(key.parent)) for key in table.references]
+        self.tables[name] = table
+
+    def _end_rows(self) -> None:
+        if self._converter:
+            self._converter.flush()
+            if not self._converter.fits:
+                self._torn.add(self._converter.table.name)
+        self._converter = None
+
+    def _add_trigger_feeds(self) -> None:
+        for feed in feeds_of_programs(self._schema, bytes(self._programs)):
+            schema, name = feed.holder.table
+            table = self.tables.get(self._fold_name(name))
+            if table and schema == self._schema and not feed.copied:
+                table.feeds.append(feed)
+
+    def _triggers(self) -> defaultdict[tuple[str, bytes], list[str]]:
+        """The names of the triggers, by table and event."""
+        programs = bytes(self._programs)
+        tables = trigger_tables(programs)
+        triggers = defaultdict(list)
+        for statement in list(statements(programs))[1:]:
+            kind, name = statement.title()
+            if kind != "trigger" or name not in tables or name.startswith(BARRIER_PREFIX):
+                continue
+            words = [statement.tokens[position].upper() for position in statement.code()]
+            for event in {b"INSERT", b"UPDATE"}.intersection(words[: words.index(b"EACH")]):
+                triggers[self._fold_name(tables[name]), event].append(name)
+        return triggers
+
+    def _unread(self, catalog: Catalog) -> dict[str, TableNote]:
+        notes = {}
+        for name in self._torn:
+            notes[name] = TableNote("rows.in_doubt", "its columns were changed while it was dumped")
+        for doubt in catalog.get("doubts", ()):
+            doubted = (doubt["schema"].lower(), doubt["table"].lower())
+            for name in self.tables:
+                if (self._schema.lower(), name.lower()) == doubted:
+                    notes[name] = TableNote("rows.in_doubt", f"its recovery is not exact: {doubt['reason']}")
+        for name in tables_without_rows(catalog, self._schema):
+            text = "its rows were left out of the dump (--exclude-table-data, or an option file)"
+            notes[self._fold_name(name)] = TableNote("rows.excluded", text)
+        return notes
+
+    def _foreign_keys(self, table: DumpedTable) -> Iterator[ForeignKey]:
+        """The keys between stored columns of this schema. Only the script checks the other keys."""
+        for key in table.references:
+            parent = self.tables.get(key.parent)
+            if key.schema or parent is None:
+                continue
+            columns = _stored_names(table, key.columns)
+            parent_columns = _stored_names(parent, key.parent_columns)
+            if len(columns) == len(parent_columns) == len(key.columns):
+                yield ForeignKey(columns, (parent.name,), parent_columns, key.sets_null)
+
+
+def _is_our_table(name: str) -> bool:
+    return name in {MARK, INCOMPLETE, WAITING, SWAPPED} or name.startswith(PARKED_PREFIX)
+
+
+def _stored_names(table: DumpedTable, names: Sequence[str]) -> tuple[str, ...]:
+    """A foreign key may spell a column in another case than its table does."""
+    spellings = {name.lower(): name for name in table.stored}
+    return tuple(spellings[name.lower()] for name in names if name.lower() in spellings)
+
+
+def _exact_keys(table: DumpedTable) -> list[tuple[str, ...]]:
+    """A rounded value finds no row, or the wrong one."""
+    rounded = {column.name for column in table.stored.values() if column.is_rounded}
+    return [key for key in table.unique_keys if rounded.isdisjoint(key)]
+
+
+def _why_unwritable(table: DumpedTable) -> TableNote | None:
+    if table.engine.upper() not in TRANSACTIONAL:
+        text = (
+            f"it is not transactional ({table.engine}), so a script that stops could not undo its writes;"
+            " convert it with ALTER TABLE ... ENGINE=InnoDB"
+        )
+        return TableNote("rows.not_transactional", text)
+    if table.unique_keys and not _exact_keys(table):
+        return TableNote("rows.rounded_key", "its key has a FLOAT column, which a dump rounds to six digits")
+    return None

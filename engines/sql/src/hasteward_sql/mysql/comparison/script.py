@@ -1,0 +1,201 @@
+# ruff: noqa: S608 - every name and value is quoted
+"""Writes the script that puts rows back, in one form for MariaDB, Galera and MySQL. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping, Sequence
+
+from hasteward_sql.comparison.dialect import Script
+from hasteward_sql.mysql.comparison.checks import (
+    check_parents,
+    check_stored,
+    check_unique,
+    checks_before,
+    differs,
+)
+from hasteward_sql.mysql.comparison.definition import DumpedTable
+from hasteward_sql.mysql.comparison.staging import StagedRows
+from hasteward_sql.mysql.comparison.steps import LENIENT_MODE, STRICT_MODE, UTC, StepChain, comment, saved
+from hasteward_sql.mysql.comparison.values import text_sql
+from hasteward_sql.mysql.feeds import NumberFeed, NumberForm
+from hasteward_sql.mysql.quoting import identifier, qualified
+
+#: Unlike SET NAMES, this also tells the client, which must know where a string ends.
+_CHARSET = "/*!\\C utf8mb4 */;\nSET NAMES utf8mb4;\n"
+_SETTINGS = """
+-- The file stops in any other database. To try it on a copy, put the name of the copy here.
+SET @hasteward_database = {database};
+-- FALSE lets the other columns of an updated row change after the comparison.
+SET @hasteward_check_whole_rows = {checks_whole_rows};
+-- TRUE commits even if triggers store other values than those below.
+SET @hasteward_accept_trigger_changes = FALSE;
+
+"""
+
+
+def write_script(script: Script, tables: Mapping[str, DumpedTable], run_id: str) -> Iterator[bytes]:
+    """The SQL, in pieces. `run_id` keeps apart the temporary tables of two files in one session."""
+    yield "".join(map(comment, script.comments)).encode()
+    staged = _staged_rows(script, tables, run_id)
+    if not staged:
+        yield b"SELECT 'no rows to put back' AS result;\n"
+        return
+    steps = StepChain()
+    yield "".join(_opening(steps, script, staged)).encode()
+    for rows in staged:
+        yield f"\n{_heading(rows)}".encode()
+        yield from rows.fill()
+    yield "".join(_applying(steps, staged)).encode()
+
+
+def _staged_rows(script: Script, tables: Mapping[str, DumpedTable], run_id: str) -> list[StagedRows]:
+    staged: list[StagedRows] = []
+    for change in script.tables:
+        # updates come first, because they may free a unique value for a missing row
+        groups = [*change.updates, None] if change.insert_count else list(change.updates)
+        for group in groups:
+            name = identifier(f"hasteward_{run_id[-8:]}_{len(staged) + 1}")
+            staged.append(StagedRows(name, change, tables[change.table.name[0]], group))
+    return staged
+
+
+def _opening(steps: StepChain, script: Script, staged: Sequence[StagedRows]) -> Iterator[str]:
+    yield _CHARSET
+    checks_whole_rows = "TRUE" if script.checks_whole_rows else "FALSE"
+    yield _SETTINGS.format(database=text_sql(script.database), checks_whole_rows=checks_whole_rows)
+    yield comment('Prepare the session. The rows to review follow, each part under a line "-- Table".')
+    yield steps.open_session(script.database)
+    for rows in staged:
+        yield steps.run(rows.create(), f"table {rows.table.name}: its temporary table could not be created")
+    yield steps.begin()
+
+
+def _heading(rows: StagedRows) -> str:
+    if rows.group is None:
+        return comment(f"Table {rows.table.name}: rows to insert. Remove a line to leave its row out.")
+    title = comment(f"Table {rows.table.name}: rows to update. Remove a line to leave its row as it is.")
+    return title + comment(f"A line has the current row, and then the restored {', '.join(rows.written)}.")
+
+
+def _applying(steps: StepChain, staged: Sequence[StagedRows]) -> Iterator[str]:
+    yield "\n" + comment("Check the live rows. A step acts only if all earlier steps have succeeded.")
+    for rows in staged:
+        yield from checks_before(steps, rows)
+    yield "\n" + comment("Put the rows back.")
+    yield from _writes(steps, staged)
+    yield "\n" + comment("Where triggers have changed reviewed values, write them once more, and compare.")
+    for rows in reversed(staged):  # children first, because their triggers may change the parents
+        if _updated_columns(rows):
+            yield _set_modes(steps, rows, zone=UTC)
+            yield _update(steps, rows, f" AND {differs(rows, _updated_columns(rows))}")
+    for rows in staged:
+        yield from check_stored(steps, rows)
+    for rows in staged:
+        for feed in rows.table.feeds:
+            yield from _advance_sequence(steps, rows, feed)
+        yield _add_to_summary(steps, rows)
+    yield "\n" + comment("Commit if every step has succeeded. Otherwise roll back, and fail with the reason.")
+    yield steps.commit()
+
+
+def _writes(steps: StepChain, staged: Sequence[StagedRows]) -> Iterator[str]:
+    """The server checks foreign keys wherever an order allows it: only then does Galera notice that another
+    member deletes a parent at the same time.
+    """
+    awaited = {rows.table.name for rows in staged if rows.group is None}
+    unchecked = []
+    for rows in sorted(staged, key=_updates_foreign_key):
+        if rows.group is not None:
+            yield _set_modes(steps, rows, zone=_zone_for_writing(rows))
+            yield _update(steps, rows)
+            continue
+        is_in_circle = any(key.parent in awaited and not key.schema for key in rows.table.references)
+        if is_in_circle:
+            unchecked.append(rows)
+        yield _set_modes(steps, rows, zone=_zone_for_writing(rows), checks_keys=not is_in_circle)
+        yield from check_unique(steps, rows)
+        yield _insert(steps, rows)
+        awaited.remove(rows.table.name)
+    yield steps.set(f"time_zone = {UTC}")
+    for rows in unchecked:
+        yield from check_parents(steps, rows)
+
+
+def _updates_foreign_key(rows: StagedRows) -> bool:
+    """Such an update waits until all parents are back."""
+    if rows.group is None:
+        return False
+    return any(rows.written.keys() & key.columns for key in rows.table.references)
+
+
+def _zone_for_writing(rows: StagedRows) -> str:
+    """Triggers, defaults and generated columns expect the usual time zone. But a TIMESTAMP in a key needs
+    UTC, because a local time is ambiguous when the clocks go back.
+    """
+    keys = [*rows.table.unique_keys, *(key.columns for key in rows.table.references)]
+    timestamps = {name for name in rows.columns if rows.type_of(name) == "timestamp"}
+    return UTC if any(timestamps.intersection(key) for key in keys) else saved("time_zone")
+
+
+def _set_modes(steps: StepChain, rows: StagedRows, *, zone: str, checks_keys: bool = True) -> str:
+    mode = LENIENT_MODE if rows.has_empty_enum else STRICT_MODE
+    return steps.set(f"foreign_key_checks = {int(checks_keys)}, time_zone = {zone}, sql_mode = '{mode}'")
+
+
+def _insert(steps: StepChain, rows: StagedRows) -> str:
+    columns = ", ".join(map(identifier, rows.columns))
+    statement = (
+        f"INSERT INTO {identifier(rows.table.name)} ({columns})\n"
+        f"  SELECT {columns} FROM {rows.name} AS staged\n"
+        f"  WHERE {steps.is_reached} AND {rows.is_row} ORDER BY hasteward_row"
+    )
+    return steps.run(statement, f"table {rows.table.name}: a row could not be inserted")
+
+
+def _updated_columns(rows: StagedRows) -> dict[str, str]:
+    if rows.group is not None:
+        return rows.written
+    return {name: name for name in rows.columns if name not in rows.change.key}
+
+
+def _update(steps: StepChain, rows: StagedRows, condition: str = "") -> str:
+    # a column that is assigned to itself is not given the current time
+    values = {name: f"live.{identifier(name)}" for name in rows.table.stamped}
+    for live, staged in _updated_columns(rows).items():
+        values[live] = f"staged.{identifier(staged)}"
+    assignments = ", ".join(f"live.{identifier(name)} = {value}" for name, value in values.items())
+    statement = f"UPDATE {rows.joined()}\n  SET {assignments}\n  WHERE {steps.is_reached}{condition}"
+    return steps.run(statement, f"table {rows.table.name}: a row could not be updated")
+
+
+def _advance_sequence(steps: StepChain, rows: StagedRows, feed: NumberFeed) -> Iterator[str]:
+    """SETVAL never lowers a sequence, and takes only a literal. AUTO_INCREMENT advances by itself."""
+    staged_columns = {live.lower(): staged for live, staged in rows.written.items()}
+    if feed.form is NumberForm.COMPUTED or feed.holder.column not in staged_columns:
+        return
+    schema, name = feed.origin.table
+    sequence = identifier(name) if schema == rows.table.schema else qualified(schema, name)
+    digits = "[0-9]+$" if feed.form is NumberForm.SUFFIX else "^-?[0-9]+"
+    value = f"REGEXP_SUBSTR(staged.{identifier(staged_columns[feed.holder.column])}, '{digits}')"
+    numbers = f"SELECT CAST(NULLIF({value}, '') AS DECIMAL(65)) AS number FROM {rows.name} AS staged"
+    furthest = "IF(MIN(increment) < 0, MIN(number), MAX(number))"
+    # Numbers between its steps belong to somebody else, such as the other one of two primaries.
+    query = (
+        f"SELECT IFNULL(CONCAT({text_sql(f'DO SETVAL({sequence}, ')}, {furthest}, ')'), 'DO 0')\n"
+        f"  INTO @hasteward_advance FROM ({numbers}) AS numbers, {sequence} AS counter\n"
+        f"  WHERE {steps.is_reached} AND number BETWEEN minimum_value AND maximum_value\n"
+        "  AND NOT ABS(MOD(number - next_not_cached_value, GREATEST(ABS(increment), 1)))"
+    )
+    failure = f"table {rows.table.name}: sequence {name} could not be advanced"
+    yield steps.run(query, failure)
+    yield steps.run(f"EXECUTE IMMEDIATE IF({steps.is_reached}, @hasteward_advance, 'DO 0')", failure)
+
+
+def _add_to_summary(steps: StepChain, rows: StagedRows) -> str:
+    verb = "inserted" if rows.group is None else "updated"
+    line = f"CONCAT({text_sql(f'{rows.table.name}: ')}, COUNT(*), ' {verb}')"
+    query = (
+        f"SELECT CONCAT_WS(', ', @hasteward_summary, {line}) INTO @hasteward_summary\n"
+        f"  FROM {rows.name} AS staged WHERE {rows.is_row}"
+    )
+    return steps.run(query, f"table {rows.table.name}: its rows could not be counted")

@@ -1,0 +1,136 @@
+# ruff: noqa: S608 - every name and value is quoted
+"""The temporary tables of a script, which hold the reviewed rows in the types of the live table. Pure."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+
+from hasteward_sql.comparison.dialect import TableScript, UpdateGroup
+from hasteward_sql.mysql.comparison.column_types import NUMBERS, base_type
+from hasteward_sql.mysql.comparison.definition import DumpedTable
+from hasteward_sql.mysql.comparison.values import WriteLiteral, binary_literal, number_literal, string_literal
+from hasteward_sql.mysql.quoting import identifier
+
+_STATEMENT_BYTES = 256 * 1024
+_TWIN = b" -- a new row differs from this row only in its key"
+
+
+@dataclass(slots=True)
+class StagedRows:
+    """The missing rows of a table, or the changed rows of a `group`, in the temporary table `name`.
+
+    Each statement that fills it ends with a row of NULLs. So every real row ends with a comma and can be
+    removed, and the script can count whether all statements have arrived.
+    """
+
+    name: str
+    change: TableScript
+    table: DumpedTable
+    group: UpdateGroup | None = None
+    #: these two are known after `fill`
+    statement_count: int = 0
+    has_empty_enum: bool = False
+
+    @property
+    def columns(self) -> list[str]:
+        """The columns that both sides of the comparison have."""
+        return [column.name for column in self.change.columns]
+
+    @property
+    def written(self) -> dict[str, str]:
+        """For each live column that gets a value, the staged column that holds the value."""
+        if self.group is None:
+            return {name: name for name in self.columns}
+        return {name: f"hasteward_restored_{number}" for number, name in enumerate(self.group.columns, 1)}
+
+    @property
+    def is_row(self) -> str:
+        """The condition that leaves out the rows of NULLs."""
+        return f"staged.{identifier(self.change.key[0])} IS NOT NULL"
+
+    def type_of(self, column: str) -> str:
+        """The type of a live column, without its length."""
+        return base_type(self.table.stored[column].type)
+
+    def joined(self, join: str = "STRAIGHT_JOIN", key: Sequence[str] = ()) -> str:
+        """The tables `staged` and `live`, in the order that locks no other live rows."""
+        names = map(identifier, key or self.change.key)
+        condition = " AND ".join(f"live.{name} = staged.{name}" for name in names)
+        return f"{self.name} AS staged {join} {identifier(self.table.name)} AS live ON {condition}"
+
+    def create(self) -> str:
+        """The statement that creates the temporary table.
+
+        The outer join makes all columns nullable. The primary key is for servers that demand one.
+        """
+        selected = []
+        for staged, live in self._sources().items():
+            value = f"live.{identifier(live)}"
+            if self.type_of(live) == "enum":
+                # as text, because strict mode rejects the '' that stands for an invalid value
+                value = f"CONCAT({value})"
+            elif self.type_of(live) in {"varchar", "varbinary"} and not self._is_in_key(staged):
+                # as TEXT or BLOB, which do not count towards the largest size of a row
+                value = f"REPEAT({value}, 1000)"
+            selected.append(f"{value} AS {identifier(staged)}")
+        return (
+            f"CREATE TEMPORARY TABLE IF NOT EXISTS {self.name}"
+            " (hasteward_row BIGINT AUTO_INCREMENT PRIMARY KEY) ENGINE=InnoDB\n"
+            f"  SELECT * FROM (SELECT {', '.join(selected)}\n"
+            f"  FROM (SELECT 1) AS one LEFT JOIN {identifier(self.table.name)} AS live ON FALSE LIMIT 0)"
+            " AS types"
+        )
+
+    def fill(self) -> Iterator[bytes]:
+        """The statements that fill the temporary table, with one row on each line."""
+        sources = self._sources()
+        head = f"INSERT INTO {self.name} ({', '.join(map(identifier, sources))}) VALUES\n"
+        end = f"/* keep this line */ ({', '.join(['NULL'] * len(sources))});\n"
+        for lines in _batched(self._lines()):
+            self.statement_count += 1
+            yield b"".join([head.encode(), *lines, end.encode()])
+
+    def _is_in_key(self, column: str) -> bool:
+        return any(column in key for key in self.table.unique_keys)
+
+    def _sources(self) -> dict[str, str]:
+        """For each staged column, the live column that gives it its type."""
+        sources = {name: name for name in self.columns}
+        return sources | {staged: live for live, staged in self.written.items()}
+
+    def _lines(self) -> Iterator[bytes]:
+        columns = self._sources().values()
+        writers = [self._writer(name) for name in columns]
+        enums = [position for position, name in enumerate(columns) if self.type_of(name) == "enum"]
+        for values, remark in self._rows():
+            if enums and not all(values[position] for position in enums):
+                self.has_empty_enum = True
+            literals = [write(value) for write, value in zip(writers, values, strict=True)]
+            yield b"(%b),%b\n" % (b", ".join(literals), remark)
+
+    def _rows(self) -> Iterator[tuple[Sequence[bytes], bytes]]:
+        if self.group is None:
+            for insert in self.change.inserts():
+                yield insert.values, _TWIN if insert.has_twin else b""
+        else:
+            for update in self.group.rows():
+                yield [*update.current, *update.restored], b""
+
+    def _writer(self, column: str) -> WriteLiteral:
+        if column in self.table.all_columns.binary:
+            return binary_literal
+        return number_literal if self.type_of(column) in NUMBERS else string_literal
+
+
+def _batched(lines: Iterable[bytes]) -> Iterator[list[bytes]]:
+    batch: list[bytes] = []
+    size = 0
+    for line in lines:
+        if batch and size + len(line) > _STATEMENT_BYTES:
+            yield batch
+            batch, size = [], 0
+        batch.append(line)
+        size += len(line)
+    if batch:
+        yield batch

@@ -1,0 +1,146 @@
+# ruff: noqa: S608 - every name and value is quoted
+"""Makes a script apply wholly or not at all, without a stored routine. Pure.
+
+With --force and with `source`, a client goes on after an error, a deadlock and even a new connection. So a
+variable counts the steps: it advances only if the statement just before has succeeded, and otherwise keeps
+the reason. Each write and the commit ask for their own number. A new connection has no variables, and a
+transaction that was rolled back has lost its savepoint.
+"""
+
+from __future__ import annotations
+
+from hasteward_sql.mysql.comparison.values import printable, text_sql
+from hasteward_sql.mysql.quoting import identifier
+
+#: takes every value that a table can hold, and keeps a key of 0
+LENIENT_MODE = "NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES,NO_ENGINE_SUBSTITUTION"
+STRICT_MODE = f"{LENIENT_MODE},STRICT_ALL_TABLES"
+#: the time zone of a dump
+UTC = "'+00:00'"
+_SESSION = {
+    "sql_mode": f"'{STRICT_MODE}'",
+    "time_zone": UTC,
+    "foreign_key_checks": "1",
+    "unique_checks": "1",
+    "sql_safe_updates": "0",
+    "sql_big_selects": "1",
+    "sql_auto_is_null": "0",
+    "sql_select_limit": "18446744073709551615",
+}
+#: On since MariaDB 11.6.2. It would fail the script when a parent row is written to meanwhile.
+_SNAPSHOT_ISOLATION = "innodb_snapshot_isolation"
+_INTERRUPTED = "'the file is damaged, or the connection or the transaction was lost'"
+
+
+def comment(text: str) -> str:
+    """A line that no client or server executes, whatever the text is."""
+    return f"-- {printable(text)}".rstrip() + "\n"
+
+
+def saved(variable: str) -> str:
+    """The user variable that has the value of a session variable from before the script."""
+    return f"@hasteward_saved_{variable}"
+
+
+class StepChain:
+    """Numbers the steps of one script. The SQL must be written in the order of the calls."""
+
+    def __init__(self) -> None:
+        self._number = 1
+
+    @property
+    def is_reached(self) -> str:
+        """The condition that all earlier steps have succeeded."""
+        return f"@hasteward_state <=> 'step {self._number}'"
+
+    def run(self, statement: str, failure: str) -> str:
+        """A statement that must succeed. If it writes to a live table, it must ask for `is_reached`."""
+        return f"{statement};\n{self._advance(failure)}"
+
+    def set(self, assignments: str) -> str:
+        """A step that sets variables."""
+        return self.run(f"SET {assignments}", "a variable could not be set")
+
+    def stop_if(self, condition: str, reason: str, *, source: str = "DUAL", lock: str = "") -> str:
+        """A step that stops the script if a row of `source` meets the condition."""
+        query = (
+            f"SELECT COUNT(*) INTO @hasteward_count FROM {source}\n"
+            f"  WHERE {self.is_reached} AND {condition} {lock}"
+        )
+        verdict = f"\n  WHEN @hasteward_count THEN {text_sql(reason)}"
+        return f"{query.rstrip()};\n{self._advance('a check has failed', verdict)}"
+
+    def _advance(self, failure: str, verdict: str = "") -> str:
+        was_reached = self.is_reached
+        self._number += 1
+        return (
+            f"SET @hasteward_state = CASE WHEN NOT ({was_reached}) THEN @hasteward_state\n"
+            f"  WHEN @@error_count THEN {text_sql(f'{failure}; see the first error')}{verdict}"
+            f" ELSE 'step {self._number}' END;\n"
+        )
+
+    def open_session(self, database: str) -> str:
+        """The first steps: the session's variables, and the check of the database."""
+        savings = ",\n  ".join(f"{saved(name)} = @@{name}" for name in [*_SESSION, "autocommit"])
+        settings = ",\n  ".join(f"{name} = {value}" for name, value in _SESSION.items())
+        return "".join(
+            [
+                f"SET @hasteward_state = 'step 1', @hasteward_summary = NULL,\n  {savings}\n",
+                f"  /*M!110602 , {saved(_SNAPSHOT_ISOLATION)} = @@{_SNAPSHOT_ISOLATION} */;\n",
+                _select_by_default(database),
+                # MariaDB forgets the session's earlier errors only at a statement that has a table
+                "DO (SELECT COUNT(*) FROM information_schema.ENGINES);\n",
+                self.set(f"{settings}\n  /*M!110602 , {_SNAPSHOT_ISOLATION} = 0 */"),
+                self.stop_if(
+                    "(CAST(DATABASE() AS BINARY) = CAST(@hasteward_database AS BINARY)) IS NOT TRUE",
+                    "the current database is not the one in @hasteward_database, at the top of the file",
+                ),
+                f"{self._raise()}\n",
+                # This fails within a transaction, which may hold the writes of a file that was cut short.
+                self.run("SET TRANSACTION READ WRITE", "a transaction was open, and is now rolled back"),
+            ]
+        )
+
+    def begin(self) -> str:
+        """Without autocommit, no statement commits by itself after a deadlock."""
+        return self.set("autocommit = 0") + self.run("SAVEPOINT hasteward", "no transaction could begin")
+
+    def commit(self) -> str:
+        """The last steps. The commit is on the last line, so a file that lacks any lines changes nothing."""
+        settings = ",\n  ".join(f"{name} = {saved(name)}" for name in _SESSION)
+        release = self.run("RELEASE SAVEPOINT hasteward", "the transaction was rolled back")
+        choice = f"IF({self.is_reached}, 'COMMIT AND NO CHAIN NO RELEASE', 'DO 0')"
+        last_line = [
+            self.run("EXECUTE hasteward_commit", "the commit has failed"),
+            "ROLLBACK AND NO CHAIN NO RELEASE;",
+            f"SET autocommit = {saved('autocommit')}, {settings}",
+            f"/*M!110602 , {_SNAPSHOT_ISOLATION} = {saved(_SNAPSHOT_ISOLATION)} */;",
+            f"SELECT @hasteward_summary AS committed FROM DUAL WHERE {self.is_reached} LIMIT 1;",
+            self._raise(),
+        ]
+        return (
+            f"{release}SET @hasteward_commit = {choice};\n"
+            "PREPARE hasteward_commit FROM @hasteward_commit;\n"
+            f"{' '.join(' '.join(last_line).split())}\n"
+        )
+
+    def _raise(self) -> str:
+        """Outside of a routine, SIGNAL cannot have a condition. The error for a wrong value quotes it."""
+        reason = f"IF(@hasteward_state NOT LIKE 'step %', @hasteward_state, {_INTERRUPTED})"
+        unchanged = "IF(@@sql_warnings, 'ON', 'OFF')"
+        return f"SET sql_warnings = IF({self.is_reached}, {unchanged}, CONCAT('STOPPED: ', {reason}));"
+
+
+def _select_by_default(database: str) -> str:
+    """Select the database only if none is selected: a session on a copy must never end up in production.
+
+    USE can have no condition and cannot be prepared, but the SQL mode decides where a string ends.
+    """
+    if not database.isprintable() or set(database) & set("'\\`"):
+        return ""
+    is_wanted = f"DATABASE() IS NULL AND @hasteward_database = {text_sql(database)}"
+    return (
+        comment("If a database is selected, the following USE is only part of a string.")
+        + f"SET sql_mode = IF({is_wanted}, 'NO_BACKSLASH_ESCAPES', '');\n"
+        + f"DO '\\'; USE {identifier(database)}; -- ';\n"
+    )

@@ -1,0 +1,117 @@
+r"""Turns the rows of INSERT statements into tab-separated lines, and their values back into literals. Pure.
+
+In a line, a value has no quotes, and only these escapes: ``\s`` for a backslash, ``\q`` for a quote, and
+``\0``, ``\n``, ``\r``, ``\t`` and ``\Z`` as in SQL.
+"""
+
+from __future__ import annotations
+
+import base64
+import re
+from collections.abc import Callable
+
+from hasteward_sql.comparison.tables import NULL
+from hasteward_sql.mysql.rows import plain_rows
+
+#: the backslash comes first, so that it is escaped first and unescaped last
+_ESCAPES = (
+    (b"\\", rb"\s"),
+    (b"'", rb"\q"),
+    (b"\0", rb"\0"),
+    (b"\n", rb"\n"),
+    (b"\r", rb"\r"),
+    (b"\t", rb"\t"),
+    (b"\x1a", rb"\Z"),
+)
+#: a dump program also escapes double quotes, and bytes that look like the beginning of a character
+_NEEDLESS_ESCAPE = re.compile(rb'\\(?=["\x80-\xff])')
+_HEXADECIMAL = re.compile(rb"\\x((?:[0-9A-Fa-f]{2})*)")
+_NUMBER = re.compile(rb"-?\d+(?:\.\d+)?(?:e[-+]?\d+)?")
+_NEEDS_CARE = re.compile(rb"[^ -&(-\[\]-~]")
+#: characters that an editor or a terminal may change or act on, and bytes that are no UTF-8
+_UNPRINTABLE = re.compile(r"[\x00-\x1f\x7f-\x9f\u2028-\u202e\u2066-\u2069\udc80-\udcff]")
+#: Hexadecimal doubles the length of a value, which may then exceed max_allowed_packet.
+_LONGEST_HEXADECIMAL = 64 * 1024
+
+#: writes a value of a line as SQL
+WriteLiteral = Callable[[bytes], bytes]
+
+
+def as_lines(rows: bytes) -> bytes:
+    """Convert whole rows, each followed by its comma or semicolon, without looking at single values."""
+    rows = _NEEDLESS_ESCAPE.sub(b"", plain_rows(rows))
+    pieces = rows.replace(b"\t", rb"\t").split(b"'")
+    # The even pieces lie outside of the quotes. Joined, they can be rewritten all at once.
+    syntax = b"'".join(pieces[::2]).translate(None, b"( \n")
+    syntax = syntax.replace(b"),", b"\n").replace(b");", b"\n").replace(b",", b"\t")
+    syntax = syntax.replace(b"NULL", NULL).replace(b"_binary", b"")
+    has_hexadecimal = b"x" in syntax
+    if has_hexadecimal:
+        syntax = syntax.replace(b"0x", rb"\x")
+    pieces[::2] = syntax.split(b"'")
+    lines = b"".join(pieces)
+    return _HEXADECIMAL.sub(_from_hexadecimal, lines) if has_hexadecimal else lines
+
+
+def _from_hexadecimal(match: re.Match[bytes]) -> bytes:
+    return _escaped(bytes.fromhex(match[1].decode()))
+
+
+def _escaped(content: bytes) -> bytes:
+    for byte, escape in _ESCAPES:
+        content = content.replace(byte, escape)
+    return content
+
+
+def _unescaped(value: bytes) -> bytes:
+    for byte, escape in reversed(_ESCAPES):
+        value = value.replace(escape, byte)
+    return value
+
+
+def number_literal(value: bytes) -> bytes:
+    """A value of a numeric column. Anything but a number is quoted."""
+    return value if value.isdigit() or _NUMBER.fullmatch(value) else string_literal(value)
+
+
+def string_literal(value: bytes) -> bytes:
+    """A value as text on one line."""
+    if not _NEEDS_CARE.search(value):
+        return b"'%b'" % value
+    if value == NULL:
+        return b"NULL"
+    content = _unescaped(value)
+    return _readable(content) or b"CONVERT(%b USING utf8mb4)" % _encoded(content)
+
+
+def binary_literal(value: bytes) -> bytes:
+    """A value of a binary column, which is written as text if it is text."""
+    if value == NULL:
+        return b"NULL"
+    content = _unescaped(value)
+    readable = None if b"\0" in content else _readable(content)
+    return b"_binary" + readable if readable else _encoded(content)
+
+
+def text_sql(text: str) -> str:
+    """A name or a message as a string literal."""
+    return string_literal(_escaped(text.encode())).decode()
+
+
+def printable(text: str) -> str:
+    """The text on one line, for a comment."""
+    return _UNPRINTABLE.sub("?", text)
+
+
+def _readable(content: bytes) -> bytes | None:
+    """Quotes are doubled, so that the string ends in the same place even under NO_BACKSLASH_ESCAPES."""
+    text = _escaped(content).replace(rb"\q", b"''").replace(rb"\s", rb"\\")
+    if _UNPRINTABLE.search(text.decode(errors="surrogateescape")):
+        return None
+    return b"'%b'" % text
+
+
+def _encoded(content: bytes) -> bytes:
+    if len(content) > _LONGEST_HEXADECIMAL:
+        return b"FROM_BASE64('%b')" % base64.b64encode(content)
+    return b"X'%b'" % content.hex().encode()

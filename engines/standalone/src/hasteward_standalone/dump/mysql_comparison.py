@@ -1,0 +1,24 @@
+"""Compares the rows of a MariaDB or MySQL backup with the live server, or with a second backup."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from hasteward import ClusterRef, CompareOptions, EngineContext, RestoreSource, RowComparison
+from hasteward_sql import mysql
+from hasteward_sql.mysql.comparison.compare import compare_backups, compare_with_server, without_position
+from hasteward_standalone.collect import place
+from hasteward_standalone.collect.servers import mysql_server
+from hasteward_standalone.facts import choice
+
+
+def compare_rows(
+    context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: CompareOptions
+) -> RowComparison:
+    """Implements the hook."""
+    if options.against is not None:
+        return compare_backups(context, source, options)
+    wanted = choice(context.options)
+    server = mysql_server(context, cluster, wanted, place(context, cluster, wanted))
+    dump = partial(mysql.dump, context, cluster, without_position(server))
+    return compare_with_server(context, server, source, options, dump)
