@@ -616,7 +616,11 @@ class EngineSpec(PluginSpec):
         goes only into `CompareOptions.script`, and into private temporary files that do not outlast a kill.
         The script MUST NOT delete, MUST apply wholly or not at all, and MUST stop if a row has changed since
         the comparison. A table that cannot be compared gets a note, and the others are still compared. Raises
-        InvalidInput for a name that does not exist. Optional.
+        InvalidInput for a name that does not exist.
+
+        It is called if the layout has `Feature.TABLE`. So that it can reuse `dump`, its context approves
+        every plan, turns a `Gap` into a warning, drops warnings whose code begins with ``dump.``, and shows
+        only the phases ``read`` and ``compare``. Optional.
         """
         raise NotImplementedError
 

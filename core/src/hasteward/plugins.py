@@ -60,6 +60,7 @@ OptionalHook = (
         "discard",
         "recovery_window",
         "changes",
+        "compare_rows",
     ]
     | Capability
 )

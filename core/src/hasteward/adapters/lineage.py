@@ -3,10 +3,12 @@
 from __future__ import annotations
 
 import json
+import os
 from collections.abc import Mapping
 from pathlib import Path
 
 from hasteward.adapters.files import read_json, try_write
+from hasteward.adapters.restic.known import default_state_file
 from hasteward.domain.identity import from_tag, to_tag
 
 
@@ -27,3 +29,9 @@ class StoredLineage:
         if cluster:
             known = read_json(self._file) | {to_tag(cluster): to_tag(origin)}
             try_write(self._file, json.dumps(known, indent=1, sort_keys=True).encode())
+
+
+def default_lineage() -> StoredLineage:
+    """The lineage in this user's state directory."""
+    state = default_state_file(os.environ)
+    return StoredLineage(state and state.with_name("restored.json"))

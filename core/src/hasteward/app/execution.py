@@ -366,16 +366,18 @@ class Execution:
         *,
         prepare: Callable[[], None] = lambda: None,
         may_idle: bool = False,
+        observed: bool = False,
     ) -> Finished:
         """The way in which every front starts a run: `prepare` finds out what it is about, the observers may
         veto it, `act` does the work, and the observers and the report get its end.
 
-        With `may_idle`, `act` calls `begin` itself, once it knows that there is something to do.
+        With `may_idle`, `act` calls `begin` itself, once it knows that there is something to do. `observed`
+        is for an observed form of a command that otherwise is not, such as ``diff --rows``.
         """
 
         def in_order() -> tuple[Any, ExitCode]:
             prepare()
-            if not may_idle and (self._is_observed() or self._also):
+            if not may_idle and (observed or self._is_observed() or self._also):
                 self.begin()
             return act()
 

@@ -24,6 +24,7 @@ from hasteward.builtin.changes.request import ChangesRequest
 from hasteward.builtin.check.request import CheckRequest
 from hasteward.builtin.copy.request import CopyRequest
 from hasteward.builtin.diff.request import DiffRequest
+from hasteward.builtin.diff.rows import RowDiffRequest
 from hasteward.builtin.doctor.request import DoctorRequest
 from hasteward.builtin.engines.request import EnginesRequest
 from hasteward.builtin.export.request import ExportRequest
@@ -111,6 +112,7 @@ __all__ = [
     "RepositoryRequest",
     "RestoreRequest",
     "RetireRequest",
+    "RowDiffRequest",
     "RunsRequest",
     "SnapshotFilter",
     "StatsRequest",

@@ -43,10 +43,10 @@ SCRATCH = (
 _JOURNAL_VERBS = ("get", "create", "update", "delete")
 
 
-def rights(info: EngineInfo, *capabilities: Capability) -> tuple[Right, ...]:
+def rights(info: EngineInfo, *capabilities: Capability, leased: bool = True) -> tuple[Right, ...]:
     """All rights that these capabilities need: those of the engine and those of core."""
     needed = [right for capability in capabilities for right in info.rights.get(capability, ())]
-    if any(capability in _LEASED for capability in capabilities):
+    if leased and any(capability in _LEASED for capability in capabilities):
         needed += [Right(verb, LEASES.group, LEASES.plural) for verb in _LEASE_VERBS]
     if Capability.HEAL in capabilities:
         needed += [Right(verb, CONFIG_MAPS.group, CONFIG_MAPS.plural) for verb in _JOURNAL_VERBS]
@@ -74,14 +74,16 @@ def connect(kubernetes: Kubernetes, namespace: str) -> None:
         return
 
 
-def _missing(run: Execution, request: ClusterRequest, engine: Engine, *capabilities: Capability) -> str:
+def _missing(
+    run: Execution, request: ClusterRequest, engine: Engine, *capabilities: Capability, leased: bool = True
+) -> str:
     """Check the API, and return the missing rights as text; "" if there are none, or if we may not ask."""
     if request.via is not None:
         return ""
     kubernetes, namespace = run.kubernetes(request.access), request.cluster.namespace
     connect(kubernetes, namespace)
     try:
-        needed = [right for right in rights(engine.info, *capabilities) if right.always]
+        needed = [right for right in rights(engine.info, *capabilities, leased=leased) if right.always]
         missing = missing_rights(kubernetes, namespace, needed)
     except ApiForbidden:
         return ""
@@ -100,10 +102,14 @@ def require(
     engine: Engine,
     *capabilities: Capability,
     repository: Repository | None = None,
+    leased: bool = True,
 ) -> None:
-    """Check the API, our rights, and the repository if there is one. Changes nothing."""
+    """Check the API, our rights, and the repository if there is one. Changes nothing.
+
+    `leased` is False for a run that takes no Lease.
+    """
     try:
-        if missing := _missing(run, request, engine, *capabilities):
+        if missing := _missing(run, request, engine, *capabilities, leased=leased):
             hint = f"{GRANT}, then: hasteward doctor -n {request.cluster.namespace}"
             raise PermissionDenied(missing, hint=hint, code="permission.missing")
     except HastewardError:

@@ -84,4 +84,4 @@ def run(
         data = request.perform(execution)
         return data, getattr(data, "status", ExitCode.OK)
 
-    return execution.start(act)
+    return execution.start(act, observed=getattr(request, "is_observed", False))

@@ -81,7 +81,8 @@ class Catalog:
                 f"the command {spec.name!r} of a plugin cannot be loaded: {problem}", code="plugin.command"
             )
         settings = (*map(setting_of, command.options), *command.settings)
-        return replace(command, settings=settings, help=spec.help, observed=spec.observed, engine=engine)
+        observed = command.observed if command.plain else spec.observed
+        return replace(command, settings=settings, help=spec.help, observed=observed, engine=engine)
 
     def _engine_of(self, spec: CommandSpec) -> str:
         return next((name for name, one in self.plugins().engines.items() if spec in one.commands), "")

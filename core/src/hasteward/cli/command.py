@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import importlib
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
@@ -74,6 +74,16 @@ class Answer:
 
 
 @dataclass(frozen=True, slots=True)
+class PlainForm:
+    """The `command` that runs `unless` this boolean setting is given as a flag. It has only its own settings,
+    so those of the full command are not even read from the environment or the file.
+    """
+
+    command: Command
+    unless: Setting
+
+
+@dataclass(frozen=True, slots=True)
 class Command:
     """A command. Keep its module quick to import: ``--help`` and the configuration file need it.
 
@@ -124,6 +134,8 @@ class Command:
     essential: tuple[str, ...] = ()
     #: the global flags that it accepts with a warning if it has no use for them; it refuses the others
     ignores: frozenset[str] = frozenset()
+    #: what it is without a certain flag, as ``diff`` without ``--rows``; each form sets its own `observed`
+    plain: PlainForm | None = None
 
     @property
     def about_cluster(self) -> bool:
@@ -134,6 +146,12 @@ class Command:
     def reaches_cluster(self) -> bool:
         """Whether it needs the cluster itself."""
         return self.about_cluster and not (self.backups_only or self.every_setting)
+
+    def form_with(self, words: Collection[str]) -> Command:
+        """The form of the command that a command line with these words runs."""
+        if self.plain and self.plain.unless.flag not in words:
+            return self.plain.command
+        return self
 
     def work(self, inputs: Inputs) -> Work:
         """The work for a front that carries it out itself."""

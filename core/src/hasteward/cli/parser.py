@@ -17,10 +17,10 @@ from typer.core import TyperCommand, TyperGroup
 
 from hasteward.cli import help_text
 from hasteward.cli.catalog import Catalog, installed
-from hasteward.cli.command import Argument, Command
+from hasteward.cli.command import Argument, Command, PlainForm
 from hasteward.cli.corrections import corrected, respelled, unexpected_words
 from hasteward.cli.global_flags import LEADING, unused_flags
-from hasteward.cli.shared import SHARED
+from hasteward.cli.shared import BASIC, SHARED
 from hasteward.config.setting import Kind, KnownSettings, Setting, engine_settings
 from hasteward.hookspecs import CommandSpec
 from hasteward.plugins import Plugins
@@ -197,12 +197,22 @@ class VerbCommand(TyperCommand):
         ignored = self._take_unused(ctx, given)
         if (owner := self.verb.engine) and given.setdefault("engine", owner).lower() != owner.lower():
             ctx.fail(f"{self.command!r} is a command of engine {owner}, not of {given['engine']}.")
+        verb, settings, engines = self.verb, self.settings, self.engines
+        if verb.plain and not given.get(verb.plain.unless.name):
+            settings = self._plain_settings(ctx, verb.plain, given)
+            verb, engines = verb.plain.command, {}
         # a key of the file may be for another command, whose setting has the name of one of ours
-        own = [one for one in self.settings if one.in_file or one.engine]
+        own = [one for one in settings if one.in_file or one.engine]
         known = KnownSettings((*own, *SHARED.values()), self._options_of_engines, self._catalog.file_settings)
-        return Invocation(
-            self.command, self.verb, given, arguments, self.engines, known, self.settings, ignored
-        )
+        return Invocation(self.command, verb, given, arguments, engines, known, settings, ignored)
+
+    def _plain_settings(self, ctx: Any, plain: PlainForm, given: Mapping[str, Any]) -> list[Setting]:
+        """Return the settings of the plain form, and refuse the flags that only the full command has."""
+        accepted = list(dict.fromkeys((*plain.command.settings, *BASIC)))
+        for setting in (*self.settings, *self._of_engines):
+            if setting.name in given and setting not in accepted:
+                ctx.fail(f"{setting.flag} has no meaning for {self.command!r} without {plain.unless.flag}.")
+        return accepted
 
     def _take_unused(self, ctx: Any, given: dict[str, Any]) -> list[str]:
         """Remove the global flags that the command has no use for. Returns those that are not the default."""

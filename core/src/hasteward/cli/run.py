@@ -63,7 +63,9 @@ def run(asked: Invocation, world: World | None, environ: Mapping[str, str]) -> i
         answers.append(_act(command))
         return answers[0].data, answers[0].exit_code
 
-    finished = session.execution.start(act, prepare=prepare, may_idle=asked.verb.may_idle)
+    finished = session.execution.start(
+        act, prepare=prepare, may_idle=asked.verb.may_idle, observed=asked.verb.observed
+    )
     told = summarized(finished.answer(), session.console)
     if finished.error is None:
         return _deliver(session, finished, answers[0], asked.verb) or told

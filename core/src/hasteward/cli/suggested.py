@@ -38,7 +38,7 @@ def completed(settings: Settings, command: str, *, confirm: bool = False) -> str
     if words[0] != "hasteward" or not verb:
         return command
     named = {word.partition("=")[0] for word in words}
-    taken = installed()[verb]
+    taken = installed()[verb].form_with(named)
     place = (
         set(_PLACE)
         if taken.every_setting

@@ -121,6 +121,13 @@ def is_capture(engine: Engine, entry: SnapshotEntry) -> bool:
     return snapshot.tags.type == SnapshotType.DIVERGED and of_member == capture.file != engine.info.dump_file
 
 
+def member_of(snapshot: Snapshot) -> int | None:
+    """The ordinal of the member whose data a diverged snapshot has; None for other snapshots."""
+    prefix = snapshot.path.rpartition("/")[2].partition("-")[0]
+    is_of_member = snapshot.tags.type == SnapshotType.DIVERGED and prefix.isdecimal()
+    return int(prefix) if is_of_member else None
+
+
 def extract(
     engine: Engine,
     context: EngineContext,
@@ -137,8 +144,7 @@ def extract(
     spec = engine.require(Capability.EXTRACT)
     layout = engine.layout(context.options)
     capture = entry.snapshot
-    ordinal = int(capture.path.rpartition("/")[2].partition("-")[0])
-    wanted = replace(wanted_snapshot(layout, cluster, ordinal), reason=REASON)
+    wanted = replace(wanted_snapshot(layout, cluster, member_of(capture)), reason=REASON)
     made = [
         one
         for one in backups(repository, wanted)

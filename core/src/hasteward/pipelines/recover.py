@@ -24,10 +24,10 @@ from hasteward.domain.moment import shown
 from hasteward.domain.plan import Plan, Reversal, Step, outdated
 from hasteward.domain.selection import Selection
 from hasteward.domain.skipped import MAY_SKIP
-from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotType, data_path
+from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotType, data_path, entries
 from hasteward.pipelines import elsewhere
 from hasteward.pipelines.backup import SnapshotSink, save, tags_of
-from hasteward.pipelines.catalog import backups
+from hasteward.pipelines.catalog import backups, called
 from hasteward.pipelines.dropped import dated
 from hasteward.pipelines.existing_table import ways_forward
 from hasteward.pipelines.extract import wanted_snapshot
@@ -108,43 +108,71 @@ class ClusterHistory:
 
 def recover(history: ClusterHistory, request: RestoreParameters, asked: RecoveryOptions) -> RecoveryResult:
     """Restore the moment that is `asked` for. If the server is kept and no database named, that is all."""
-    engine, context, cluster = history.engine, history.context, history.cluster
-    spec, begun = engine.require(Capability.RECOVER), context.clock.monotonic()
+    engine, context = history.engine, history.context
+    begun = context.clock.monotonic()
+    engine.require(Capability.RECOVER)
     engine.require_features(elsewhere.features_of(request.options), context.options)
     elsewhere.require_consistent(request.options, dropped_tables=engine.info.dropped_tables)
-    options = _completed(history, request, asked)
-    expires = context.run.started + _LIFETIME
-    with _naming_a_backup(history, options, request.command):
-        # the guards behind `check_lease` take a call for the first change of live data
-        planned = spec.recover(
-            context=replace(context, check_lease=lambda: None), cluster=cluster, options=options
-        )
-    plan = _plan(history, planned.plan, replace(options, target=asked.target), expires)
-    if not context.approve(plan):
+    options = _with_restore(request, asked)
+    replayed = _replay(history, options, request.command)
+    if replayed is None:
         return RecoveryResult(RestoreResult("", RestoreOutcome(planned_only=True), 0.0, dry_run=True))
 
-    with _naming_a_backup(history, options, request.command), planned.start() as server:
+    result = RestoreResult("", RestoreOutcome(), 0.0)
+    if options.restore:
+        request = replace(request, snapshot=replayed.snapshot, options=options.restore)
+        result = _restore(history, request, replayed.plan)
+    result = replace(result, seconds=round(context.clock.monotonic() - begun, 3))
+    return RecoveryResult(result, replayed.last_commit, replayed.expires, replayed.server)
+
+
+def recover_snapshot(history: ClusterHistory, asked: RecoveryOptions, command: str) -> SnapshotEntry | None:
+    """Save the moment that is `asked` for as a recovered snapshot, and restore nothing. None in a dry run."""
+    replayed = _replay(history, replace(asked, compares=True), command)
+    if replayed is None:
+        return None
+    return called(entries(history.repository.snapshots()), replayed.snapshot)
+
+
+@dataclass(frozen=True, slots=True)
+class _ReplayResult:
+    """`plan` is the plan that was approved. `snapshot` is "" and `expires` None if nothing was saved."""
+
+    plan: Plan
+    last_commit: LastCommit
+    snapshot: str
+    expires: datetime | None
+    server: KeptServer | None
+
+
+def _replay(history: ClusterHistory, asked: RecoveryOptions, command: str) -> _ReplayResult | None:
+    """Recover in a scratch server, and save or keep its data. None if the plan was not approved."""
+    context, spec = history.context, history.engine.require(Capability.RECOVER)
+    options = _with_backups(history, asked)
+    expires = context.run.started + _LIFETIME
+    with _naming_a_backup(history, options, command):
+        # the guards behind `check_lease` take a call for the first change of live data
+        planned = spec.recover(
+            context=replace(context, check_lease=lambda: None), cluster=history.cluster, options=options
+        )
+    plan = _plan(history, planned.plan, asked, expires)
+    if not context.approve(plan):
+        return None
+
+    with _naming_a_backup(history, options, command), planned.start() as server:
         last = server.last_commit
         context.reporter.emit(
             StepDone("recover", f"the last commit is {last.position}, of {shown(last.time)}")
         )
-        snapshot = _save(history, server, options.selection, expires) if options.restore else ""
+        snapshot = _save(history, server, options.selection, expires) if options.saves else ""
         if kept := server.keep() if options.keep else None:
             context.reporter.emit(StepDone("recover", f"the server is kept as {kept.name}"))
-
-    result = RestoreResult("", RestoreOutcome(), 0.0)
-    if options.restore:
-        result = _restore(history, replace(request, snapshot=snapshot, options=options.restore), plan)
-    result = replace(result, seconds=round(context.clock.monotonic() - begun, 3))
-    return RecoveryResult(result, last, expires if snapshot else None, kept)
+    return _ReplayResult(plan, last, snapshot, expires if snapshot else None, kept)
 
 
-def _completed(
-    history: ClusterHistory, request: RestoreParameters, asked: RecoveryOptions
-) -> RecoveryOptions:
-    """The logs hold the whole server, but a cluster that is defined as some of its databases means those."""
+def _with_backups(history: ClusterHistory, asked: RecoveryOptions) -> RecoveryOptions:
     time = asked.target.time and asked.target.time.astimezone(UTC)
-    options = replace(
+    return replace(
         asked,
         target=replace(asked.target, time=time),
         backups=partial(history.bases, time),
@@ -152,7 +180,11 @@ def _completed(
         later_backups=partial(history.later_bases, time),
         flag_later=history.later.add,
     )
-    if asked.keep and not request.options.databases:
+
+
+def _with_restore(request: RestoreParameters, options: RecoveryOptions) -> RecoveryOptions:
+    """The logs hold the whole server, but a cluster that is defined as some of its databases means those."""
+    if options.keep and not request.options.databases:
         return options
     selection = replace(request.selection.only(request.options.databases), exclude_table_data=())
     return replace(
@@ -165,12 +197,14 @@ def _plan(history: ClusterHistory, plan: Plan, options: RecoveryOptions, expires
     time, before, wanted = options.target.time, options.target.before, options.restore
     steps = [Step("leave the scratch server running" if options.keep else "remove the scratch server")]
     notes = []
+    if options.saves:
+        databases = options.selection.databases
+        what = f"database {', '.join(databases)}" if databases else "its databases"
+        steps.insert(0, Step(f"dump {what} into a recovered snapshot, which expires on {expires:%Y-%m-%d}"))
     if wanted:
-        what = f"database {', '.join(wanted.databases)}" if wanted.databases else "its databases"
         part = f"table {wanted.table}" if wanted.table else "the dump"
         name = f" as {wanted.rename}" if wanted.rename else ""
         steps = [
-            Step(f"dump {what} into a recovered snapshot, which expires on {expires:%Y-%m-%d}"),
             *steps,
             Step(f"load {part} beside the live data, check it, and make it live{name}", Reversal.REVERSIBLE),
         ]
@@ -243,10 +277,10 @@ def _naming_a_backup(history: ClusterHistory, options: RecoveryOptions, command:
         yield
     except HastewardError as error:
         if error.is_of_existing_table and options.restore:
-            moment = _target_flags(replace(options, keep=False))
+            moment = target_flags(replace(options, keep=False))
             error.hint = ways_forward(history.engine, options.restore, command, moment=moment)
         elif error.is_forcible:
-            error.add_hint(f"to go on anyway: {command} {_target_flags(options)} {error.forcing_flag}")
+            error.add_hint(f"to go on anyway: {command} {target_flags(options)} {error.forcing_flag}")
         if not isinstance(error, Refused | Untried) or error.code.startswith(_RESTORE_GATES):
             raise
         with suppress(HastewardError):  # the refusal matters more
@@ -254,7 +288,7 @@ def _naming_a_backup(history: ClusterHistory, options: RecoveryOptions, command:
         raise
 
 
-def _target_flags(options: RecoveryOptions) -> str:
+def target_flags(options: RecoveryOptions) -> str:
     """The flags that ask for the same moment again, also after "10 minutes ago"."""
     target = options.target
     flags = ["--at", shown(target.time)] if target.time else ["--before", target.before]
@@ -270,11 +304,12 @@ def _add_nearest(
 ) -> None:
     """Suggest the last backup before the moment, because a later backup may have the accident in it."""
     time, databases = options.target.time, options.selection.databases
-    entries = {entry.snapshot.id: entry for entry in history.backups}
+    verb = "compare" if options.compares else "restore"
+    by_id = {entry.snapshot.id: entry for entry in history.backups}
     snapshots = (entry.snapshot for entry in history.backups)
     holding = [backup for backup in snapshots if all(map(Selection.of(backup.selection).holds, databases))]
     if not holding:
-        error.message += "; this cluster has no backup to restore instead"
+        error.message += f"; this cluster has no backup to {verb} instead"
         error.add_hint("`get backups` also lists those from before it was upgraded or created again")
         return
     earlier = [backup for backup in holding if history.precedes(backup, time)]
@@ -286,17 +321,18 @@ def _add_nearest(
         return
     candidates = earlier or holding[::-1]
     for backup in candidates[:_SEARCHED]:
-        if _may_restore(history, entries[backup.id], options):
+        if _may_restore(history, by_id[backup.id], options):
             error.message += f"; the nearest backup is {dated(backup)}"
             error.message += "" if earlier else ", which is after that moment"
-            error.add_hint(f"to restore that backup: {command} --snapshot {backup.short_id}")
+            error.add_hint(f"to {verb} that backup: {command} --snapshot {backup.short_id}")
             return
     error.message += f"; the nearest backup, {dated(candidates[0])}, lacks that database or table"
 
 
 def _may_restore(history: ClusterHistory, entry: SnapshotEntry, options: RecoveryOptions) -> bool:
     """False if the backup is known to lack a database or table that is asked for."""
-    if options.restore is None or not options.restore.databases:
+    if not options.selection.databases:
         return True
     manifest = manifest_of(history.repository, entry)
-    return holds(manifest, options.restore.databases, options.restore.table) is not False
+    table = options.restore.table if options.restore else ""
+    return holds(manifest, options.selection.databases, table) is not False

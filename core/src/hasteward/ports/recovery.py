@@ -36,6 +36,8 @@ class RecoveryOptions:
 
     Backups are dated by the clock of the machine that made them. An engine that knows better finds those
     dated after `target.time` in `later_backups`, oldest first, and tells `flag_earlier` and `flag_later`.
+
+    `compares` means that `selection` is dumped for ``diff --rows``, and no restore follows.
     """
 
     target: RecoveryTarget = field(default_factory=RecoveryTarget)
@@ -48,6 +50,12 @@ class RecoveryOptions:
     flag_earlier: Callable[[str], None] = field(default=lambda _: None, compare=False)
     later_backups: Callable[[], Iterable[RestoreSource]] = field(default=tuple, compare=False)
     flag_later: Callable[[str], None] = field(default=lambda _: None, compare=False)
+    compares: bool = False
+
+    @property
+    def saves(self) -> bool:
+        """Whether the dump of `selection` becomes a recovered snapshot, which can be restored."""
+        return self.restore is not None or self.compares
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,4 +1,4 @@
-"""Compare two backups."""
+"""Compare two backups, or the rows of a backup with the live data."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ def commands() -> tuple[CommandSpec, ...]:
     return (
         CommandSpec(
             "diff",
-            "Compare two backups: which databases and tables have grown.",
+            "Compare two backups; with --rows, find and get back lost rows.",
             f"{__name__}.command:COMMAND",
             section="Look around",
         ),

@@ -2,15 +2,52 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from hasteward.cli.command import STORE_CODES, Argument, Command, Work
-from hasteward.cli.shared import ENGINE, NAME, NAMESPACE, REPOSITORY
+from hasteward.builtin.export.command import FILE, takes_stdout
+from hasteward.builtin.restore.command import AT, BEFORE
+from hasteward.builtin.restore.scratch import (
+    PROGRAMS,
+    SCRATCH_SETTING,
+    SCRATCH_STORAGE_CLASS,
+    scratch_options,
+)
+from hasteward.cli.command import STORE_CODES, WORK_CODES, Argument, Command, PlainForm, Work
+from hasteward.cli.shared import CLUSTER, ENGINE, NAME, NAMESPACE, PART, REPOSITORY
 from hasteward.cli.shared.repository import SELECTING
-from hasteward.domain.errors import ExitCode
+from hasteward.config.setting import Kind, per_run
+from hasteward.domain.errors import ExitCode, InvalidInput
 
 if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
+    from hasteward.ports.recovery import RecoveryTarget
+
+ROWS = per_run("rows", Kind.BOOLEAN, "Count the missing, changed and new rows of each table.")
+TABLES = per_run(
+    "tables",
+    Kind.LIST,
+    "Only this table and its children; may be repeated.",
+    metavar="NAME",
+    spelled="--table",
+)
+CHANGED = per_run(
+    "changed",
+    Kind.LIST,
+    "Also put back the old values of this column. Later writes to it are lost. May be repeated.",
+    metavar="TABLE.COLUMN",
+)
+TRUST_KEY = per_run(
+    "trust_key",
+    Kind.LIST,
+    "Take equal keys of this table for the same row. The children of its changed rows are then no conflicts."
+    " May be repeated.",
+    metavar="TABLE",
+)
+#: because the messages about the choice of a snapshot are those of ``restore``, and name this flag
+SNAPSHOT_IDS = per_run(
+    "snapshot_ids", Kind.LIST, "With --rows: the same as SNAPSHOT.", metavar="ID", spelled="--snapshot"
+)
 
 
 def _work(inputs: Inputs) -> Work:
@@ -24,7 +61,46 @@ def _work(inputs: Inputs) -> Work:
     return Work(DiffRequest(inputs.repository(), inputs.words("snapshot"), wanted), diff)
 
 
-COMMAND = Command(
+def _moment(inputs: Inputs) -> RecoveryTarget | None:
+    from hasteward.ports.recovery import RecoveryTarget
+
+    time = inputs.moment(AT.name) if inputs.typed(AT.name) else None
+    before = "".join(inputs.typed(BEFORE.name))
+    if before.isspace():
+        raise InvalidInput("--before is empty", code="setting.invalid")
+    return RecoveryTarget(time, before.strip()) if time or before else None
+
+
+def _rows_work(inputs: Inputs) -> Work:
+    from hasteward.builtin.diff.row_text import row_diff
+    from hasteward.builtin.diff.rows import RowDiffRequest
+
+    settings = inputs.settings
+    request = RowDiffRequest(
+        replace(inputs.cluster(), selection=inputs.configured_selection()),
+        inputs.repository(),
+        snapshots=inputs.words("snapshot") + inputs.typed(SNAPSHOT_IDS.name),
+        # Variables that were set for a repair must neither choose the source nor replace a reviewed file.
+        instance=settings.integer("instance") if inputs.typed("instance") else None,
+        force=bool(inputs.typed("force")),
+        moment=_moment(inputs),
+        scratch=scratch_options(settings),
+        databases=inputs.typed("database"),
+        tables=inputs.typed(TABLES.name),
+        changed=inputs.typed(CHANGED.name),
+        trusted_keys=inputs.typed(TRUST_KEY.name),
+        file="".join(inputs.typed(FILE.name)),
+        selection=inputs.selection(),
+        flags=inputs.flags("config", *(setting.name for setting in REPOSITORY)),
+    )
+    return Work(request, row_diff, to_stderr=takes_stdout(inputs))
+
+
+def _either_work(inputs: Inputs) -> Work:
+    return _rows_work(inputs) if inputs.settings.flag(ROWS.name) else _work(inputs)
+
+
+_MANIFESTS = Command(
     _work,
     "Takes the ids of two snapshots. A single one is compared with the backup before it. Without ids, it"
     " compares the last two backups of the cluster. Reads only manifests, and of directories that were"
@@ -34,8 +110,37 @@ COMMAND = Command(
     exit_codes={**STORE_CODES, ExitCode.INVALID: "a value is invalid, or fewer than two backups match"},
     notes=SELECTING,
     data="hasteward.builtin.diff.request:DiffData",
-    examples=(
-        "hasteward diff -c shop --backups-path /backups",
-        "hasteward diff 4f2a9c1e 91be07d3 --backups-path /backups",
+)
+COMMAND = Command(
+    _either_work,
+    f"{_MANIFESTS.details} With --rows, it compares a snapshot, by default the latest backup, with the live"
+    " data or a second snapshot. The live server is only read.",
+    settings=(
+        *(ROWS, *PART, TABLES, FILE, CHANGED, TRUST_KEY, AT, BEFORE, SNAPSHOT_IDS),
+        *(SCRATCH_STORAGE_CLASS, SCRATCH_SETTING, PROGRAMS, *CLUSTER, *REPOSITORY),
     ),
+    arguments=_MANIFESTS.arguments,
+    exit_codes={
+        **WORK_CODES,
+        ExitCode.INVALID: "a value is invalid, too few backups match, or the file exists",
+        ExitCode.PARTIAL: "with --rows: something could not be compared",
+        ExitCode.UNPROVEN: "the stored data does not match its checksums",
+    },
+    notes={
+        "database": "The database to compare. Default: each one that has tables.",
+        "file": "Write SQL that inserts the missing rows. `-` is standard output.",
+        "at": "Compare a past moment, such as 14:31. It is recovered from the database's logs.",
+        "before_change": "Compare the moment just before this transaction of `hasteward get changes`.",
+        "instance": "Compare the diverged snapshot of this member. Only the flag counts.",
+        "force": "Replace the file, and override a recovery's checks that allow it. Only the flag counts.",
+        "programs": "With --at or --before: the directory of the scratch server's programs, where it runs.",
+    },
+    data="hasteward.builtin.diff.row_results:AnyDiffData",
+    examples=(
+        "hasteward diff 4f2a9c1e 91be07d3 --backups-path /backups",
+        "hasteward diff --rows -c shop --database shop -o back.sql",
+    ),
+    essential=("rows", "database", "tables", "file", "changed", "at", "instance"),
+    observed=True,
+    plain=PlainForm(_MANIFESTS, unless=ROWS),
 )

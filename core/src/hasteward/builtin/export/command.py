@@ -28,8 +28,22 @@ RAW = per_run(
 )
 
 
-def _work(inputs: Inputs) -> Work:
+def takes_stdout(inputs: Inputs) -> bool:
+    """Whether the file goes to standard output. Raises InvalidInput if the answer has to go there too."""
     from hasteward.app.output_file import STDOUT
+
+    settings = inputs.settings
+    to_stdout = settings.text(FILE.name) == STDOUT
+    if to_stdout and settings.text("output") not in {"human", "wide"}:
+        raise InvalidInput(
+            f"-o - and --output {settings.text('output')} both write to standard output",
+            hint="name a file: -o FILE",
+            code="setting.conflict",
+        )
+    return to_stdout and not inputs.execution.dry_run
+
+
+def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.export.request import ExportRequest
     from hasteward.builtin.export.text import export
     from hasteward.ports.context import ExportOptions
@@ -37,13 +51,7 @@ def _work(inputs: Inputs) -> Work:
     settings = inputs.settings
     name = settings.required("file")
     cluster = inputs.cluster()
-    to_stdout = name == STDOUT
-    if to_stdout and settings.text("output") not in {"human", "wide"}:
-        raise InvalidInput(
-            f"-o - and --output {settings.text('output')} both write to standard output",
-            hint="name a file: -o FILE",
-            code="setting.conflict",
-        )
+    to_stdout = takes_stdout(inputs)
     request = ExportRequest(
         cluster,
         inputs.repository(),
@@ -55,7 +63,7 @@ def _work(inputs: Inputs) -> Work:
         options=ExportOptions(inputs.typed("database"), "".join(inputs.typed("table"))),
         selection=inputs.selection(),
     )
-    return Work(request, export, to_stderr=to_stdout and not inputs.execution.dry_run)
+    return Work(request, export, to_stderr=to_stdout)
 
 
 COMMAND = Command(

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import os
-import re
-import shlex
 from collections.abc import Callable, Iterator
 from typing import TYPE_CHECKING
 
 from hasteward.cli.render.units import Verbatim, moment, table
 from hasteward.domain.units import size
+from hasteward.kit.quoting import shell_word
 
 if TYPE_CHECKING:
     from hasteward.builtin.ls.request import LsData, LsRequest
@@ -18,19 +16,6 @@ if TYPE_CHECKING:
 
 _SIZE_OF = {"dump": " in the backup", "disk": " on disk"}
 _OFFERS = {"as": "--as NAME restores it under another name.", "into": "--into DIR restores it elsewhere."}
-
-
-def _quoted(name: str) -> str:
-    """A name as bash takes it. What cannot be printed is escaped, so it can do nothing to a terminal."""
-    if name.isprintable():
-        return name if re.fullmatch(r"[\w./:-]+", name) else shlex.quote(name)
-    return "$'" + "".join(map(_escaped, name)) + "'"
-
-
-def _escaped(character: str) -> str:
-    if character.isprintable() and character not in "'\\":
-        return character
-    return "".join(f"\\x{byte:02x}" for byte in os.fsencode(character))
 
 
 def listing(data: LsData, paint: Paint, *, asked: LsRequest, complete: Callable[[str], str]) -> Iterator[str]:
@@ -61,12 +46,14 @@ def listing(data: LsData, paint: Paint, *, asked: LsRequest, complete: Callable[
     ]
     # without the names, because one such as FILE would be taken for a placeholder
     bare = " ".join(["hasteward restore", *(f"{flag} x" for flag, _ in given)])
-    own = " ".join(f"{flag}{'=' if value.startswith('-') else ' '}{_quoted(value)}" for flag, value in given)
+    own = " ".join(
+        f"{flag}{'=' if value.startswith('-') else ' '}{shell_word(value)}" for flag, value in given
+    )
     yield Verbatim(f"Get it back: hasteward restore {own}{complete(bare).removeprefix(bare)}")
 
 
 def _row(item: Item, *, full: bool) -> tuple[str, ...]:
-    name = " ".join(map(_quoted, item.place)) if full else _quoted(item.name)
+    name = " ".join(map(shell_word, item.place)) if full else shell_word(item.name)
     return (
         item.kind,
         "-" if item.size is None else size(item.size) + _SIZE_OF.get(item.size_of, ""),

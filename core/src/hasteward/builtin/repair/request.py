@@ -14,6 +14,7 @@ from hasteward.domain import repair as asked
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import ExitCode, InvalidInput, Refused
 from hasteward.pipelines.repair.advice import advised
+from hasteward.pipelines.repair.branches import SavedBranch, saved_branches
 from hasteward.pipelines.repair.run import repair
 from hasteward.pipelines.repair.unpause import unpause
 from hasteward.ports.context import Depth
@@ -43,13 +44,24 @@ class SavedData(Result):
 
 
 @dataclass(frozen=True, slots=True)
+class SavedBranchData(Result):
+    """A branch that was given up. `command` shows the rows that only `member` had. `snapshot` is empty if
+    an interrupted run has saved it, and this run could not read the repository.
+    """
+
+    member: str
+    snapshot: str
+    command: str
+
+
+@dataclass(frozen=True, slots=True)
 class RepairData(Result):
     """The members that were `treated`, those that were `skipped` and those that still recover (`waiting`).
     `snapshots` were saved first; `saved` says what each holds.
 
     `before` and `after` are triage reports, null if there is none. `settled` is the id of a dead run whose
     repair was dealt with first: its treatments were `finished`, `undone`, or with ``--unpause`` only
-    `unpaused`. `done` says all that has happened, in sentences.
+    `unpaused`. `done` says all that has happened, in sentences. `branches` were given up.
     """
 
     cluster: ClusterData
@@ -67,6 +79,7 @@ class RepairData(Result):
     undone: tuple[TreatedData, ...] = ()
     unpaused: tuple[TreatedData, ...] = ()
     done: tuple[str, ...] = ()
+    branches: tuple[SavedBranchData, ...] = ()
 
     @property
     def status(self) -> ExitCode:
@@ -151,6 +164,7 @@ class RepairRequest:
             )
         if result.after is not None:
             result = replace(result, after=advised(engine, context, result.after))
+        branches = saved_branches(engine, context, self.cluster.cluster, repository, result)
         return RepairData(
             cluster=ClusterData.of(self.cluster.cluster),
             treated=_targets_data(result.treated),
@@ -166,7 +180,14 @@ class RepairRequest:
             plan=run.recorder.plan,
             saved=tuple(SavedData(one.snapshot, one.member) for one in result.saved),
             done=repair_sentences(result),
+            branches=tuple(map(self._branch_data, branches)),
         )
+
+    def _branch_data(self, branch: SavedBranch) -> SavedBranchData:
+        source = [branch.snapshot[:8]] if branch.snapshot else ["-i", str(branch.ordinal)]
+        flags = self.cluster.flags + (self.repository.words if self.repository else ())
+        command = self.cluster.command("diff", "--rows", *source, flags=flags)
+        return SavedBranchData(branch.member, branch.snapshot, command)
 
 
 @dataclass(frozen=True, slots=True)

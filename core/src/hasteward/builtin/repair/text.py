@@ -41,6 +41,10 @@ def repair(data: RepairData, paint: Paint) -> Iterable[str]:
     if last is not None:
         yield ""
         yield from triage(last, paint)
+    for branch in data.branches:
+        yield ""
+        yield f"The data of {branch.member} was given up. It may have rows that the cluster lacks."
+        yield f"Look at it: {branch.command}"
 
 
 def unpaused(data: RepairData, paint: Paint, *, repair_command: str) -> Iterable[str]:

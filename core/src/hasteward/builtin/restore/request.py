@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
-import os
 from dataclasses import asdict, dataclass, field
 from datetime import datetime
 from typing import TYPE_CHECKING, Any, ClassVar
 
-from hasteward.adapters.lineage import StoredLineage
-from hasteward.adapters.restic.known import default_state_file
+from hasteward.adapters.lineage import default_lineage
 from hasteward.app import rights
 from hasteward.app.document import Result, stamp
 from hasteward.app.report import error_data
@@ -27,7 +25,6 @@ from hasteward.ports.request import ClusterRequest, RepositoryRequest
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
     from hasteward.plugins import Engine
-    from hasteward.ports.lineage import Lineage
     from hasteward.ports.repository import Repository
 
 
@@ -170,7 +167,7 @@ class RestoreRequest:
             options=self.options,
             agreed=(run.confirmation.agreed or bool(run.confirmation.token)) and not run.dry_run,
             command=self.cluster.command("restore", flags=self.flags),
-            lineage=_lineage(),
+            lineage=default_lineage(),
             selection=self.selection,
         )
 
@@ -206,8 +203,3 @@ class RestoreRequest:
         entry = choose(engine, repository, self.snapshot, layout, cluster=cluster, instance=instance)
         if is_capture(engine, entry):
             rights.require(run, self.cluster, engine, Capability.EXTRACT)
-
-
-def _lineage() -> Lineage:
-    state = default_state_file(os.environ)
-    return StoredLineage(state and state.with_name("restored.json"))

@@ -1,4 +1,4 @@
-"""The settings of a scratch server that ``restore --at`` and ``verify`` share."""
+"""The settings of a scratch server that ``restore --at``, ``diff --at`` and ``verify`` share."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ def scratch_options(settings: Settings) -> DrillOptions:
     return DrillOptions(
         storage_class=settings.text(SCRATCH_STORAGE_CLASS.name),
         programs=settings.text(PROGRAMS.name),
-        as_superuser=settings.flag("as_superuser"),
+        as_superuser="as_superuser" in settings and settings.flag("as_superuser"),
         settings=tuple(map(_pair, settings.items(SCRATCH_SETTING.name))),
     )
 

@@ -67,6 +67,7 @@ class RepairResult:
 
     `settled` is the id of a dead run whose treatments were finished or undone first. `saved` describes
     each of the `snapshots`. `finished` and `undone` are the dead run's targets, by what became of them.
+    `settled_job` is the `job` tag of the run that began them.
     """
 
     before: TriageReport | None
@@ -80,6 +81,7 @@ class RepairResult:
     saved: tuple[Escrowed, ...] = ()
     finished: tuple[Target, ...] = ()
     undone: tuple[Target, ...] = ()
+    settled_job: str = ""
 
     @property
     def well(self) -> bool:
@@ -120,6 +122,7 @@ def repair(
         if repository is not None and not open_on_demand:
             run.escrow.require()
         return _triage_and_repair(run)
+    first_job = min((record.job for record in left.records), default="")
     # One Lease for both parts: without it, our operator would take the journal for that of a dead run.
     with run.guarded():
         settled = finish_earlier_run(run, left)
@@ -127,7 +130,7 @@ def repair(
             return RepairResult(None, None, dry_run=True)
         # the copy has a new escrow: the cluster may be identified now that more servers answer
         result = _repair_rest(replace(run), settled)
-    result = replace(result, finished=settled.treated, undone=settled.undone)
+    result = replace(result, finished=settled.treated, undone=settled.undone, settled_job=first_job)
     saved = (*run.escrow.snapshots, *result.saved)
     return replace(result, settled=left.run, snapshots=tuple(one.snapshot for one in saved), saved=saved)
 

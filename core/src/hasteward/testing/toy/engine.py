@@ -29,6 +29,7 @@ from hasteward.kit.scratch import ScratchLocation
 from hasteward.kit.sections import SectionWriter
 from hasteward.kit.steps import walk
 from hasteward.kit.streaming import upload
+from hasteward.ports.comparison import CompareOptions, RowComparison
 from hasteward.ports.context import (
     DumpOptions,
     DumpProof,
@@ -48,6 +49,7 @@ from hasteward.ports.host import Place
 from hasteward.ports.kubernetes import PODS, Resource
 from hasteward.ports.recovery import LoggedChange, PlannedRecovery, RecoveryOptions
 from hasteward.streams.proof import Algorithm
+from hasteward.testing.toy.compare import MemorySink, compare_dumps
 from hasteward.testing.toy.drill import ToyScratch
 from hasteward.testing.toy.heal import FILES, FILES_FORMAT, acts, fence, handlers, tell
 from hasteward.testing.toy.kept import approved, list_kept, read_restores, undoable
@@ -241,6 +243,17 @@ class ToyEngine(EngineSpec):
             rows, table = _rows(source), options.table
             sink.write(one_table(rows, table, table) if table else rows)
         return bool(options)
+
+    @hookimpl
+    def compare_rows(
+        self, context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: CompareOptions
+    ) -> RowComparison:
+        """Compare two dumps in memory."""
+        if options.against is not None:
+            return compare_dumps(_rows(source), _rows(options.against), options)
+        live = MemorySink()
+        self.dump(context, cluster, live, DumpOptions())
+        return compare_dumps(_rows(source), live.data, options)
 
     @hookimpl
     def put_back(self, context: EngineContext, cluster: ClusterRef, run: str) -> PutBack:

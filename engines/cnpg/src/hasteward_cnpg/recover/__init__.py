@@ -278,7 +278,7 @@ class _Recovery:
                     code="recovery.not_reached",
                 )
             roll_back_prepared(context, login)
-            kept, restores = partial(keep, context, scratch, member), self.options.restore is not None
+            kept, restores = partial(keep, context, scratch, member), self.options.saves
             yield RecoveredPostgres(context, connect(context, login), commit, kept, for_restore=restores)
 
     def _invalid(self, recovered: RecoveredPostgres) -> list[str]:

@@ -109,20 +109,22 @@ def recover(
     """The scratch server runs where the client programs do; for a pod, on this machine."""
     logs, target, restore = find_logs(context, server), options.target, options.restore
     _check_request(logs, options)
-    doubts = _check_format(logs, force=restore is None or restore.force)
+    doubts = _check_format(logs, force=restore.force if restore else options.force or not options.saves)
     base, route = choose_base(logs, options)
     route.doubts += doubts
     plan = Plan("", ())
-    if restore:
+    if options.saves:
+        wanted = restore.databases if restore else options.selection.databases
         names = sorted(
             name.lower() if server.lower_case == 1 else name for name in route.schemas if not is_ours(name)
         )
-        if (missing := [name for name in restore.databases if name not in names]) or not names:
+        if (missing := [name for name in wanted if name not in names]) or not names:
             raise InvalidInput(
                 f"at that moment the server had no schema {', '.join(missing) or 'of a user'}",
                 hint=f"choose another moment, or a schema that it had: {some_of(names) or 'none'}",
                 code="restore.no_such_database",
             )
+    if restore:
         names = [*filter(options.selection.holds, names)]
         check_doubts(selected_doubts(route, options), restore)
         plan = preview(context, cluster, server, base, restore, schemas=names)
@@ -216,7 +218,7 @@ def _recovered(
         started = dump_time(logs, base.manifest)["started"]
         if options.target.time:  # the time of the dump may be an estimate
             started = min(started, int(options.target.time.timestamp()))
-        is_verification = not options.restore and not options.keep
+        is_verification = not options.saves and not options.keep
         skipped = load_base(scratch, base, started, may_skip=not is_verification)
         revised = revised_route(logs, base, options, route, scratch=scratch.server, skipped=skipped)
         if revised is not route:

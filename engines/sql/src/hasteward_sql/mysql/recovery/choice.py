@@ -134,7 +134,7 @@ def selected_doubts(
     """The doubts about the tables that are asked for."""
     doubts = route.tables_in_doubt(only_of_base=only_of_base)
     if options.restore is None:
-        return doubts
+        return [doubt for doubt in doubts if not options.compares or options.selection.holds(doubt["schema"])]
     return [
         doubt
         for doubt in restored_doubts(doubts, options.restore)

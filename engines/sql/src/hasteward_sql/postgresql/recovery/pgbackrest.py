@@ -197,7 +197,7 @@ def _start(
         time, position = (last.time, last.position) if last else (backup.ended, backup.stop)
         keep = partial(_keep, context, cluster, location, server.login)
         reached = LastCommit(time, format_lsn(position))
-        yield RecoveredPostgres(context, server, reached, keep, for_restore=options.restore is not None)
+        yield RecoveredPostgres(context, server, reached, keep, for_restore=options.saves)
 
 
 def _restore_files(wal: WalReader) -> None:

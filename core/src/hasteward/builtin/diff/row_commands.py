@@ -1,0 +1,59 @@
+"""The commands that ``diff --rows`` suggests."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+
+from hasteward.app.output_file import STDOUT, compressed
+from hasteward.builtin.diff.row_results import RowCommandsData
+from hasteward.kit.quoting import shell_word
+from hasteward.pipelines.compare.parameters import CompareParameters
+from hasteward.ports.comparison import RowComparison
+
+
+def next_commands(
+    comparison: RowComparison, *, database: str, asked: CompareParameters, command: str
+) -> RowCommandsData:
+    """Return the commands for one database. `asked` names the snapshots by their ids."""
+    has_file = asked.file not in {"", STDOUT}
+    file = asked.file if has_file else _file_name(database, asked.snapshots[0])
+    writing = replace(asked, databases=(database,), file=file, force=has_file)
+    commands = RowCommandsData()
+    if comparison.doubted_keys:
+        trusting = replace(writing, trusted_keys=asked.trusted_keys + comparison.doubted_keys)
+        commands = replace(commands, trust_keys=trusting.command_line(command))
+    column = _most_changed_column(comparison)
+    if column and not asked.changed:
+        commands = replace(commands, changed=replace(writing, changed=(column,)).command_line(command))
+
+    counts = [table.counts for table in comparison.tables if table.counts]
+    if not any(count.inserts or count.updates for count in counts):
+        return commands
+    if not has_file:
+        return replace(commands, write=writing.command_line(command))
+    pager = "zless" if compressed(file) else "less"
+    return replace(commands, review=f"{pager} {shell_word(file)}", apply=_apply(comparison.client, file))
+
+
+def _file_name(database: str, snapshot_id: str) -> str:
+    plain_name = re.sub(r"\W", "_", database)
+    return f"{plain_name}-{snapshot_id}.sql"
+
+
+def _most_changed_column(comparison: RowComparison) -> str:
+    rows_by_column: dict[str, int] = {}
+    for table in comparison.tables:
+        if table.counts:
+            for column, rows in table.counts.columns.items():
+                rows_by_column[f"{table.name}.{column}"] = rows
+    return max(rows_by_column, key=lambda column: rows_by_column[column], default="")
+
+
+def _apply(client: tuple[str, ...], file: str) -> str:
+    if not client:
+        return ""
+    client_command = " ".join(map(shell_word, client))
+    if compressed(file):
+        return f"gunzip < {shell_word(file)} | {client_command}"
+    return f"{client_command} < {shell_word(file)}"

@@ -1,0 +1,126 @@
+"""Compare the rows of a snapshot with the live data or a second snapshot, and write the missing ones."""
+
+from __future__ import annotations
+
+from contextlib import ExitStack
+from dataclasses import KW_ONLY, dataclass, replace
+from functools import partial
+from typing import TYPE_CHECKING, ClassVar
+
+from hasteward.adapters.lineage import default_lineage
+from hasteward.app import rights
+from hasteward.app.results import ClusterData
+from hasteward.builtin.diff.row_commands import next_commands
+from hasteward.builtin.diff.row_results import (
+    ComparedDatabaseData,
+    ComparedSnapshotData,
+    ComparedTableData,
+    RowDiffData,
+)
+from hasteward.domain.capability import Capability
+from hasteward.pipelines.catalog import LATEST
+from hasteward.pipelines.compare.parameters import CompareParameters, require_valid
+from hasteward.pipelines.compare.run import CompareResult, Comparison, by_ids
+from hasteward.pipelines.recover import ClusterHistory
+from hasteward.ports.request import ClusterRequest, RepositoryRequest
+
+if TYPE_CHECKING:
+    from hasteward.app.execution import Execution
+    from hasteward.app.output_file import Writer
+
+__all__ = ["RowDiffData", "RowDiffRequest"]
+
+
+@dataclass(slots=True)
+class _ScriptSink:
+    """The output file as a `DumpSink`."""
+
+    output: Writer
+    position: int = 0
+
+    def write(self, data: bytes | memoryview) -> None:
+        self.output.write(memoryview(data))
+        self.position += len(data)
+
+
+@dataclass(frozen=True, slots=True)
+class RowDiffRequest(CompareParameters):
+    """Compare rows: of the latest backup, or of one of `snapshots`, a `moment` and member `instance`, with
+    the live data; or of two of them with each other. `file` receives the script that puts the missing rows
+    back. `flags` lead to the cluster and the repository, for suggested commands.
+    """
+
+    command: ClassVar[str] = "diff"
+    is_observed: ClassVar[bool] = True
+    cluster: ClusterRequest
+    repository: RepositoryRequest
+    _: KW_ONLY
+    flags: tuple[str, ...] | None = None
+
+    @property
+    def output_file(self) -> tuple[str, bool]:
+        """The file and `force`: they stay on this machine if a worker carries the request out."""
+        return self.file, self.force
+
+    def perform(self, run: Execution) -> RowDiffData:
+        """Compare them. The file appears under its name only when it is complete."""
+        engine = run.engine(self.cluster)
+        require_valid(engine, self.cluster.options, self)
+        if self.file:
+            run.world.output.check(self.file, force=self.force)
+        repository = run.repository(self.repository)
+        repository.prefetch("snapshots")
+        repository.open()
+        context = replace(run.context(self.cluster), databases=self.databases or self.selection.databases)
+        with ExitStack() as stack:
+            script = None
+            if self.file and not run.dry_run:
+                output = run.world.output.opened(self.file, run.run.id, force=self.force)
+                script = _ScriptSink(stack.enter_context(output))
+            comparison = Comparison(
+                ClusterHistory(engine, context, self.cluster.cluster, repository),
+                asked=self,
+                command=self._base_command(),
+                lineage=default_lineage(),
+                require=partial(self._require, run),
+                script=script,
+                is_dry_run=run.dry_run,
+            )
+            return self._data(run, comparison.run())
+
+    def _require(self, run: Execution, capability: Capability) -> None:
+        engine = run.engine(self.cluster, capability)
+        rights.require(run, self.cluster, engine, capability, leased=False)
+
+    def _base_command(self) -> str:
+        flags = self.cluster.flags + self.repository.words if self.flags is None else self.flags
+        return self.cluster.command("diff", "--rows", flags=flags)
+
+    def _data(self, run: Execution, result: CompareResult) -> RowDiffData:
+        again = by_ids(self, result.snapshots)
+        databases = []
+        for database in result.databases:
+            comparison = database.comparison
+            commands = next_commands(
+                comparison, database=database.name, asked=again, command=self._base_command()
+            )
+            data = ComparedDatabaseData(
+                name=database.name,
+                tables=tuple(map(ComparedTableData.of, comparison.tables)),
+                doubted_keys=comparison.doubted_keys,
+                partial=comparison.is_partial,
+                problem=database.problem,
+                commands=commands,
+            )
+            databases.append(data)
+        sides = map(ComparedSnapshotData.of, result.snapshots)
+        return RowDiffData(
+            cluster=ClusterData.of(self.cluster.cluster),
+            source=None if run.dry_run and self.moment else next(sides),
+            against=next(sides, None),
+            latest=self.snapshots in {(), (LATEST,)} and self.instance is None and not self.moment,
+            databases=tuple(databases),
+            file="" if run.dry_run else self.file,
+            dry_run=run.dry_run,
+            plan=run.plan,
+        )

@@ -1,0 +1,38 @@
+"""The context of the hook `compare_rows`, in which an engine can dump the live data as for a backup."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass, replace
+
+from hasteward.domain.events import Event, Gap, PhaseStarted, Progress, StepDone, Warned
+from hasteward.ports.context import EngineContext, Reporter
+
+PHASE = "compare"
+
+
+@dataclass(frozen=True, slots=True)
+class _ComparisonReporter:
+    """Leaves out what a dump says about itself as a backup, because no backup is made."""
+
+    reporter: Reporter
+
+    def emit(self, event: Event) -> None:
+        if isinstance(event, Gap):
+            # What the live dump lacks would seem to be lost, so the user must still hear of it.
+            self.reporter.emit(Warned("diff.live_data", f"in the dump of the live data: {event.text}"))
+        elif _concerns_comparison(event):
+            self.reporter.emit(event)
+
+
+def _concerns_comparison(event: Event) -> bool:
+    if isinstance(event, Warned):
+        return not event.code.startswith("dump.")
+    if isinstance(event, PhaseStarted | StepDone):
+        return event.phase in {"read", PHASE}
+    return isinstance(event, Progress)
+
+
+def comparison_context(context: EngineContext, database: str) -> EngineContext:
+    """Return a context that approves the plan of a dump without showing it."""
+    reporter = _ComparisonReporter(context.reporter)
+    return replace(context, approve=lambda _plan: True, reporter=reporter, databases=(database,))

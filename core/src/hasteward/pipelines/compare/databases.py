@@ -1,0 +1,68 @@
+"""Choose the databases of a comparison from the manifest of its source."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from hasteward.domain.contents import databases_in
+from hasteward.domain.errors import InvalidInput
+from hasteward.domain.manifest import Manifest
+from hasteward.domain.units import some_of
+from hasteward.kit.quoting import printable
+from hasteward.pipelines.compare.parameters import CompareParameters
+from hasteward.pipelines.elsewhere import require_held
+
+#: for so many databases an error has a command each
+_SUGGESTED = 3
+
+
+def choose_databases(manifest: Manifest, asked: CompareParameters, command: str) -> tuple[str, ...]:
+    """Return the named databases, or else all of the cluster's that have tables."""
+    if asked.databases:
+        return asked.databases
+    names = tuple(filter(asked.selection.holds, _with_tables(manifest)))
+    if not names:
+        raise InvalidInput(
+            f"the snapshot of {manifest.dated} has no database with tables",
+            hint="hasteward get backups",
+            code="diff.no_such_database",
+        )
+    if len(names) > 1 and asked.single_database_flag:
+        commands = [replace(asked, databases=(name,)).command_line(command) for name in names[:_SUGGESTED]]
+        raise InvalidInput(
+            f"{asked.single_database_flag} needs --database: there are {printable(some_of(names))}",
+            hint="\n".join(commands),
+            code="setting.conflict",
+        )
+    return names
+
+
+def require_databases(manifest: Manifest, databases: Sequence[str]) -> None:
+    """Raise InvalidInput if the snapshot is known to lack one of the databases."""
+    require_held(manifest, databases, table="")
+    stored = databases_in(manifest.catalog)
+    for name in databases:
+        if stored is not None and name not in stored:
+            raise InvalidInput(
+                f"the snapshot of {manifest.dated} has no database {printable(name)}",
+                hint=f"it has {printable(some_of(sorted(stored))) or 'none'}",
+                code="diff.no_such_database",
+            )
+
+
+def _with_tables(manifest: Manifest) -> list[str]:
+    """Leaves out the databases that every server has, such as ``postgres``, unless they are used."""
+    stored = databases_in(manifest.catalog)
+    if stored is None:
+        return sorted({section.name for section in manifest.sections if section.name})
+    return [name for name in sorted(stored) if not _is_empty(manifest, name)]
+
+
+def _is_empty(manifest: Manifest, database: str) -> bool:
+    catalog = manifest.catalog.get("databases", manifest.catalog.get("schemas"))
+    match catalog[database] if isinstance(catalog, dict) else None:
+        case {"counts": {"tables": 0}}:
+            return True
+        case _:
+            return False

@@ -1,0 +1,218 @@
+"""The steps of a comparison: choose the snapshots, turn them into dumps, hold them, call the engine."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Sequence
+from contextlib import ExitStack
+from dataclasses import dataclass, field, replace
+from functools import partial
+
+from hasteward.domain.capability import Capability
+from hasteward.domain.errors import HastewardError, InvalidInput
+from hasteward.domain.events import PhaseStarted, Warned
+from hasteward.domain.manifest import Manifest
+from hasteward.domain.plan import Plan, Reversal, Step
+from hasteward.domain.snapshot import Snapshot, SnapshotEntry
+from hasteward.kit.quoting import printable
+from hasteward.pipelines.compare.context import PHASE, comparison_context
+from hasteward.pipelines.compare.databases import choose_databases, require_databases
+from hasteward.pipelines.compare.parameters import SIDES, CompareParameters
+from hasteward.pipelines.compare.sides import choose_side, is_branch, live_owner, references_of, source_first
+from hasteward.pipelines.dropped import dated
+from hasteward.pipelines.extract import extract, is_capture
+from hasteward.pipelines.holding import snapshot_hold
+from hasteward.pipelines.manifests import manifest_of, require_format
+from hasteward.pipelines.recover import ClusterHistory, recover_snapshot, target_flags
+from hasteward.pipelines.sections import StoredSections
+from hasteward.ports.comparison import CompareOptions, RowComparison
+from hasteward.ports.context import DumpSink
+from hasteward.ports.lineage import Lineage
+from hasteward.ports.recovery import RecoveryOptions, RecoveryTarget
+
+
+@dataclass(frozen=True, slots=True)
+class DatabaseResult:
+    """The comparison of a database, or the `problem` that has prevented it."""
+
+    name: str
+    comparison: RowComparison
+    problem: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class CompareResult:
+    """`snapshots` has the source first. A dry run has no `databases`, and only the snapshots that exist."""
+
+    snapshots: tuple[Snapshot, ...]
+    databases: tuple[DatabaseResult, ...] = ()
+
+
+def by_ids(asked: CompareParameters, snapshots: Sequence[Snapshot]) -> CompareParameters:
+    """Return the arguments that compare the same data again, without a new recovery or a newer backup."""
+    ids = tuple(snapshot.short_id for snapshot in snapshots)
+    return replace(asked, snapshots=ids, instance=None, moment=None)
+
+
+@dataclass(slots=True)
+class Comparison:
+    """One run of ``diff --rows``.
+
+    `command` is the user's command without the arguments in `asked`, for hints. `require` raises an error
+    unless the engine has a capability and we have the rights for it.
+    """
+
+    history: ClusterHistory
+    asked: CompareParameters
+    command: str
+    lineage: Lineage
+    require: Callable[[Capability], None]
+    script: DumpSink | None = None
+    is_dry_run: bool = False
+    _manifests: dict[str, Manifest] = field(default_factory=dict)
+
+    def run(self) -> CompareResult:
+        """Compare, and write the script. A prune cannot remove the snapshots meanwhile."""
+        chosen = self._choose()
+        with ExitStack() as holds:
+            self._hold(chosen, holds)
+            dumps = self._dumps(chosen)
+            if dumps is None:
+                return CompareResult(tuple(entry.snapshot for entry in chosen))
+            self._hold([entry for entry in dumps if entry not in chosen], holds)
+            sides = source_first(self.history, dumps)
+            snapshots = tuple(entry.snapshot for entry in sides)
+            again = by_ids(self.asked, snapshots)
+            names = choose_databases(self._manifest(sides[0]), again, self.command)
+            if self.is_dry_run:
+                steps = tuple(Step(f"read snapshot {dated(snapshot)}") for snapshot in snapshots)
+                title = f"compare the rows of {printable(', '.join(names))}"
+                self._approve(Plan(title, steps), is_live=len(sides) < SIDES)
+                return CompareResult(snapshots)
+            try:
+                return CompareResult(snapshots, self._compare_each(sides, names))
+            except HastewardError as error:
+                if self.asked.moment:
+                    error.add_hint(f"to go on without a new recovery: {again.command_line(self.command)}")
+                raise
+
+    def _choose(self) -> list[SnapshotEntry]:
+        """Return the stored snapshots. All that can be checked before a recovery is checked here."""
+        history, asked = self.history, self.asked
+        references = references_of(history, asked)
+        command = replace(asked, snapshots=()).command_line(self.command)
+        owner = None
+        if asked.moment:
+            self.require(Capability.RECOVER)
+        if self._is_live(references):
+            self.require(Capability.DUMP)
+            owner = live_owner(history, command, self.lineage) if references else None
+        chosen = [
+            choose_side(history, reference, asked, owner=owner, command=command) for reference in references
+        ]
+        for entry in chosen:
+            if is_capture(history.engine, entry):
+                self.require(Capability.EXTRACT)
+            else:
+                require_databases(self._manifest(entry), asked.databases)
+        for name in asked.databases:
+            if not history.context.share.selection.holds(name):
+                text = f"{history.cluster} does not select database {name}, which may be another cluster's"
+                history.context.reporter.emit(Warned("diff.not_selected", text))
+        return chosen
+
+    def _is_live(self, stored: Sequence[object]) -> bool:
+        return len(stored) + bool(self.asked.moment) < SIDES
+
+    def _hold(self, sides: Sequence[SnapshotEntry], holds: ExitStack) -> None:
+        if self.is_dry_run:
+            return
+        for entry in sides:
+            take_hold = holds.enter_context(snapshot_hold(self.history.repository, entry.snapshot))
+            take_hold()
+
+    def _dumps(self, chosen: Sequence[SnapshotEntry]) -> list[SnapshotEntry] | None:
+        """Turn the moment and the captures into dumps. None in a dry run that would have to make one."""
+        approve = partial(self._approve, is_live=self._is_live(chosen))
+        history = replace(self.history, context=replace(self.history.context, approve=approve))
+        dumps: list[SnapshotEntry | None] = []
+        if self.asked.moment:
+            dumps.append(self._recover(history, self.asked.moment))
+        for entry in chosen:
+            if is_capture(history.engine, entry):
+                dumps.append(
+                    extract(history.engine, history.context, history.cluster, history.repository, entry)
+                )
+            else:
+                dumps.append(entry)
+        if None in dumps:
+            return None
+        return list(filter(None, dumps))
+
+    def _recover(self, history: ClusterHistory, moment: RecoveryTarget) -> SnapshotEntry | None:
+        asked = self.asked
+        selection = replace(asked.selection.only(asked.databases), exclude_table_data=())
+        options = RecoveryOptions(moment, selection=selection, scratch=asked.scratch, force=asked.force)
+        if asked.single_database_flag and not asked.databases and history.backups:
+            # A recovery can take hours, and the last backup tells now whether --database is needed.
+            command = f"{self.command} {target_flags(options)}"
+            choose_databases(self._manifest(history.backups[0]), asked, command)
+        return recover_snapshot(history, options, asked.command_line(self.command))
+
+    def _approve(self, plan: Plan, *, is_live: bool) -> bool:
+        """Show a plan that provides the dumps, with the steps that follow it."""
+        steps = list(plan.steps)
+        if is_live:
+            steps.append(Step(f"read the live data of {self.history.cluster}"))
+        steps.append(Step("compare the rows in private temporary files"))
+        if self.asked.file:
+            steps.append(Step(f"write the script to {self.asked.file}", Reversal.REVERSIBLE))
+        return self.history.context.approve(replace(plan, steps=tuple(steps)))
+
+    def _manifest(self, entry: SnapshotEntry) -> Manifest:
+        snapshot, engine = entry.snapshot, self.history.engine
+        if snapshot.id not in self._manifests:
+            manifest = manifest_of(self.history.repository, entry)
+            require_format(snapshot, manifest, engine.info.name, engine.layout(self.history.context.options))
+            self._manifests[snapshot.id] = manifest
+        return self._manifests[snapshot.id]
+
+    def _compare_each(
+        self, sides: Sequence[SnapshotEntry], names: Sequence[str]
+    ) -> tuple[DatabaseResult, ...]:
+        """A database that only the source has must not hide the differences in the others."""
+        results = []
+        for name in names:
+            try:
+                results.append(DatabaseResult(name, self._compare(sides, name)))
+            except InvalidInput as error:
+                if len(names) == 1:
+                    raise
+                results.append(DatabaseResult(name, RowComparison((), is_partial=True), error.message))
+        return tuple(results)
+
+    def _compare(self, sides: Sequence[SnapshotEntry], database: str) -> RowComparison:
+        history, asked = self.history, self.asked
+        sources = [self._open(entry, database) for entry in sides]
+        history.context.reporter.emit(PhaseStarted(PHASE, f"database {printable(database)}"))
+        options = CompareOptions(
+            database,
+            against=sources[1] if len(sources) == SIDES else None,
+            tables=asked.tables,
+            is_branch=is_branch(sides[0].snapshot),
+            script=self.script,
+            changed=asked.changed,
+            trusted_keys=asked.trusted_keys,
+        )
+        context = comparison_context(history.context, database)
+        return history.engine.hooks.compare_rows(
+            context=context, cluster=history.cluster, source=sources[0], options=options
+        )
+
+    def _open(self, entry: SnapshotEntry, database: str) -> StoredSections:
+        context, manifest = self.history.context, self._manifest(entry)
+        require_databases(manifest, [database])
+        for gap in entry.gaps:
+            if gap.database == database:
+                text = f"in snapshot {entry.snapshot.short_id}: {gap.text}"
+                context.reporter.emit(Warned("diff.snapshot_gap", text))
+        return StoredSections(context, self.history.repository, entry.snapshot, lambda: manifest)

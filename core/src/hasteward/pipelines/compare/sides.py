@@ -1,0 +1,125 @@
+"""Choose the snapshots of a comparison, and decide which is the source of the missing rows."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from functools import partial
+
+from hasteward.domain.errors import InvalidInput
+from hasteward.domain.events import Warned
+from hasteward.domain.identity import IdentityMatch, kinship
+from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotType, entries
+from hasteward.pipelines.catalog import LATEST, LATEST_VERIFIED, Choose, called
+from hasteward.pipelines.compare.parameters import SIDES, CompareParameters, require_two_sides
+from hasteward.pipelines.elsewhere import newest_of_one
+from hasteward.pipelines.extract import choose, member_of
+from hasteward.pipelines.manifests import require_proven
+from hasteward.pipelines.owner import Owner, identify, succession
+from hasteward.pipelines.recover import ClusterHistory
+from hasteward.ports.lineage import Lineage
+
+
+@dataclass(frozen=True, slots=True)
+class Reference:
+    """An id or ``latest``, among the backups or among the diverged snapshots of member `instance`."""
+
+    name: str
+    instance: int | None = None
+
+    @property
+    def is_latest(self) -> bool:
+        """Whether hasteward chooses the snapshot, and not the user."""
+        return self.name in {LATEST, LATEST_VERIFIED}
+
+
+def references_of(history: ClusterHistory, asked: CompareParameters) -> list[Reference]:
+    """Return the stored snapshots that are asked for. A moment is not among them."""
+    references = [Reference(name) for name in asked.snapshots]
+    listed = entries(history.repository.snapshots()) if references else []
+    for index, reference in enumerate(references):
+        if not reference.is_latest:
+            snapshot = called(listed, reference.name).snapshot
+            references[index] = Reference(reference.name, member_of(snapshot))
+    members = {reference.instance for reference in references}
+    if asked.instance is not None and asked.instance not in members:
+        references.insert(0, Reference(LATEST, asked.instance))
+    if not references and not asked.moment:
+        references.append(Reference(LATEST))
+    require_two_sides(len(references))
+    return references
+
+
+def live_owner(history: ClusterHistory, command: str, lineage: Lineage) -> Owner | None:
+    """Ask the live cluster who it is; None if its engine cannot tell."""
+    identity = identify(history.engine, history.context, history.cluster)
+    if identity is None:
+        return None
+    origin = lineage.origin(identity.identifiers)
+    return Owner(history.cluster, identity, force=False, command=command, origin=origin)
+
+
+def choose_side(
+    history: ClusterHistory,
+    reference: Reference,
+    asked: CompareParameters,
+    *,
+    owner: Owner | None,
+    command: str,
+) -> SnapshotEntry:
+    """Return the proven dump or capture that `reference` means.
+
+    As in a restore, ``latest`` never means a backup of a namesake, whose rows would all seem to be missing.
+    """
+    context = history.context
+    chosen: Choose = partial(owner.choose, context) if owner else partial(newest_of_one, command)
+    entry = choose(
+        history.engine,
+        history.repository,
+        reference.name,
+        history.engine.layout(context.options),
+        cluster=history.cluster,
+        instance=reference.instance,
+        selected=asked.selection,
+        chosen=chosen,
+        tell=context.reporter.emit,
+        now=context.clock.now(),
+        databases=asked.databases,
+    )
+    require_proven(entry)
+    if reference.is_latest and entry.predecessor:
+        context.reporter.emit(Warned("snapshot.successor", succession(entry.snapshot, entry.predecessor)))
+    if owner and not reference.is_latest:
+        owner.tell(context, entry.snapshot)
+    return entry
+
+
+def source_first(history: ClusterHistory, sides: Sequence[SnapshotEntry]) -> list[SnapshotEntry]:
+    """Put a diverged snapshot first, and otherwise the older one."""
+    if len(sides) < SIDES:
+        return list(sides)
+    first, second = sides[0].snapshot, sides[1].snapshot
+    if first.id == second.id:
+        raise InvalidInput(
+            f"snapshot {first.short_id} would be compared with itself",
+            hint="name it once to compare it with the live data",
+            code="setting.conflict",
+        )
+    if kinship(first.identifiers, second.identifiers) is IdentityMatch.OTHER:
+        text = f"snapshots {first.short_id} and {second.short_id} are of different clusters with one name"
+        history.context.reporter.emit(Warned("snapshot.other_cluster", text))
+    if is_branch(first) or is_branch(second):
+        return sorted(sides, key=lambda entry: not is_branch(entry.snapshot))
+    return sorted(sides, key=_age)
+
+
+def is_branch(snapshot: Snapshot) -> bool:
+    """Whether the snapshot has the data of a diverged member."""
+    return snapshot.tags.type == SnapshotType.DIVERGED
+
+
+def _age(entry: SnapshotEntry) -> tuple[object, ...]:
+    """Positions have whole seconds. When a recovered snapshot was made says nothing about its data."""
+    snapshot = entry.snapshot
+    made = None if snapshot.is_recovered else snapshot.made
+    return entry.position, made or snapshot.time

@@ -1,0 +1,73 @@
+"""Find the snapshots of the branches that a repair has given up, for ``hasteward diff --rows``."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import HastewardError
+from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter, SnapshotType, newest_proven
+from hasteward.pipelines.catalog import backups
+from hasteward.pipelines.compare.parameters import compares_rows
+from hasteward.pipelines.extract import wanted_snapshots
+from hasteward.pipelines.repair.run import RepairResult
+from hasteward.plugins import Engine
+from hasteward.ports.context import EngineContext
+from hasteward.ports.repository import Repository
+
+
+@dataclass(frozen=True, slots=True)
+class SavedBranch:
+    """The data that a member had. `snapshot` is "" if this run could not look into the repository."""
+
+    member: str
+    ordinal: int
+    snapshot: str
+
+
+def saved_branches(
+    engine: Engine,
+    context: EngineContext,
+    cluster: ClusterRef,
+    repository: Repository | None,
+    result: RepairResult,
+) -> list[SavedBranch]:
+    """Return the branches whose rows can be compared, also those that an interrupted run has saved."""
+    members = _captured_members(result)
+    if not members or not compares_rows(engine, context.options):
+        return []
+    saved = _saved_since(repository, result.settled_job or context.run.job)
+    branches = []
+    for member, ordinal in members.items():
+        if saved is None:
+            branches.append(SavedBranch(member, ordinal, snapshot=""))
+            continue
+        wanted = wanted_snapshots(engine, engine.layout(context.options), cluster, ordinal)
+        entry = newest_proven(saved, *wanted)
+        if entry is not None:
+            branches.append(SavedBranch(member, ordinal, entry.snapshot.id))
+    return branches
+
+
+def _captured_members(result: RepairResult) -> dict[str, int]:
+    """Return their ordinals by name."""
+    targets = (*result.finished, *result.treated)
+    members = {target.member: target.ordinal for target in targets if target.capture}
+    overruled = {name for target in targets for name in target.captures}
+    for report in filter(None, (result.before, result.after)):
+        for assessment in report.assessments:
+            if assessment.member in overruled and assessment.ordinal is not None:
+                members[assessment.member] = assessment.ordinal
+    return members
+
+
+def _saved_since(repository: Repository | None, job: str) -> list[SnapshotEntry] | None:
+    """An older snapshot of the same member is of another branch. None if the repository cannot be read."""
+    if repository is None:
+        return None
+    try:
+        repository.open()
+        diverged = backups(repository, SnapshotFilter(type=SnapshotType.DIVERGED))
+    except HastewardError:
+        return None  # the repair has succeeded, and must not fail for a hint
+    return [entry for entry in diverged if entry.snapshot.tags.job >= job]
