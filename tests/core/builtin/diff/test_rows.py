@@ -208,7 +208,7 @@ def test_a_dry_run_makes_nothing(cli: Cli, source: Sequence[str]) -> None:
 
 def test_the_live_dump_is_not_reported_as_a_backup(cli: Cli) -> None:
     cli.toy.events = (
-        Gap("dump.torn", "torn", subject="users", database="box"),
+        Gap("dump.torn", "torn", subject="box.users", database="box"),
         Gap("dump.stale", "stale"),
         Warned("dump.accounts", "no accounts"),
         Warned("toy.worn", "worn"),

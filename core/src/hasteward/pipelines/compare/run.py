@@ -212,7 +212,7 @@ class Comparison:
         context, manifest = self.history.context, self._manifest(entry)
         require_databases(manifest, [database])
         for gap in entry.gaps:
-            if gap.database == database:
+            if gap.subject == database or gap.subject.startswith((f"{database}.", f"{database}:")):
                 text = f"in snapshot {entry.snapshot.short_id}: {gap.text}"
                 context.reporter.emit(Warned("diff.snapshot_gap", text))
         return StoredSections(context, self.history.repository, entry.snapshot, lambda: manifest)
