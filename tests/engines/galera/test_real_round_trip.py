@@ -1,8 +1,12 @@
+# ruff: noqa: S608 - statements of a test
 """What differs between three real members: events and sequences; and what must fit into a write-set."""
 
 from __future__ import annotations
 
+import contextlib
+import threading
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
 import pytest
@@ -113,3 +117,36 @@ def test_without_the_word_of_all_members_a_sequence_goes_on_after_its_rows(site:
 
     (warning,) = site.hasteward(*RESTORE, "--table", "orders")["warnings"]
     assert (warning["code"], takes_orders(site)) == ("restore.sequence", True)
+
+
+@pytest.mark.long
+def test_the_rows_of_a_table_are_replaced_while_every_member_writes(site: Site) -> None:
+    site.sql("db-0", "CREATE TABLE app.items (n INT PRIMARY KEY REFERENCES orders (n) ON DELETE CASCADE)")
+    site.sql("db-0", "INSERT INTO app.items SELECT MIN(n) FROM app.orders")
+    site.hasteward("backup", "--database", "app")
+    site.sql("db-1", f"{SYNCED} UPDATE orders SET note = 'spoilt' ORDER BY n LIMIT 5")
+    stop = threading.Event()
+
+    def write(pod: str) -> None:
+        batch = "INSERT INTO app.orders (note) VALUES ('later'); DO SLEEP(0.05);" * 20
+        while not stop.wait(0.1):
+            with contextlib.suppress(Exception):  # the barrier rejects some
+                site.sql(pod, batch)
+
+    with ThreadPoolExecutor() as pool:
+        pool.map(write, MEMBERS)
+        try:
+            (kept,) = site.hasteward(*RESTORE, "--table", "orders", "--force")["data"]["kept"]
+        finally:
+            stop.set()
+
+    spoilt = "SELECT SUM(note = 'spoilt'), (SELECT COUNT(*) FROM items) FROM orders"
+    assert on_each(site, spoilt) == ["0", "1"] * 3
+    live_or_kept = on_each(site, f"SELECT n FROM orders UNION SELECT n FROM {kept}.orders ORDER BY n")
+    assert live_or_kept == on_each(site, "SELECT n FROM log ORDER BY n")
+    assert len(live_or_kept) > 3 * 1103
+    site.hasteward("undo", "--yes")
+    assert on_each(site, spoilt) == ["5", "1"] * 3
+    triggers = "SELECT TRIGGER_NAME FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = 'app'"
+    assert on_each(site, triggers) == ["noted"] * 3
+    site.settle()

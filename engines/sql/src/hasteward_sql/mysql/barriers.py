@@ -27,6 +27,8 @@ _REFUSE = f"SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = {_REASON}"
 #: An overflow, because INSERT IGNORE would silently drop a row for which a check is only false.
 _NEVER = f"~0 + LENGTH({_REASON}) > 0"
 _LOADING = "@hasteward_loading"
+PASS_BARRIERS = f"SET {_LOADING} = 1"
+_REFUSE_OTHERS = f"IF {_LOADING} IS NULL THEN {_REFUSE}; END IF"
 #: MySQL enforces checks since this version
 _CHECKS = (8, 0, 16)
 #: other storage engines may be unable to drop the check
@@ -54,6 +56,34 @@ def close_parked_sql(schema: str, table: str, parked: str) -> list[str]:
         statements.append(f"DROP TRIGGER IF EXISTS {qualified(schema, _trigger_name(table, event))}")
         statements.append(f"CREATE {_trigger(table, event, _REFUSE, parked=parked)}")
     return statements
+
+
+def _live_triggers(table: str) -> dict[str, str]:
+    """By event. The table may also have the barrier of an incomplete schema, so the names differ."""
+    return {event: f"{_trigger_name(table, event)}_rows" for event in _EVENTS}
+
+
+def close_live_sql(schema: str, table: str) -> bytes:
+    """Return the script that closes a live table for all sessions but those with `PASS_BARRIERS`."""
+    triggers = ""
+    for event, name in _live_triggers(table).items():
+        triggers += f"CREATE TRIGGER {name} BEFORE {event} ON {identifier(table)}"
+        triggers += f" FOR EACH ROW {_REFUSE_OTHERS};;\n"
+    return script([use(schema)]) + encoded(f"DELIMITER ;;\n{triggers}DELIMITER ;\n")
+
+
+def open_live_sql(schema: str, table: str) -> list[str]:
+    """Return the statements that revert `close_live_sql`. Safe to repeat."""
+    drops = [f"DROP TRIGGER IF EXISTS {name}" for name in _live_triggers(table).values()]
+    return [use(schema), *drops]
+
+
+def closed_live_table(schema: Schema, table: str, *, fully: bool = False) -> str:
+    """Return the present name of a table that `close_live_sql` has closed in part, or `fully`; else ""."""
+    present = [name for name in _live_triggers(table).values() if name in schema.trigger_tables]
+    if not present or (fully and len(present) < len(_EVENTS)):
+        return ""
+    return schema.trigger_tables[present[0]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -88,7 +118,7 @@ class WriteBarriers:
             data = self._closed(table, unit.data) if kind == "TABLE" else unit.data
             if unit.kind is Kind.STATEMENT and not introduced:
                 introduced = True
-                return data + script([f"SET {_LOADING} = 1"])
+                return data + script([PASS_BARRIERS])
             return data
 
         return edited(chunks, change)
@@ -118,8 +148,7 @@ class WriteBarriers:
             return checked + no_delete if gets_triggers else checked
         if self._passes_checks and not gets_triggers:
             return create
-        body = f"IF {_LOADING} IS NULL THEN {_REFUSE}; END IF"
-        triggers = "".join(f"{verb} {_trigger(table, event, body)};;\n" for event in _EVENTS)
+        triggers = "".join(f"{verb} {_trigger(table, event, _REFUSE_OTHERS)};;\n" for event in _EVENTS)
         barrier = encoded(f"DELIMITER ;;\n{triggers}DELIMITER ;\n")
         if server.flavour is Flavour.MYSQL and server.release >= _CHECKS and alterable:
             return checked + barrier + script([f"ALTER TABLE {identifier(table)} DROP CHECK {name}"])

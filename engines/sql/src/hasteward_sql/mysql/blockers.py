@@ -13,6 +13,7 @@ from dataclasses import dataclass
 
 from hasteward import EngineContext, HastewardError, RunFailed, Warned
 from hasteward_sql.mysql.client import Server, shown
+from hasteward_sql.mysql.quoting import script
 
 #: lock wait timeout and deadlock: the statement has changed nothing
 _BLOCKED = ("ERROR 1205", "ERROR 1213")
@@ -164,12 +165,15 @@ class LockPatience:
 
     def run(self, *statements: str, what: str) -> None:
         """Run statements that can be repeated after a failure, until they get their locks."""
+        self.load(script(statements), what=what)
+
+    def load(self, sql: bytes, *, what: str) -> None:
+        """Like `run`, for a script."""
         while True:
             self._context.check_lease()
+            settings = script([session_sql(self._context, self.seconds)])
             try:
-                self._server.run(
-                    self._context, session_sql(self._context, self.seconds), *statements, what=what
-                )
+                self._server.load(self._context, [settings + sql], what=what, short=True)
             except RunFailed as error:
                 self.pause_after(error)
             else:

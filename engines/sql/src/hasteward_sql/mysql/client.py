@@ -95,31 +95,32 @@ _DUMPER_VERSION = re.compile(rb" (\d+\.\d+\.\d+)(?:-\d+)?-MariaDB")
 #: the default host in the help of the dump program, taken from its option files
 _HOST = re.compile(rb"^host +(?!\(No default value\))(\S+)", re.MULTILINE)
 
-#: Runs the query $2 with the client command in "$@". Every $1 seconds a second client sends SELECT 1 and, if
-#: it succeeds, prints a line: a long silent statement then counts as progress, and a server that hangs still
-#: hits the stall timeout. The option file arrives once on standard input and is needed many times, so it is
-#: kept in a variable. Each process is waited for by its own parent, so none is left as a zombie.
-WITH_HEARTBEAT = r"""trap : TERM
-t=$1 q=$2 f=$(cat)
+#: Runs the function `work`. Every $t seconds the client command in "$@" sends SELECT 1 and, if it succeeds,
+#: prints a line: a long silent statement then counts as progress, and a server that hangs still hits the
+#: stall timeout. The option file arrives once and is needed many times, so it is kept in $f, and given on
+#: descriptors 0 and 7. Each process is waited for by its own parent, so none is left as a zombie.
+_HEARTBEAT = r"""trap : TERM
 shift 2
 {
   trap 'kill "$!"; wait; exit' TERM
   while :; do
     sleep "$t" &
     wait "$!"
-    printf '%s\n' "$f" | "$@" --connect-timeout=5 -e 'SELECT 1' &
+    printf '%s\n' "$f" | "$@" --connect-timeout=5 -e 'SELECT 1' 7<&0 &
     wait "$!" && echo >&3
   done
 } 3>&2 >/dev/null 2>&1 &
 k=$!
-printf '%s\n' "$f" | "$@" -e "$q"
+{ printf '%s\n' "$f" | work "$@"; } 4<&0
 r=$?
 kill "$k"
 wait "$k"
 exit "$r"
 """
-#: The same for an `upload` of the query: $1 is the script above, $2 the descriptor of the option file.
-_UPLOADED = 's=$1 d=$2 t=$3 q=$(cat); shift 3; exec sh -c "$s" sh "$t" "$q" "$@" <&"$d"'
+#: for the query $2, with the option file on standard input
+WITH_HEARTBEAT = 't=$1 q=$2 f=$(cat); work() { exec "$@" -e "$q"; }\n' + _HEARTBEAT
+#: for an `upload`, which may be too long or too private for an argument; $2 is the option file
+_UPLOADED = 't=$1 f=$(cat "$2"); work() { exec "$@" 7<&0 <&4; }\n' + _HEARTBEAT
 #: heartbeats per stall timeout
 _HEARTBEATS = 4
 
@@ -375,10 +376,10 @@ class Server:
             options.append("--force")
         if schema:
             options.append(f"--database={schema}")
-        argv = self.words(self.client, options, password_file="/dev/stdin" if silent else FED_DESCRIPTOR)
+        argv = self.words(self.client, options, password_file=FED_DESCRIPTOR)
         if silent:
-            fed = FED_DESCRIPTOR.rpartition("/")[2] if self.feed else "0"
-            argv = ["sh", "-c", _UPLOADED, "sh", WITH_HEARTBEAT, fed, _pause(context), *argv]
+            fed = FED_DESCRIPTOR if self.feed else "/dev/null"
+            argv = ["sh", "-c", _UPLOADED, "sh", _pause(context), fed, *argv]
         try:
             return upload(
                 context,

@@ -21,7 +21,7 @@ _NO_ROWS = ("mrg_myisam", "federated", "spider")
 
 
 def check_new_name(server: Server, found: Mapping[str, Schema], item: Item, name: str) -> None:
-    """Raise unless the schema or the table of `item` can get `name` without replacing anything."""
+    """Raise unless the schema or the table of `item` can get `name` without replacing anything unasked."""
     if len(name) > NAME_CHARACTERS or name.endswith(" ") or not all("\0" < one <= "\uffff" for one in name):
         raise InvalidInput(
             f"{name!r} cannot be a name in {server.flavour}",
@@ -31,6 +31,7 @@ def check_new_name(server: Server, found: Mapping[str, Schema], item: Item, name
     if name.lower().startswith(_RESERVED):
         raise InvalidInput(f"the name {name} is reserved", hint="give --as another one", code="restore.name")
     live = found.get(item.names.live)
+    (local_name,) = local_names(server, [name])
     if not item.table:
         # one that a restore has left incomplete is replaced, with consent
         if (live is not None and not live.loading) or name.lower() in SYSTEM:
@@ -41,14 +42,15 @@ def check_new_name(server: Server, found: Mapping[str, Schema], item: Item, name
             hint="create it first, or restore the whole schema: leave out --table",
             code="restore.no_live_database",
         )
-    elif local_names(server, [name])[0] in {*live.tables, *live.views, *live.unread}:
+    elif local_name in {*live.tables, *live.views, *live.unread} and not item.replaces_rows:
         if name != item.table:
             raise _exists(f"table {name} of {live.name}")
-        raise InvalidInput(
-            f"table {name} of {live.name} exists, and --table replaces nothing",
+        error = InvalidInput(
+            f"table {name} of {live.name} exists",
             hint="restore it beside the live one: --as NEW_NAME",
             code="restore.exists",
         )
+        raise error.of_existing_table() if local_name in live.tables else error
     elif (engine := str(item.entry["tables"][item.table])).lower() in _NO_ROWS:
         raise InvalidInput(
             f"table {item.table} is a {engine} table, and the snapshot has no rows of it",

@@ -64,11 +64,14 @@ class CounterRaiser:
 
     def after_swap(self) -> None:
         """Catch up with the numbers that the replaced counters gave out while the swap was waiting."""
-        if not self._shared:
-            return
+        if self._shared:
+            self.for_live_tables(self._shared)
+
+    def for_live_tables(self, tables: set[Table]) -> None:
+        """Raise the counters of tables that are live already. A failure is only a warning."""
         try:
             schemas = read_schemas(self.context, self.server)
-            live = self._shared.intersection(Arrivals(schemas).locations())
+            live = tables.intersection(Arrivals(schemas).locations())
             self._raise_all(Arrivals(schemas, {table: table for table in live}))
         except RunFailed as error:
             self._warn(f"counters were not checked again after the swap: {error.message}")

@@ -19,13 +19,12 @@ from hasteward_sql.mysql.state import begun, obsolete, text_of, unmark_sql, whol
 def leftover_steps(survey: Survey, restored: Collection[str] = ()) -> list[Step]:
     """What `finish_interrupted` will do, for a plan that changes the schemas `restored`."""
     spared = survey.of_other_clusters(restored)
-    steps = [
-        Step(
-            f"finish or revert the swap of schema {kept.live} that run {kept.run} began", Reversal.REVERSIBLE
-        )
-        for kept in survey.kept
-        if kept.half and kept.name not in spared
-    ]
+    steps = []
+    for kept in survey.kept:
+        if not kept.half or kept.name in spared:
+            continue
+        work = f"replacement of {kept.live}.{kept.table}" if kept.only_rows else f"swap of schema {kept.live}"
+        steps.append(Step(f"finish or revert the {work} that run {kept.run} began", Reversal.REVERSIBLE))
     for name in survey.loading:
         if name in spared:
             continue

@@ -76,6 +76,8 @@ class Item:
     #: set if the table comes back under its own name
     belongings: Belongings | None = None
     barriers: WriteBarriers | None = None
+    #: whether the table exists, and gets the loaded rows
+    replaces_rows: bool = False
 
 
 @dataclass(slots=True)

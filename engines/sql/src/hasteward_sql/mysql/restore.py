@@ -58,6 +58,7 @@ from hasteward_sql.mysql.quoting import identifier
 from hasteward_sql.mysql.reconcile import reconciled
 from hasteward_sql.mysql.record import Recorder, read_survey
 from hasteward_sql.mysql.rejections import Omissions
+from hasteward_sql.mysql.replacement.run import replace_rows
 from hasteward_sql.mysql.replicas import FILTERED
 from hasteward_sql.mysql.server_lock import locked
 from hasteward_sql.mysql.state import FAILED, filled, incomplete
@@ -154,6 +155,8 @@ class _Restore:
                     for item in (item for item in target.items if not item.names.fresh):
                         stack.enter_context(placeholder_sequences(context, server, item.live, item.entry))
                     loading = self._load(group)
+                if target.items[0].replaces_rows:
+                    return self._replace_rows(loading)
                 if self.options.table:
                     return RestoreOutcome(restored=(self._add_table(),), checks=tuple(loading.checks))
                 self._make_live(loading)
@@ -210,6 +213,8 @@ class _Restore:
 
     def _raise_counters(self, loading: Loading) -> None:
         items = self.target.items
+        if items[0].replaces_rows:  # the live table keeps its own counters
+            return
         if self.options.table:
             loaded, name = self._table_names()
             self.counters.for_table(items[0].names, loaded, name, items[0].belongings or Belongings())
@@ -233,6 +238,20 @@ class _Restore:
             warn_of_incoming(self.context, self.server, self.source.manifest, table, keys)
         self.context.reporter.emit(StepDone("restore", f"table {name} of {names.live} is live"))
         return f"{names.live}.{name}"
+
+    def _replace_rows(self, loading: Loading) -> RestoreOutcome:
+        context, server = self.context, self.server
+        (item,) = self.target.items
+        names = item.names
+        _, name = self._table_names()
+        self._announce()
+        replace_rows(context, server, (names.live, name), source=names.new, old=names.old, rows=self._rows)
+        context.reporter.emit(StepDone("restore", f"the rows of {names.live}.{name} are replaced"))
+        self.counters.for_live_tables({(names.live, name)})
+        is_kept = self.options.keep_old or not self._drop_old(item, read_schemas(context, server, names.old))
+        kept = (names.old,) if is_kept else ()
+        record_baselines(context, server, kept)
+        return RestoreOutcome(restored=(f"{names.live}.{name}",), kept=kept, checks=tuple(loading.checks))
 
     def _make_live(self, loading: Loading) -> None:
         """Swap, then make live the schemas that replace nothing."""

@@ -225,9 +225,7 @@ def read_definitions(
 
     `accounts` are users and hosts, if known: the definer of a view may have been dropped.
     """
-    programs, views = NO_PROGRAMS, NO_VIEWS
-    if schema.triggers or schema.routines or schema.events:
-        programs = _small(context, server, programs_options(server, schema), f"the programs of {schema.name}")
+    programs, views = read_programs(context, server, schema), NO_VIEWS
     if schema.views:
         found = read_views(context, server, schema)
         invalid = [f"{view.name} ({view.invalid})" for view in found if view.invalid]
@@ -237,6 +235,13 @@ def read_definitions(
         known = accounts or read_names(context, server)
         views = views_sql(found, {account_sql(user, host) for user, host in known})
     return programs, views
+
+
+def read_programs(context: EngineContext, server: Server, schema: Schema) -> bytes:
+    """The triggers, routines and events of a schema as statements."""
+    if not (schema.triggers or schema.routines or schema.events):
+        return NO_PROGRAMS
+    return _small(context, server, programs_options(server, schema), f"the programs of {schema.name}")
 
 
 def _small(context: EngineContext, server: Server, options: list[str], what: str) -> bytes:

@@ -96,7 +96,9 @@ def _refuse_half_swapped(marks: Mapping[str, Mapping[str, bytes]]) -> None:
     """Refuse while a restore is half done: the backup would hold a state that never existed."""
     kept, loading = kept_and_loading(marks)
     run, half = interrupted_run(kept, loading), next((one for one in kept if one.half), None)
-    if half and half.table:
+    if half and half.only_rows:
+        about = f"the rows of {half.live}.{half.table} were being replaced, and it may lack its triggers"
+    elif half and half.table:
         about = f"table {half.table} of {half.live} was being moved, and may be {parked_name(half.name)} now"
     elif half:
         about = (

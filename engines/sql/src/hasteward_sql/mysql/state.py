@@ -11,9 +11,9 @@ empty table of "old", so its name tells, even if the schema had no tables.
 A schema that was missing or empty holds the same table until it is complete, with its ``run`` and whether the
 restore ``made`` the schema.
 
-A restore of one table replaces nothing. For its undo it leaves an "old" schema without tables, which says
-that it ``made`` that ``table``; earlier versions did the same for a whole copy. An "old" schema without a
-stage cannot be put back.
+A restore of a missing table replaces nothing. For its undo it leaves an "old" schema without tables, which
+says that it ``made`` that ``table``; earlier versions did the same for a whole copy. An "old" schema without
+a stage cannot be put back.
 """
 
 from __future__ import annotations
@@ -41,6 +41,8 @@ from hasteward_sql.mysql.quoting import literal, qualified, use
 FAILED = "failed"
 #: row of an "old" schema whose one table may be in the live schema; see `parked`
 MOVING = "moving"
+#: rows of an "old" schema that keeps the rows of one live table, the second until its `replacement` has ended
+ONLY_ROWS, REPLACING = "only_rows", "replacing"
 
 
 class Stage(StrEnum):
@@ -93,7 +95,7 @@ class Kept:
     `of` is the run that an undo reverted; "" for a restore. With `table`, only that table was added to the
     live schema or taken out. `made` is set if the schema or table did not exist before.
     `name` is empty if the run has filled a missing or empty schema. `beside` are all schemas that it
-    replaced.
+    replaced. With `only_rows`, the table has stayed, and its rows were replaced.
     """
 
     name: str
@@ -106,6 +108,7 @@ class Kept:
     table: str = ""
     made: bool = False
     beside: tuple[str, ...] = ()
+    only_rows: bool = False
 
 
 def filled(live: str, run: str, job: str, *, made: bool, beside: Iterable[str] = ()) -> Kept:
@@ -157,11 +160,12 @@ def _kept(name: str, rows: Mapping[str, bytes]) -> Kept:
         run=text_of(rows, "run"),
         job=text_of(rows, "job"),
         undo=text_of(rows, "undo") == "1",
-        half=unfinished(rows) or MOVING in rows,
+        half=unfinished(rows) or MOVING in rows or REPLACING in rows,
         of=text_of(rows, "of"),
         table=text_of(rows, "table"),
         made="made" in rows,
         beside=tuple(json.loads(rows.get("beside", b"[]"))),
+        only_rows=ONLY_ROWS in rows,
     )
 
 

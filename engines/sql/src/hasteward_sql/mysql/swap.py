@@ -35,10 +35,12 @@ from hasteward_sql.mysql.leftovers import remove_leftovers
 from hasteward_sql.mysql.parked import send_home
 from hasteward_sql.mysql.quoting import identifier, qualified
 from hasteward_sql.mysql.record import read_survey
+from hasteward_sql.mysql.replacement import journal
 from hasteward_sql.mysql.routines import RIGHTS, grant_again, read_rights
 from hasteward_sql.mysql.sections import schema_options_sql
 from hasteward_sql.mysql.state import (
     MOVING,
+    REPLACING,
     Remedy,
     Stage,
     kept_name,
@@ -325,6 +327,10 @@ def finish_interrupted(context: EngineContext, server: Server, restored: Collect
     for name in (name for name in schemas if name.startswith(OLD_PREFIX) and name not in spared):
         marks = read_marks(context, server, name)
         live, new = marks.get("live", b"").decode(), marks.get("new", b"").decode()
+        if REPLACING in marks:
+            outcome = "finished" if journal.settle(context, server, name) else "reverted"
+            table = f"{live}.{marks['table'].decode()}"
+            messages.append(f"{outcome} the replacement of {table}, which an interrupted run had started")
         if MOVING in marks:
             send_home(context, server, name, marks)
             messages.append(f"table {marks['table'].decode()} is in {name}; an interrupted run was moving it")
@@ -345,6 +351,7 @@ def finish_interrupted(context: EngineContext, server: Server, restored: Collect
         # without its marks only the last step was left, which drops that schema; its programs are live
         incoming = {names: marks for names, marks in incoming.items() if marks or not names.new}
         finish(context, server, forward, _activate_restored(context, server, incoming, {}))
+    if back or forward or messages:
         schemas = read_schemas(context, server)
     started = "which an interrupted run had started"
     messages += [f"reverted the swap of schema {names.live}, {started}" for names in back]

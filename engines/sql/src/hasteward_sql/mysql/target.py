@@ -60,6 +60,7 @@ from hasteward_sql.mysql.manifest import SchemaEntry, catalog_of, may_have_event
 from hasteward_sql.mysql.needs import needed_accounts
 from hasteward_sql.mysql.privileges import FOR_TABLES
 from hasteward_sql.mysql.record import Survey, may_record, read_survey
+from hasteward_sql.mysql.replacement.plan import plan_restore
 from hasteward_sql.mysql.replicas import Followers, read_followers
 from hasteward_sql.mysql.rewrite import Rewrite, User, definers_in
 from hasteward_sql.mysql.rights import check_schemas
@@ -128,7 +129,7 @@ def prepare(
         items = tuple(_with_events(manifest, item, events, twins) for item in items)
         notes += events.notes(server, replaced)
         notes += of_old_host(missing, manifest.namespace, context.run.host) if context.via is not None else []
-    if options.table and not options.rename:
+    if options.table and not (options.rename or items[0].replaces_rows):
         own = read_belongings(
             context,
             server,
@@ -167,7 +168,7 @@ def prepare(
         if names
     ]
     plan = _plan(context, cluster, server, source, items=items, options=options)
-    plan = replace(plan, steps=(*first, *plan.steps), notes=tuple(notes), after=survey.restores.last)
+    plan = replace(plan, steps=(*first, *plan.steps), notes=(*plan.notes, *notes), after=survey.restores.last)
     return Target(
         items, missing, plan, lacks, survey, servers, tablespaces, bool(followers.blocking(moved)), clearable
     )
@@ -205,14 +206,14 @@ def preview(
     elif options.table:
         check_schemas(server, FOR_TABLES, [items[0].names.new])
     notes += blocker_notes(context, server, _locked_schemas(items, options))
-    if options.table and not options.rename:
+    if options.table and not (options.rename or items[0].replaces_rows):
         notes.append("the table comes back with its foreign keys, triggers, sequences and grants")
     if not options.only_adds and server.sees_accounts:
         expected = _dropped_accounts(context, server, source.manifest, options.databases)
         notes.append(revival_note("accounts", options.databases, expected))
     if not options.table:
         notes.append("remote servers and tablespaces that were dropped after this moment may come back")
-    return replace(plan, notes=tuple(notes), after=survey.restores.last)
+    return replace(plan, notes=(*plan.notes, *notes), after=survey.restores.last)
 
 
 def _dropped_accounts(
@@ -289,9 +290,27 @@ def _items(
         )
         taken.add(old)
         items.append(Item(name, Names(there, new, old, fresh=fresh), entry, live, table=options.table))
+    if options.may_replace_table and local_names(server, [options.table])[0] in items[0].live.tables:
+        items = [_only_rows(items[0])]
+        _check_space_for_rows(context, server, items[0], options)
     if options.only_adds:
         check_new_name(server, found, items[0], options.rename or options.table)
     return tuple(items)
+
+
+def _only_rows(item: Item) -> Item:
+    """The live table stays, so the sequences of the snapshot are not loaded."""
+    tables = {item.table: item.entry["tables"][item.table]}
+    return replace(item, entry={**item.entry, "tables": tables, "sequences": []}, replaces_rows=True)
+
+
+def _check_space_for_rows(
+    context: EngineContext, server: Server, item: Item, options: RestoreOptions
+) -> None:
+    """The restored rows are written twice, and the live rows once more."""
+    (name,) = local_names(server, [item.table])
+    needed = 2 * item.entry["bytes"] + item.live.sizes[name]
+    check_space(context, server, {item.name: {**item.entry, "bytes": needed}}, options)
 
 
 def _accounts(
@@ -363,6 +382,8 @@ def _plan(
     items: tuple[Item, ...],
     options: RestoreOptions,
 ) -> Plan:
+    title = f"restore snapshot {source.snapshot_id[:8]} of {source.manifest.dated} into {cluster}"
+    title += f" in {server.where}" if server.address else ""
     steps, gives_up = [], []
     using = sessions(context, server) if any(not one.names.fresh for one in items) else Counter[str]()
     for item in items:
@@ -374,6 +395,9 @@ def _plan(
         steps.append(Step(f"load {what} ({size}) {where}", Reversal.REVERSIBLE))
     for item in items:
         names = item.names
+        if item.replaces_rows:
+            replacing = plan_restore(context, server, item, keep_old=options.keep_old)
+            return replace(replacing, title=title, steps=(*steps, *replacing.steps))
         if item.belongings:
             move = f"move it into {names.live}, with its foreign keys, triggers and missing sequences"
             steps.append(Step(move, Reversal.REVERSIBLE))
@@ -390,6 +414,4 @@ def _plan(
         gives_up.append(f"schema {names.live} ({describe_live(item.live, users)}; {kept})")
     if gives_up and not options.keep_old:
         steps.append(Step("drop the replaced schemas", Reversal.FORWARD_ONLY))
-    title = f"restore snapshot {source.snapshot_id[:8]} of {source.manifest.dated} into {cluster}"
-    title += f" in {server.where}" if server.address else ""
     return Plan(title, tuple(steps), tuple(gives_up))

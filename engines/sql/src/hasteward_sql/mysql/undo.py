@@ -44,6 +44,8 @@ from hasteward_sql.mysql.kept_use import record_baselines
 from hasteward_sql.mysql.leftovers import leftover_steps, survey_again
 from hasteward_sql.mysql.limits import check_swap
 from hasteward_sql.mysql.record import Recorder, Survey, read_survey
+from hasteward_sql.mysql.replacement.plan import plan_undo
+from hasteward_sql.mysql.replacement.run import replace_rows
 from hasteward_sql.mysql.replicas import FILTERED, read_followers
 from hasteward_sql.mysql.rewrite import Rewrite
 from hasteward_sql.mysql.server_lock import locked, require_idle
@@ -183,6 +185,10 @@ def _plan(context: EngineContext, server: Server, survey: Survey, chosen: Mappin
     steps = leftover_steps(survey, [kept.live for kept in chosen])
     gives_up, using = [], sessions(context, server)
     for kept, names in chosen.items():
+        if kept.only_rows:  # such a run has kept nothing else
+            interrupted = any(other.half and kept.run in {other.run, other.of} for other in survey.kept)
+            plan = plan_undo(context, server, kept, names.old, interrupted=interrupted)
+            return replace(plan, steps=(*steps, *plan.steps), after=survey.restores.last)
         steps.append(Step(_step(kept, names.old), Reversal.REVERSIBLE))
         live = survey.schemas.get(kept.live)
         if live is not None and not kept.table:
@@ -222,10 +228,10 @@ def _put_back(
                 counters.after_swap()
             for kept in (kept for kept in chosen if kept.table):
                 announce()
-                if kept.live not in survey.schemas:
-                    create_missing(context, server, chosen[kept], survey.schemas)
-                move_back(context, server, kept, loading_name(server, context.run.job, 1), chosen[kept].old)
+                _put_table_back(context, server, kept, chosen[kept], survey)
     except HastewardError as error:
+        if any(kept.only_rows for kept in chosen):
+            raise  # it tells the state of the table
         raise RunFailed(
             f"{error.message}; schema {', '.join(kept.live for kept in chosen)} is not restored",
             hint=f"hasteward undo {run}   (with the same options; does the rest)",
@@ -240,5 +246,17 @@ def _put_back(
         if lost := _taken_out(survey, kept):
             undone[-1] = f"{what} is put back without {', '.join(lost)}"
         context.reporter.emit(StepDone("undo", undone[-1]))
-    stayed = (names.old for kept, names in chosen.items() if kept.made or not kept.table)
+    stayed = (names.old for kept, names in chosen.items() if kept.made or kept.only_rows or not kept.table)
     return PutBack(run, tuple(undone), tuple(stayed))
+
+
+def _put_table_back(context: EngineContext, server: Server, kept: Kept, names: Names, survey: Survey) -> None:
+    if kept.only_rows:
+        table = (kept.live, kept.table)
+        rows = {"undo": "1", "of": kept.run}
+        replace_rows(context, server, table, source=kept.name, old=names.old, rows=rows)
+        CounterRaiser(context, server).for_live_tables({table})
+        return
+    if kept.live not in survey.schemas:
+        create_missing(context, server, names, survey.schemas)
+    move_back(context, server, kept, loading_name(server, context.run.job, 1), names.old)

@@ -1,0 +1,90 @@
+"""Checks the replacement of a table's rows before it is approved, and describes it."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from hasteward import EngineContext, InvalidInput, Plan, Refused, Reversal, RunFailed, Step, some_of
+from hasteward_sql.formatting import counted
+from hasteward_sql.mysql.blockers import is_blocked
+from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.definitions import trigger_tables
+from hasteward_sql.mysql.gates import check_primary, local_names
+from hasteward_sql.mysql.load import Item
+from hasteward_sql.mysql.quoting import qualified
+from hasteward_sql.mysql.replacement.checks import check_fit, check_kind, check_privileges
+from hasteward_sql.mysql.replacement.live_table import ReplacedTable, read_count, read_table
+from hasteward_sql.mysql.replacement.statements import may_lock
+from hasteward_sql.mysql.state import Kept
+
+
+def plan_restore(context: EngineContext, server: Server, item: Item, *, keep_old: bool) -> Plan:
+    """Return the part of a restore's plan that follows the load."""
+    (name,) = local_names(server, [item.table])
+    table = read_table(context, server, (item.names.live, name))
+    if item.entry.get("without_rows"):
+        raise InvalidInput(
+            f"the snapshot has no rows of {table} (ignore-table-data), so it would only empty the table",
+            hint="hasteward get backups   # select another one with --snapshot ID",
+            code="restore.no_rows",
+        )
+    plan = _plan(context, server, table, item.names.old, keep_old=keep_old)
+    notes = [*plan.notes, "after the load, changed columns or orphaned rows still refuse the restore"]
+    floats = [name for name, shape in table.columns.items() if shape.sql_type.split()[0] == "float"]
+    if floats:
+        notes.append(f"a backup has only six digits of these FLOAT columns, in every row: {some_of(floats)}")
+    try:
+        check_primary(context, server, force=False, grouped=server.galera)
+    except Refused as refusal:
+        # The user may have typed --force only because the table exists.
+        notes.append(f"FORCED past: {refusal.message}")
+    return replace(plan, notes=tuple(notes))
+
+
+def plan_undo(context: EngineContext, server: Server, kept: Kept, old: str, *, interrupted: bool) -> Plan:
+    """Return the plan that puts kept rows back. Those of an `interrupted` run are checked later."""
+    if interrupted:
+        subject = f"table {kept.live}.{kept.table}"
+        step = Step(f"put back the rows of {subject}, if they are replaced", Reversal.REVERSIBLE)
+        return Plan("", (step,), (f"{subject} (if it has the restored rows, they are kept in {old})",))
+    table = read_table(context, server, (kept.live, kept.table))
+    check_fit(context, server, table, (kept.name, kept.table))
+    return _plan(context, server, table, old, keep_old=True)
+
+
+def _plan(context: EngineContext, server: Server, table: ReplacedTable, old: str, *, keep_old: bool) -> Plan:
+    check_kind(server, table)
+    notes = check_privileges(context, server, table, old)
+    notes.append(_availability(server, table))
+    if table.triggers:
+        names = some_of(list(trigger_tables(table.triggers)))
+        notes.append(f"these triggers are dropped and created again, so that they do not fire: {names}")
+    if table.name in table.schema.versioned:
+        notes.append("the table keeps its history, in which the replacement is one more change")
+    steps = [Step(f"lock {table}, copy its rows to {old}, and replace them", Reversal.REVERSIBLE)]
+    fate = f"kept in {old}"
+    if not keep_old:
+        steps.append(Step("drop the replaced rows", Reversal.FORWARD_ONLY))
+        fate = "DROPPED afterwards"
+    rows = _live_rows(context, server, table)
+    given_up = f"table {table} ({rows}, with all later writes, out of service; {fate})"
+    return Plan("", tuple(steps), (given_up,), tuple(notes))
+
+
+def _live_rows(context: EngineContext, server: Server, table: ReplacedTable) -> str:
+    query = f"SELECT COUNT(*) FROM {qualified(*table.place)}"  # noqa: S608 - a quoted name
+    try:
+        return counted(read_count(context, server, query), "live row")
+    except RunFailed as error:
+        if not is_blocked(error):
+            raise
+        return "live rows that are locked and cannot be counted"
+
+
+def _availability(server: Server, table: ReplacedTable) -> str:
+    if may_lock(server, [table.place, *table.relatives]):
+        return f"meanwhile, queries of {table} wait, and so do writes to its parents and children"
+    closed = [".".join(place) for place in table.tables_to_close(server)]
+    if closed:
+        return f"meanwhile, writes to these tables fail with an error: {some_of(closed)}"
+    return f"meanwhile, writes to {table}, its parents and its children wait"

@@ -1,0 +1,208 @@
+# ruff: noqa: S608 - every name and value goes through quoting.py
+"""Writes the script that replaces the rows of a table. Pure."""
+
+from __future__ import annotations
+
+import hashlib
+from collections.abc import Iterable
+from enum import StrEnum
+
+from hasteward_sql.mysql.activate import loadable
+from hasteward_sql.mysql.barriers import PASS_BARRIERS, close_live_sql, open_live_sql
+from hasteward_sql.mysql.catalog import MARK
+from hasteward_sql.mysql.client import Server
+from hasteward_sql.mysql.definitions import trigger_tables
+from hasteward_sql.mysql.parked import Link, Table
+from hasteward_sql.mysql.quoting import identifier, qualified, script, use
+from hasteward_sql.mysql.replacement.live_table import ReplacedTable, fingerprint_sql
+from hasteward_sql.mysql.state import REPLACING, mark
+
+#: in the error of a script that has stopped because its facts were out of date
+OUTDATED = "hasteward_outdated"
+#: Galera replicates the transaction in fragments, because a table may not fit into one write-set.
+_STREAMING = (
+    "SET wsrep_trx_fragment_unit = 'bytes',"
+    " wsrep_trx_fragment_size = LEAST(@@wsrep_max_ws_size DIV 4, 8 * 1024 * 1024)"
+)
+
+
+class ReplacementStage(StrEnum):
+    """The value of the marker row `REPLACING`."""
+
+    PENDING = "pending"
+    #: only without transactions: the kept rows are complete, and the live ones may not be
+    COPIED = "copied"
+    DONE = "done"
+    #: the table has its own rows, and the script can no longer change them
+    ABANDONED = "abandoned"
+
+
+def stage_sql(old: str, stage: ReplacementStage) -> str:
+    """Return the statement that records the stage in the kept schema `old`."""
+    return mark(old, REPLACING, stage.encode())
+
+
+def may_lock(server: Server, tables: Iterable[Table]) -> bool:
+    """Whether to use LOCK TABLES, so that the application waits instead of failing at a barrier."""
+    if server.galera:
+        return False
+    return not any(server.privileges.lacks(["LOCK TABLES", "SELECT"], schema) for schema, _ in tables)
+
+
+def replacement_script(
+    server: Server, table: ReplacedTable, *, source: Table, old: str, seconds: int
+) -> bytes:
+    """Return the script that moves the live rows into the schema `old`, and copies those of `source` in.
+
+    It waits `seconds` for each lock. Wherever it stops, `journal.settle` can end the work.
+    """
+    closed = table.tables_to_close(server)
+    sql = script([*copying_session_sql(table, seconds), *_lock_sql(server, table, source, old)])
+    sql += script(_require_pending_sql(old))
+    for place in closed:
+        sql += close_live_sql(*place)
+    statements = [use(table.schema.name), _require_unaltered(table)]
+    # Last first: creating the missing triggers then always restores their order.
+    triggers = reversed(trigger_tables(table.triggers))
+    statements += [f"DROP TRIGGER {identifier(trigger)}" for trigger in triggers]
+    if table.is_transactional:
+        statements += _transaction_sql(server, table, source, old)
+    else:
+        statements += _stepwise_sql(server, table, source, old)
+    sql += script(statements) + create_triggers_sql(server, table.schema.name, table.triggers)
+    for place in closed:
+        sql += script(open_live_sql(*place))
+    return sql
+
+
+def copying_session_sql(table: ReplacedTable, seconds: int) -> list[str]:
+    """Return the settings with which every value is copied as it is, and a DELETE does not cascade."""
+    return [
+        f"SET lock_wait_timeout = {seconds}, innodb_lock_wait_timeout = {seconds}",
+        "SET foreign_key_checks = 0, unique_checks = 1",
+        "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES'",
+        # At this level, a locking read also keeps new rows out.
+        "SET SESSION TRANSACTION ISOLATION LEVEL REPEATABLE READ",
+        PASS_BARRIERS,
+        use(table.schema.name),
+    ]
+
+
+def create_triggers_sql(server: Server, schema: str, triggers: bytes) -> bytes:
+    """Return the script that creates dumped triggers in `schema`."""
+    return script([use(schema)]) + loadable(server, triggers) + b"\n" + script(["SET NAMES utf8mb4"])
+
+
+def refill_sql(table: ReplacedTable, source: Table, *checks: str) -> list[str]:
+    """Return the statements that give the table the rows of `source`. `checks` precede the INSERT."""
+    # TRUNCATE would commit, and lower AUTO_INCREMENT.
+    return [f"DELETE FROM {qualified(*table.place)}", *checks, _copy_sql(table, source, table.place)]
+
+
+def orphans_sql(link: Link, replaced: Table, source: Table, *, into: str = "") -> str:
+    """Return a query that counts the orphans of a foreign key, as if `replaced` had the rows of `source`."""
+    child, parent = _ends(link, replaced, source)
+    child_alias, parent_alias = _aliases(link)
+    equal, filled = [], []
+    for own, other in link.columns:
+        equal.append(f"{child_alias}.{identifier(own)} = {parent_alias}.{identifier(other)}")
+        filled.append(f"{child_alias}.{identifier(own)} IS NOT NULL")
+    _, parent_column = link.columns[0]
+    return (
+        f"SELECT COUNT(*) - COUNT({parent_alias}.{identifier(parent_column)}) {into} FROM {child}"
+        f" LEFT JOIN {parent} ON {' AND '.join(equal)} WHERE {' AND '.join(filled)}"
+    )
+
+
+def _aliases(link: Link) -> tuple[str, str]:
+    """LOCK TABLES needs every alias, and each only once."""
+    digest = hashlib.sha256(repr(link).encode()).hexdigest()[:12]
+    return f"child_{digest}", f"parent_{digest}"
+
+
+def _ends(link: Link, replaced: Table, source: Table) -> list[str]:
+    """Return the child and the parent with their aliases. `source` takes the place of `replaced`."""
+    places = [(link.schema, link.table), (link.target, link.parent)]
+    ends = []
+    for place, alias in zip(places, _aliases(link), strict=True):
+        holder = source if place == replaced else place
+        ends.append(f"{qualified(*holder)} AS {alias}")
+    return ends
+
+
+def _lock_sql(server: Server, table: ReplacedTable, source: Table, old: str) -> list[str]:
+    written = [table.place, (old, table.name), (old, MARK)]
+    if not may_lock(server, [*written, source, *table.relatives]):
+        return []
+    locks = [f"{qualified(*place)} WRITE" for place in written]
+    locks.append(f"{qualified(*source)} READ")
+    for link in table.links:
+        locks += [f"{end} READ" for end in _ends(link, table.place, source)]
+    return [f"LOCK TABLES {', '.join(locks)}"]
+
+
+def _transaction_sql(server: Server, table: ReplacedTable, source: Table, old: str) -> list[str]:
+    statements = [_STREAMING] if server.galera else []
+    statements += [
+        "SET autocommit = 0",  # BEGIN would unlock the tables
+        *_require_pending_sql(old),
+        f"SELECT COUNT(*) INTO @hasteward_rows FROM {qualified(*table.place)} USE INDEX () FOR UPDATE",
+    ]
+    if not table.triggers:  # without LOCK TABLES, only this transaction keeps a migration out
+        statements.append(_require_unaltered(table))
+    for link in table.links:
+        query = orphans_sql(link, table.place, source, into="INTO @hasteward_orphans")
+        statements += [f"{query} LOCK IN SHARE MODE", _require("@hasteward_orphans = 0")]
+    checks = _constraint_checks_sql(server)
+    if server.galera and not table.refers_to_itself:
+        # A cascade passes barriers. With the check, one on another member conflicts with this transaction.
+        checks.append("SET foreign_key_checks = 1")
+    statements += [
+        _copy_sql(table, table.place, (old, table.name)),
+        *refill_sql(table, source, *checks),
+        stage_sql(old, ReplacementStage.DONE),
+        "COMMIT",
+        "SET autocommit = 1",
+    ]
+    return statements
+
+
+def _stepwise_sql(server: Server, table: ReplacedTable, source: Table, old: str) -> list[str]:
+    """For storage engines without transactions, which have no foreign keys either."""
+    return [
+        _copy_sql(table, table.place, (old, table.name)),
+        *_require_pending_sql(old),
+        stage_sql(old, ReplacementStage.COPIED),
+        *refill_sql(table, source, *_constraint_checks_sql(server)),
+        stage_sql(old, ReplacementStage.DONE),
+    ]
+
+
+def _constraint_checks_sql(server: Server) -> list[str]:
+    """Our sessions in MariaDB skip CHECK constraints, but the live table may have got one since."""
+    if server.found.get("check_constraint_checks") == "ON":
+        return ["SET check_constraint_checks = ON"]
+    return []
+
+
+def _copy_sql(table: ReplacedTable, source: Table, target: Table) -> str:
+    names = ", ".join(identifier(name) for name, shape in table.columns.items() if not shape.is_generated)
+    return f"INSERT INTO {qualified(*target)} ({names}) SELECT {names} FROM {qualified(*source)}"
+
+
+def _require_pending_sql(old: str) -> list[str]:
+    """The client of a killed run must stop once a later run has given its work up."""
+    is_pending = f"part = '{REPLACING}' AND body = '{ReplacementStage.PENDING}'"
+    return [
+        f"SELECT COUNT(*) INTO @hasteward_pending FROM {qualified(old, MARK)} WHERE {is_pending} FOR UPDATE",
+        _require("@hasteward_pending"),
+    ]
+
+
+def _require_unaltered(table: ReplacedTable) -> str:
+    return _require(f"{fingerprint_sql(table.place)} = {table.fingerprint}")
+
+
+def _require(condition: str) -> str:
+    """Return a statement that fails unless `condition` holds. MySQL has IF only in stored programs."""
+    return f"SET sql_mode = IF({condition}, @@sql_mode, '{OUTDATED}')"
