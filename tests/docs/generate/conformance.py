@@ -23,6 +23,7 @@ TIERS = {
         fakes.NativeConformance,
         fakes.IdentifyConformance,
         fakes.ExtractConformance,
+        fakes.ComparisonConformance,
         fakes.DrillConformance,
         fakes.DiscoverConformance,
         fakes.ChecksConformance,

@@ -260,3 +260,15 @@ def test_a_failing_archive_names_a_time_that_can_be_restored(lab: Lab, hasteward
     assert restored(hasteward, reachable, "--as", "past") == time
     obstacle.rmdir()
     assert plan_while_archiver_retries(late)["errors"] == []
+
+
+@pytest.mark.long
+def test_the_rows_of_a_moment_are_compared_with_the_live_ones(lab: Lab, hasteward: Tool) -> None:
+    _, moment = commit(lab)
+    sql(lab, "DELETE FROM t; INSERT INTO t VALUES (8), (9)")
+
+    (database,) = succeeds(hasteward, "diff", "--rows", "--at", moment, "--database", "app")["databases"]
+
+    counts = database["tables"][0]["counts"]
+    assert (counts["missing"], counts["new"]) == (1, 2)
+    assert (sql(lab, "TABLE t"), scratch_objects(lab)) == ("8\n9", [])

@@ -72,7 +72,7 @@ def _with_only_declared(typed: TypedCommand) -> None:
     backups and prunes never go to a repository that nobody has chosen for the cluster.
     """
     session = typed.session
-    if "snapshot" not in session.settings:
+    if "snapshot" not in session.settings and "snapshot_ids" not in session.settings:
         return
     locations = declared_repositories(session)
     if len(locations) == 1:

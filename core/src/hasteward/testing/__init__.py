@@ -29,6 +29,7 @@ if TYPE_CHECKING:
     from hasteward.testing.conformance import HealConformance as HealConformance
     from hasteward.testing.conformance import NativeConformance as NativeConformance
     from hasteward.testing.conformance import ExtractConformance as ExtractConformance
+    from hasteward.testing.conformance import ComparisonConformance as ComparisonConformance
     from hasteward.testing.conformance import SequenceConformance as SequenceConformance
     from hasteward.testing.conformance import StopConformance as StopConformance
     from hasteward.testing.conformance import IdentifyConformance as IdentifyConformance

@@ -301,3 +301,19 @@ def test_a_gap_is_accepted_in_a_job(lab: Lab, tool: Hasteward) -> None:
 
     tool.told(*back_up)
     lab.psql(lab.primary, "DROP DATABASE wiped", "app")
+
+
+@pytest.mark.long
+def test_rows_are_compared_in_the_job_and_the_script_is_written_here(lab: Lab, tool: Hasteward) -> None:
+    lab.psql(
+        lab.primary, "CREATE TABLE keyed (word text PRIMARY KEY); INSERT INTO keyed VALUES ('lost')", "app"
+    )
+    tool.told("backup", *PG)
+    lab.psql(lab.primary, "DELETE FROM keyed", "app")
+    file = tool.folder / "back.sql"
+
+    (database,) = tool.json("diff", "--rows", *PG, "--database", "app", "-o", str(file))["databases"]
+
+    assert (file.stat().st_mode & 0o777, jobs(lab)) == (0o600, [])
+    subprocess.run(["sh", "-c", database["commands"]["apply"]], env=tool.environment, check=True)
+    assert lab.psql(lab.primary, "TABLE keyed", "app") == "lost"

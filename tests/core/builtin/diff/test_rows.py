@@ -21,6 +21,8 @@ from hasteward import (
     EngineContext,
     ExitCode,
     Gap,
+    Identity,
+    Known,
     RestoreSource,
     RowComparison,
     RowCounts,
@@ -162,7 +164,7 @@ def test_a_moment_before_the_logs_leads_to_the_nearest_backup(cli: Cli) -> None:
         ("-i 2", "setting.conflict"),
         ("abcd abce", "snapshot.many"),
         ("abcd", "snapshot.unknown"),
-        ("--changed users", "setting.invalid"),
+        ("--changed users.name --changed users", "setting.invalid"),
         ("--database a --database b --table t", "setting.conflict"),
         ("-o ''", "setting.invalid"),
         ("-o -", "setting.conflict"),
@@ -323,3 +325,71 @@ def test_conflicts_and_changed_columns_get_commands_and_names_are_escaped(cli: C
         f"{again} --trust-key users -o f.gz --force",
         rf"{again} --changed $'a\x0a\x1b[8m.mail' -o f.gz --force",
     ]
+
+
+def test_a_backup_of_a_namesake_is_compared_only_by_its_id(cli: Cli) -> None:
+    theirs = back_up(cli)
+    cli.machine.servers.identity = "another"
+
+    refused = cli(*ROWS)
+    named = follow(cli, refused.err)
+
+    assert (refused.code, named.code) == (ExitCode.REFUSED, ExitCode.OK)
+    assert "is of another toy/db/box" in named.err
+    assert codes(diff(cli, theirs, back_up(cli)), "warnings") == ["snapshot.other_cluster"]
+
+
+def test_a_backup_of_an_empty_successor_is_compared_with_a_warning(cli: Cli) -> None:
+    back_up(cli, b"row\n" * 300_000 + END)
+    cli.machine.servers.identity = "another"
+    back_up(cli)
+
+    assert "snapshot.successor" in codes(diff(cli), "warnings")
+
+
+def test_an_engine_need_not_identify_its_clusters(cli: Cli) -> None:
+    class NamelessEngine(ToyEngine):
+        @hookimpl
+        def identify(self, context: EngineContext, cluster: ClusterRef) -> Identity:
+            return Identity(data=Known(value=True, source="a test"))
+
+    cli.entries = [Entry("toy", ENGINE_GROUP, NamelessEngine())]
+    back_up(cli)
+
+    assert missing_and_new(diff(cli)) == (1, 2)
+
+
+def test_an_unproven_snapshot_is_refused(cli: Cli) -> None:
+    backup = back_up(cli)
+    cli.repository.listed[:] = [snapshot for snapshot in cli.repository.listed if snapshot.short_id == backup]
+
+    assert codes(diff(cli, backup)) == ["snapshot.unproven"]
+
+
+@pytest.mark.parametrize("source", [(), AT, ("-i", "2")])
+def test_the_source_is_held_against_a_prune(cli: Cli, source: Sequence[str]) -> None:
+    back_up(cli)
+    cli.machine.with_capture()
+    held: list[str] = []
+    cli.toy.trouble = lambda: held.extend(cli.repository.held)
+
+    assert diff(cli, *source).data["source"]["id"] in held
+    assert cli.repository.held == []
+
+
+def test_it_needs_the_rights_of_a_dump_but_no_lease(cli: Cli) -> None:
+    back_up(cli)
+    cli.kubernetes.denied |= {(verb, "leases") for verb in ("get", "create", "update")}
+    assert codes(diff(cli)) == []
+
+    cli.kubernetes.denied.add(("create", "pods/exec"))
+    assert codes(diff(cli)) == ["permission.missing"]
+
+
+def test_a_failed_comparison_leaves_the_old_file(cli: Cli) -> None:
+    back_up(cli)
+    Path("back.sql").write_text("reviewed")
+
+    done = diff(cli, "--table", "users", "--table", "typo", "-o", "back.sql", "--force")
+
+    assert (done.code, Path("back.sql").read_text()) == (ExitCode.INVALID, "reviewed")

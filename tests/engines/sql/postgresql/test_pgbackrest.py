@@ -481,3 +481,15 @@ def test_doctor_names_the_window_and_verify_needs_no_root(tmp_path: Path) -> Non
     before, after = " ".join(done.stdout.split()).split("AFTER THE BACKUP")
     assert "pgBackRest stanza main has no base backup" in before
     assert ("pgBackRest stanza main" in after, "no base backup" in after) == (True, False)
+
+
+@long
+def test_rows_of_a_moment_come_back_and_later_ones_stay(site: Site) -> None:
+    at = site.commit()
+    site.commit("DELETE FROM orders; INSERT INTO orders VALUES (9)")
+
+    script, _ = site.tool.told("diff", "--rows", *site.where, "--at", at, "-o", "-")
+
+    assert (site.orders(), site.scratch()) == ("9", [])
+    site.db.psql(script, "shop")
+    assert site.orders() == "1,2,9"

@@ -15,6 +15,7 @@ Tests of capabilities that the engine does not support are skipped, with the eng
 from __future__ import annotations
 
 from hasteward.testing.conformance.base import HEALTHY, Conformance
+from hasteward.testing.conformance.comparison import ComparisonConformance
 from hasteward.testing.conformance.discover import ChecksConformance, DiscoverConformance
 from hasteward.testing.conformance.drill import DrillConformance
 from hasteward.testing.conformance.dump import DumpConformance
@@ -33,6 +34,7 @@ from hasteward.testing.conformance.via import ViaConformance
 __all__ = [
     "HEALTHY",
     "ChecksConformance",
+    "ComparisonConformance",
     "Conformance",
     "DiscoverConformance",
     "DrillConformance",
