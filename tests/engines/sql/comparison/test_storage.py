@@ -19,7 +19,7 @@ QUARTER = (b"x" * 1023 + b"\n") * 256
 
 @pytest.mark.parametrize("parts", [0, 1, 2, 64, 65, 5000])
 def test_equal_rows_cancel_in_any_order_and_number_of_parts(parts: int) -> None:
-    chance = random.Random(parts)
+    chance = random.Random(parts)  # noqa: S311  not for security
     rows = [b"", *(b"%d" % number for number in range(500))]
     older, newer = chance.choices(rows, k=1000), chance.choices(rows, k=1000)
     expected = Counter(older)
