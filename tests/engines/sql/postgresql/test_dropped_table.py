@@ -196,10 +196,10 @@ def test_nothing_that_exists_is_replaced(app: Postgres, keeper: Any) -> None:
         "CREATE TABLE u (id serial PRIMARY KEY); CREATE TABLE p (); CREATE TABLE c () INHERITS (p)", "app"
     )
     keeper.backup()
-    app.psql("ALTER TABLE u RENAME TO broken; DROP TABLE c", "app")
+    app.psql("ALTER TABLE u RENAME TO broken; DROP TABLE c, t; CREATE VIEW t AS SELECT 1", "app")
 
     for table, refusal in (
-        ("t", "has public.t already, and --table replaces nothing"),
+        ("t", "has public.t already, and it is not a table"),
         ("u", "keeps them: public.u_id_seq; public.u_pkey"),
         ("c", "inherits from another"),
     ):

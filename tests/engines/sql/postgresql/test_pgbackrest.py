@@ -188,6 +188,23 @@ def test_a_table_comes_back_and_taken_names_are_refused_at_once(site: Site) -> N
 
 
 @long
+def test_an_existing_table_goes_back_to_a_moment_with_one_confirmation(site: Site) -> None:
+    site.commit("CREATE UNLOGGED TABLE carts AS SELECT 1 AS id")
+    moment = site.commit()
+    assert site.refusal(moment, "--table", "carts", "--force")["code"] == "recovery.unlogged"
+    offered = site.refusal(moment, "--table", "orders")["hint"].splitlines()[-1]
+    argv = shlex.split(offered.partition(": hasteward ")[2])
+    token = site.tool.answer(*argv, "--dry-run")["data"]["plan"]["token"]
+    site.commit()
+
+    site.tool.answer(*argv, "--confirm", token)
+
+    assert site.orders() == "1,2"
+    site.tool.answer("undo", *site.where, "--yes")
+    assert site.orders() == "1,2,3"
+
+
+@long
 def test_all_databases_are_restored_and_a_younger_one_stays(site: Site) -> None:
     moment = site.commit()
     site.commit(f"{ADD} CREATE DATABASE young")

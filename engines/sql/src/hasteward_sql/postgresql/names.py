@@ -25,6 +25,11 @@ CRON: Final = "pg_cron"
 TEST_DATABASE: Final = {CRON: "contrib_regression"}
 
 
+def kept_schema(job: str) -> str:
+    """Return the schema for the rows of a table that this job replaces. No backup contains it."""
+    return f"{OLD_PREFIX}{job}"
+
+
 def section_keys(database: str) -> list[str]:
     """The sections that a restore reads of a database; only the dump of a standby has ``sequences``."""
     return [f"{kind}:{database}" for kind in ("database", "sequences", "rights")]

@@ -15,7 +15,7 @@ from hasteward_sql import SIZED
 from hasteward_sql.postgresql.collect.client import Login, Query, ask, decode, json_query, query, query_all
 from hasteward_sql.postgresql.facts.configuration import RECORDED
 from hasteward_sql.postgresql.facts.marks import RECORDS
-from hasteward_sql.postgresql.names import AIDS_SCHEMA, LOAD_ROLE_PREFIX, NEW_PREFIX
+from hasteward_sql.postgresql.names import AIDS_SCHEMA, LOAD_ROLE_PREFIX, NEW_PREFIX, OLD_PREFIX
 
 #: seconds; the statistics of a large catalog take long
 _SECONDS = 60
@@ -40,7 +40,10 @@ BYTES_OF_D = "CASE WHEN has_database_privilege(d.oid, 'CONNECT') THEN pg_databas
 #: of its role. What a loading role owns in an incomplete database is dumped with its own privileges.
 _NO_LOAD_ROLE = f"!~ '^{LOAD_ROLE_PREFIX}'"
 LASTING_GRANT = f"(pg_get_userbyid(grantee) {_NO_LOAD_ROLE} OR grantee = grantor)"
-USER_SCHEMA = f"nspname !~ '^(pg_|{NEW_PREFIX})' AND nspname NOT IN ('information_schema', '{AIDS_SCHEMA}')"
+USER_SCHEMA = (
+    f"nspname !~ '^(pg_|{NEW_PREFIX}|{OLD_PREFIX})'"
+    f" AND nspname NOT IN ('information_schema', '{AIDS_SCHEMA}')"
+)
 
 #: roles, tablespaces, settings and databases of the server
 GLOBALS_SQL = f"""

@@ -18,7 +18,7 @@ from hasteward_sql.postgresql.collect.client import Login, decode, environment, 
 from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, codec_of, decoded
 from hasteward_sql.postgresql.facts.quoting import conninfo, identifier
 from hasteward_sql.postgresql.facts.without_rows import Name
-from hasteward_sql.postgresql.names import AIDS_SCHEMA, NEW_PREFIX
+from hasteward_sql.postgresql.names import AIDS_SCHEMA, NEW_PREFIX, OLD_PREFIX
 
 #: for each statement about the catalog
 SECONDS: Final = 120
@@ -51,7 +51,8 @@ def content_argv(database: str, encoding: str) -> list[str]:
     # Owners and privileges have their own section, so that an unprivileged role can load the content. The
     # database's own encoding is kept, as in pg_dumpall: not all stored text is valid in another one.
     plain = ["--no-owner", "--no-privileges", f"--encoding={encoding}", "-d", conninfo(database)]
-    return ["pg_dump", *plain, f"--exclude-schema={NEW_PREFIX}*", f"--exclude-schema={AIDS_SCHEMA}"]
+    our_schemas = (f"{NEW_PREFIX}*", f"{OLD_PREFIX}*", AIDS_SCHEMA)
+    return ["pg_dump", *plain, *(f"--exclude-schema={pattern}" for pattern in our_schemas)]
 
 
 def dump_command(

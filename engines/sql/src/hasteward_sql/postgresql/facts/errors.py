@@ -18,7 +18,7 @@ DENIED_OR_MISSING: Final = _OF_RIGHTS | {"3F000", "42P01", "42703", "42883", "42
 #: memory, a lock, a cancel or shutdown, I/O, an old snapshot, damaged pages. The server reads it too.
 SERVER_TROUBLE: Final = "^(08|25|40|53|55P03|55006|57|58|72|XX001|XX002)"
 #: the classes whose messages name only objects; values are in the detail
-_WITHOUT_VALUES = ("0A", "23", "2F", "3F", "42", "54", "55", "F0")
+WITHOUT_VALUES: Final = ("0A", "23", "2F", "3F", "42", "54", "55", "F0")
 #: What a server has beside its databases: words or states of an error, and what to provide. In the latter,
 #: ``{0}`` is the first group of the former, and ``{set}`` says how a setting is changed.
 _SURROUNDINGS: Final = (
@@ -73,7 +73,7 @@ def is_of_rows(message: str) -> bool:
 
 def without_values(state: str, message: str) -> str:
     """Return why an object cannot be created. A `message` that may quote a row is left out."""
-    if message and state.startswith(_WITHOUT_VALUES):
+    if message and state.startswith(WITHOUT_VALUES):
         return f"{message} (SQLSTATE {state})"
     return f"it fails with SQLSTATE {state}"
 

@@ -17,7 +17,7 @@ replaces (`Record`)::
 
     {"role": "added", "copies": [Swap, ...], "tables": [AddedTable, ...], "restores": Restores.text,
      "serial", "access": {NAME: Access, ...}, "whole": {RUN: SetAside, ...},
-     "subjects": Restores.subjects_text}
+     "rows_of": {RUN: RowsOf, ...}, "subjects": Restores.subjects_text}
 
 Only a superuser may store a setting that the server does not know. Any other role uses `KEPT_BY_OWNER`.
 """
@@ -87,9 +87,20 @@ class SetAside:
 
 
 @dataclass(frozen=True, slots=True)
+class RowsOf:
+    """The table whose rows a run has replaced and kept, with the signatures of its `columns` at that time."""
+
+    schema: str
+    name: str
+    columns: Mapping[str, str]
+
+
+@dataclass(frozen=True, slots=True)
 class AddedTable:
     """A table restored into the database with the oid `database`. Its `oid` is 0 while it is loaded. If an
     undo has given it its `name`, `former` is the one that it had. `whole` is None for one of ``--as``.
+
+    With `rows_of`, the table `name` in the job's `kept_schema` holds the former rows of the table `oid`.
     """
 
     run: str
@@ -99,6 +110,7 @@ class AddedTable:
     name: str = ""
     former: str = ""
     whole: SetAside | None = None
+    rows_of: RowsOf | None = None
 
 
 @dataclass(frozen=True, slots=True)
@@ -130,9 +142,14 @@ class Record:
         mark = read_mark(setting)
         try:
             whole = {run: SetAside(**taken) for run, taken in mark.get("whole", {}).items() if taken}
+            rows_of = {run: RowsOf(**table) for run, table in mark.get("rows_of", {}).items() if table}
+            tables = tuple(
+                AddedTable(**table, whole=whole.get(table["run"]), rows_of=rows_of.get(table["run"]))
+                for table in mark["tables"]
+            )
             return cls(
                 tuple(Swap(**{**swap, "kept": ()}) for swap in mark["copies"]),
-                tuple(AddedTable(**table, whole=whole.get(table["run"])) for table in mark["tables"]),
+                tables,
                 str(mark.get("restores", "")),
                 int(mark.get("serial", 0)),
                 {name: Access(**access) for name, access in mark.get("access", {}).items()},
@@ -147,7 +164,8 @@ class Record:
         mark = asdict(self)
         # older versions take a table with an unknown key for damage
         whole = {table["run"]: table.pop("whole") for table in mark["tables"]}
-        return json.dumps({"role": "added", **mark, "whole": whole})
+        rows_of = {table["run"]: table.pop("rows_of") for table in mark["tables"]}
+        return json.dumps({"role": "added", **mark, "whole": whole, "rows_of": rows_of})
 
     def with_swap(self, swap: Swap) -> Record:
         """With `swap`, if that keeps no database to put its mark on."""

@@ -15,7 +15,7 @@ from hasteward import InvalidInput
 from hasteward_sql.postgresql.facts.encoding import codec_of, printable
 from hasteward_sql.postgresql.facts.quoting import identifier
 from hasteward_sql.postgresql.facts.statements import QUALIFIED, Chunks, Part, parts, unquoted
-from hasteward_sql.postgresql.facts.table_names import STRING, Name
+from hasteward_sql.postgresql.facts.table_names import STRING, Name, unquote
 
 #: schema and name, in the encoding of the database
 Key = tuple[bytes, ...]
@@ -76,6 +76,16 @@ class Table:
         """Its name with its schema."""
         return Name(self.schema, self.name)
 
+    @property
+    def signatures(self) -> dict[str, str]:
+        """The `column_signature` of each column, by name."""
+        signatures = {}
+        for definition, kind in zip(self.columns, self.types, strict=True):
+            masked = _masked(definition)
+            name = unquote(self.decoded(definition[: masked.index(b" ")]))
+            signatures[name] = column_signature(kind, is_generated=b" GENERATED ALWAYS AS " in masked)
+        return signatures
+
     def encoded(self, sql: str) -> bytes:
         """In the encoding of the dump."""
         return sql.encode(self.codec, "surrogateescape")
@@ -98,6 +108,11 @@ class Table:
                 yield self.encoded(f"COPY {into.sql} ") + text[copy.end() :]
             elif key in self.members:
                 yield text
+
+
+def column_signature(kind: str, *, is_generated: bool) -> str:
+    """Return what must be equal in two columns of one name for the rows of one table to fit the other."""
+    return f"generated {kind}" if is_generated else kind
 
 
 class _Statements:

@@ -41,7 +41,8 @@ DROP MATERIALIZED VIEW {schema}.linked; DROP FUNCTION {schema}.link(); DROP SCHE
 """
 #: forced row security would hide rows from the owner's check
 _MAKE = """
-DECLARE t regclass; forced regclass[] := array(SELECT oid FROM pg_class WHERE oid IN ({oids})
+DECLARE t regclass; forced regclass[] := array(SELECT oid FROM pg_class WHERE
+  (oid IN ({table}, {other}) OR oid IN (SELECT relid FROM pg_partition_tree({table})))
   AND relforcerowsecurity AND pg_has_role(relowner, 'USAGE'));
 BEGIN
   IF {state} <> 'missing' THEN RETURN; END IF;
@@ -69,6 +70,14 @@ def attempt(statements: str, otherwise: str = "") -> str:
 def execute(statement: str) -> str:
     """Any statement as one of PL/pgSQL."""
     return f"EXECUTE {literal(statement)};"
+
+
+def as_owner(scratch: str, table: Name, code: str) -> str:
+    """Return PL/pgSQL that runs `code` as the owner of `table`. `scratch` is as in `Link.make`."""
+    if not scratch:
+        return code
+    body = literal(f"BEGIN {code} RETURN 0; END")
+    return _AS_OWNER.format(schema=identifier(scratch), body=body, oid=table.oid)
 
 
 @dataclass(frozen=True, slots=True)
@@ -106,13 +115,6 @@ class Link:
     def _validate(self) -> str:
         return f"ALTER TABLE {self.table.sql} VALIDATE CONSTRAINT {identifier(self.key)};"
 
-    def _as_owner(self, scratch: str, code: str) -> str:
-        """`code` is PL/pgSQL."""
-        if not scratch:
-            return code
-        body = literal(f"BEGIN {code} RETURN 0; END")
-        return _AS_OWNER.format(schema=identifier(scratch), body=body, oid=self.table.oid)
-
     @property
     def columns(self) -> list[tuple[str, str]]:
         """Each column of a foreign key, with the column that it refers to."""
@@ -126,22 +128,22 @@ class Link:
     def make(self, scratch: str) -> str:
         """SQL that makes as much of it as fits. A superuser gives a free name for a `scratch` schema."""
 
-        def as_owner(statement: str) -> str:
-            return self._as_owner(scratch, execute(statement))
+        def by_owner(statement: str) -> str:
+            return as_owner(scratch, self.table, execute(statement))
 
         comment = execute(self.comment) if self.comment else ""
         if self._unchecked:
             attempts = attempt(execute(self.statement) + comment)
         elif self.key:
             # an owner who may not refer to the other table may still validate the key
-            validate = f"IF sqlstate = '42501' THEN {attempt(as_owner(self._validate))} END IF;"
+            validate = f"IF sqlstate = '42501' THEN {attempt(by_owner(self._validate))} END IF;"
             not_valid = execute(self.statement.removesuffix(";\n") + " NOT VALID")
             otherwise = attempt(not_valid + comment) + validate
-            attempts = attempt(as_owner(self.statement) + comment, otherwise)
+            attempts = attempt(by_owner(self.statement) + comment, otherwise)
         else:
-            attempts = attempt(as_owner(self.statement))
-        oids = f"{self.table.oid}, {self.other.oid}"
-        return f"DO {literal(_MAKE.format(oids=oids, state=self.state, attempts=attempts))};\n"
+            attempts = attempt(by_owner(self.statement))
+        code = _MAKE.format(table=self.table.oid, other=self.other.oid, state=self.state, attempts=attempts)
+        return f"DO {literal(code)};\n"
 
     def remove(self, scratch: str) -> str:
         """The statement that removes it. `scratch` is as in `make`."""
@@ -149,7 +151,7 @@ class Link:
             return f"ALTER TABLE {self.table.sql} DROP CONSTRAINT {identifier(self.key)};\n"
         # this evaluates the partition key, and must see all rows that refer to the partition
         detach = execute(f"ALTER TABLE {self.table.sql} DETACH PARTITION {self.other.sql}")
-        code = self._as_owner(scratch, f"SET LOCAL row_security = off; {detach}")
+        code = as_owner(scratch, self.table, f"SET LOCAL row_security = off; {detach}")
         return f"DO {literal(f'BEGIN {code} END')};\n"
 
     def shortfall(self, state: LinkState) -> str:

@@ -11,6 +11,7 @@ from hasteward import EngineContext, HastewardError, Plan, RecoveryOptions, Rest
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.collect.lock import require_free
 from hasteward_sql.postgresql.facts.quoting import literal
+from hasteward_sql.postgresql.facts.table_names import Name
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES
 from hasteward_sql.postgresql.recovery.recovered import unlogged_by_database
 from hasteward_sql.postgresql.restore import gates, kept_name
@@ -20,7 +21,8 @@ from hasteward_sql.postgresql.restore.history import restores_of, with_free_job
 from hasteward_sql.postgresql.restore.plan import Live, Replacement, gives_up
 from hasteward_sql.postgresql.restore.selection import needed_roles, user_databases
 from hasteward_sql.postgresql.restore.survey import survey
-from hasteward_sql.postgresql.restore.table import no_database, table_taken
+from hasteward_sql.postgresql.restore.table import no_database, plan_replacement, table_taken
+from hasteward_sql.postgresql.restore.table_replace import RowReplacement, check_logged
 from hasteward_sql.postgresql.restore.target import Destination, LiveDatabase, Survey
 from hasteward_sql.postgresql.restore.unlogged import check_unlogged, unlogged_notes
 from hasteward_sql.postgresql.restore.vacancy import vacancy_notes
@@ -29,6 +31,15 @@ from hasteward_sql.revived_accounts import revival_note
 _TAKEN = """
 SELECT to_json(array(SELECT name FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace,
  concat(nspname, '.', relname) name WHERE name IN ({0}, 'public.' || {0})))
+"""
+#: the live tables that a --table may mean
+_NAMED = """
+SELECT to_json(array(SELECT json_build_array(nspname, relname)
+ FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace
+ WHERE relkind IN ('r', 'p') AND relpersistence <> 't'
+ AND {}::text IN (relname::text, nspname || '.' || relname,
+  format('"%s"."%s"', replace(nspname, '"', '""'), replace(relname, '"', '""')))
+ ORDER BY nspname <> 'public'))
 """
 
 
@@ -48,10 +59,16 @@ def with_restore(
     gates.check_commits(texts, found)
     if not options.as_superuser:
         gates.check_restricts(destination)
+    context = with_free_job(context, found)
+    replaced = []
     if options.table:
         if not databases:
             raise no_database(texts.whole, options.databases[0])
-        _check_table(context, login, options)
+        replacement = _check_table(context, login, options)
+        if replacement:
+            check_logged([".".join(replacement.table.name)], unlogged.get(databases[0].name, ()))
+            replaced.append(replacement.gives_up)
+            notes = [*plan.notes, *replacement.notes()]
         check_table_admission(context, destination, databases[0], options)
     elif (taken := found.databases.get(options.rename)) and not taken.incomplete:
         raise gates.name_taken(f"{texts.whole} has a database {options.rename} already")
@@ -64,7 +81,6 @@ def with_restore(
         notes += vacancy_notes(
             check_admission(context, destination, found, options, names, needs_staging=is_renamed)
         )
-    job, replaced = with_free_job(context, found).run.job, []
     if options.only_adds:
         databases = [live for live in found.databases.values() if live.name == options.rename]
     for number, live in enumerate(() if options.table else databases, 1):
@@ -73,7 +89,7 @@ def with_restore(
         check_unlogged(context, login, live, unlogged.get(live.name, ()), force=options.force)
         notes += blocker_notes(live.lock_holders)
         now = Live(live.size, live.sessions, live.applications, live.activity)
-        item = Replacement(live.name, kept_name(job, number, live.name), now)
+        item = Replacement(live.name, kept_name(context.run.job, number, live.name), now)
         replaced.append(gives_up(item, now, keep_old=options.keep_old))
     return replace(plan, gives_up=tuple(replaced), notes=tuple(notes), after=restores_of(found).last)
 
@@ -122,8 +138,17 @@ def _selected(found: Survey, selection: Selection) -> list[LiveDatabase]:
     return [live for name, live in found.databases.items() if name in names and selection.holds(name)]
 
 
-def _check_table(context: EngineContext, login: Login, options: RestoreOptions) -> None:
+def _check_table(context: EngineContext, login: Login, options: RestoreOptions) -> RowReplacement | None:
+    """Refuse a name that is taken, or return the replacement of the live table's rows."""
+    namesakes = query(context, login, _NAMED.format(literal(options.table)), database=options.databases[0])
+    if namesakes and not options.rename:
+        name = Name(*namesakes[0])
+        # a bare name may mean a dropped table of another schema, which only the recovered data shows
+        is_certain = name.schema == "public" or name.name != options.table
+        if is_certain or (options.may_replace_table and len(namesakes) == 1):
+            return plan_replacement(context, login, name, options)
     schema, dot, table = options.table.rpartition(".")
     sql = _TAKEN.format(literal(schema + dot + (options.rename or table)))
     if taken := query(context, login, sql, database=options.databases[0]):
         raise table_taken(taken[0], options)
+    return None

@@ -48,7 +48,9 @@ class Exclusive:
         because others would queue up behind it.
         """
         stored = store_record(self.destination.login, self.found.superuser, record)
-        script = f"{ANY_BYTES}SET lock_timeout = '30s';\nBEGIN;\n{stored}\n{script}COMMIT;\n"
+        # at a stricter level, the script would miss rows that were committed while it waited for a lock
+        settings = "SET lock_timeout = '30s';\nSET default_transaction_isolation = 'read committed';\n"
+        script = f"{ANY_BYTES}{settings}BEGIN;\n{stored}\n{script}COMMIT;\n"
         output = self.script(script, what, database=database)
         self.record = record
         return output

@@ -8,6 +8,7 @@ from functools import partial
 
 from hasteward import EngineContext, KeptData, KeptKind, Refused, RunFailed, Warned, require_listed
 from hasteward_sql.postgresql.facts.marks import read_kept, read_mark
+from hasteward_sql.postgresql.facts.quoting import identifier
 from hasteward_sql.postgresql.names import OLD_PREFIX
 from hasteward_sql.postgresql.restore.cleanup import drop_load_roles, drop_loading_table, drop_ours
 from hasteward_sql.postgresql.restore.exclusive import Exclusive, exclusive
@@ -45,7 +46,7 @@ def in_use(context: EngineContext, destination: Destination, chosen: Sequence[Ke
         written = False
         try:
             if table:
-                written = table_was_written(context, login, table.database, int(table.added.oid))
+                written = table_was_written(context, login, table.database, table.oid)
             elif database and database.connectable and not (database.sessions or database.strangers):
                 written = database_was_written(context, login, database)
         except RunFailed as error:
@@ -153,9 +154,8 @@ def _kept(
         if table.added.name.startswith(OLD_PREFIX) and share.owns(
             table.database, subjects.get(table.added.run)
         ):
-            data = KeptData(
-                name, f"table {table.added.former}", table.added.run, table.added.job, size=table.size
-            )
+            former = table.added.rows_of.name if table.added.rows_of else table.added.former
+            data = KeptData(name, f"table {former}", table.added.run, table.added.job, size=table.size)
             yield data, partial(_drop_table, table=table)
 
 
@@ -166,4 +166,7 @@ def _job_in(text: str) -> str:
 def _drop_table(held: Exclusive, table: LiveTable) -> None:
     """Without CASCADE, so it fails if a view depends on it."""
     record = held.record.without_table(table.added)
-    held.commit(record, table.statement("DROP"), f"dropping {table}", database=table.database)
+    script = table.statement("DROP")
+    if table.added.rows_of:
+        script += f"DROP SCHEMA {identifier(table.schema)};\n"
+    held.commit(record, script, f"dropping {table}", database=table.database)

@@ -1,4 +1,4 @@
-"""Restores one table into a live database: a dropped one whole, or its rows under a new name."""
+"""Restores one table into a live database: a dropped one whole, or its rows in place or under a new name."""
 
 from __future__ import annotations
 
@@ -20,11 +20,10 @@ from hasteward import (
     Step,
 )
 from hasteward_sql.formatting import counted, human
-from hasteward_sql.postgresql.collect.client import query
+from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.facts.encoding import decoded, printable
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.table import Table, find_table
-from hasteward_sql.postgresql.facts.table_links import Link
 from hasteward_sql.postgresql.facts.table_names import Name
 from hasteward_sql.postgresql.facts.table_rights import Rights, read_rights
 from hasteward_sql.postgresql.facts.table_whole import WholeTable, whole_table
@@ -50,7 +49,9 @@ from hasteward_sql.postgresql.restore.role import LoadRole
 from hasteward_sql.postgresql.restore.survey import leftovers
 from hasteward_sql.postgresql.restore.swap import standbys_caught_up
 from hasteward_sql.postgresql.restore.table_dropped import Dropped, fit_into, report_links
+from hasteward_sql.postgresql.restore.table_existing import read_existing
 from hasteward_sql.postgresql.restore.table_load import Build, TableLoad
+from hasteward_sql.postgresql.restore.table_replace import ReplacingLoad, RowReplacement, check_logged
 from hasteward_sql.postgresql.restore.target import (
     CapacityCheck,
     Destination,
@@ -96,6 +97,18 @@ class DumpedTable:
         return self.whole.schemas if self.whole else [self.table.schema]
 
 
+@dataclass(frozen=True, slots=True)
+class _TableWork:
+    """How a table is loaded, the `steps` that make it live, and the `size` of the rows that are written."""
+
+    build: Build
+    steps: Sequence[Step]
+    notes: Sequence[str]
+    locks: TableLocks
+    size: int
+    replacement: RowReplacement | None = None
+
+
 def restore_table(
     context: EngineContext,
     destination: Destination,
@@ -106,7 +119,7 @@ def restore_table(
     notes_for: NotesFor,
     check_capacity: CapacityCheck,
 ) -> RestoreOutcome:
-    """Check, show the plan, load, and give the table its name."""
+    """Check, show the plan, load, and make the rows live."""
     manifest, texts = source.manifest, destination.texts
     (database,) = check_source(manifest, options)
     check_version(manifest, destination.server, texts.whole)
@@ -118,45 +131,50 @@ def restore_table(
     if database not in found.databases:
         raise no_database(texts.whole, database)
     check_table_admission(context, destination, found.databases[database], options)
-    build, links, notes = _prepare(context, destination, source, options)
-    table, notes = build.table, [*notes_for(()), *printable(notes)]
+    dumped = read_table(source, database, options.table, whole=not options.rename)
+    table = dumped.table
+    work = _prepare(context, destination, source, dumped, options)
+    build, replacement = work.build, work.replacement
+    notes = [*notes_for(()), *printable(work.notes)]
     section = manifest.section(f"database:{database}")
     assert section is not None  # noqa: S101  check_source made sure; for the type checker
-    rows = Item(database, "", "", replace(section, length=table.size), {}, None)
+    rows = Item(database, "", "", replace(section, length=work.size), {}, None)
     notes += check_capacity([rows], found.wal_growth)
-    notes += unlogged_notes(database, manifest.catalog["databases"][database].get("unlogged", ()))
-    locks = TableLocks(context, destination.login, database, links)
-    notes += locks.notes()
-    name = Name(table.schema, build.name)
+    notes += work.locks.notes()
     loaded = f"load table {table} ({counted(table.rows, 'row')}, {human(table.size)}) and verify its digest"
     steps = (
         *leftover_steps(left.names),
         Step(loaded, Reversal.REVERSIBLE),
-        Step(f"name it {name} in database {database}, owned by {build.owner}", Reversal.REVERSIBLE),
-        *(Step(f"add {link}", Reversal.REVERSIBLE) for link in links),
+        *work.steps,
         *replica_steps(has_replicas=found.has_replicas),
     )
+    gives_up = (replacement.gives_up,) if replacement else ()
     recovered = "recovered" in manifest.catalog
     title = restore_title(
         texts.place, source.snapshot_id, manifest.member, manifest.dated, recovered=recovered
     )
-    if not context.approve(Plan(title, steps, notes=tuple(notes), after=restores_of(found).last)):
+    if not context.approve(Plan(title, steps, gives_up, tuple(notes), after=restores_of(found).last)):
         return RestoreOutcome(planned_only=True)
 
     context.reporter.emit(PhaseStarted("restore", f"loading {table} beside the live tables"))
     unprivileged = destination.login.superuser and not options.as_superuser
     role = LoadRole.of(context.run.job) if unprivileged else None
     # a foreign key into it may be that of the largest table
-    with exclusive(patient(context, section.length if build.whole else 0), destination, [database]) as held:
+    checked_bytes = 0 if options.rename else max(section.length, work.size)
+    with exclusive(patient(context, checked_bytes), destination, [database]) as held:
         held.require_as(found, [database])
         drop_leftovers(held, left.names)
         held.begin()
-        with locks.named_on_timeout():
-            advanced = TableLoad(held, database, build, role).run(source)
-        report_links(context, destination.login, database, links)
+        with work.locks.named_on_timeout():
+            if replacement:
+                advanced = ReplacingLoad(held, database, build, role, replacement).run(source)
+            else:
+                advanced = TableLoad(held, database, build, role).run(source)
+        report_links(context, destination.login, database, build.links)
     verified = f"{table}: {counted(table.rows, 'row')} verified by digest in {texts.where}"
     checks = (verified, *advanced, *filter(None, [standbys_caught_up(context, destination.login)]))
-    return RestoreOutcome(restored=(f"{database}.{name}",), checks=checks)
+    kept = replacement.kept_names if replacement else ()
+    return RestoreOutcome((f"{database}.{Name(table.schema, build.name)}",), kept, checks)
 
 
 def no_database(whole: str, database: str) -> InvalidInput:
@@ -174,10 +192,27 @@ def table_taken(table: str, options: RestoreOptions) -> Refused:
     if options.rename:
         return name_taken(printable(f"database {database} has {table} already"))
     return Refused(
-        f"database {database} has {table} already, and --table replaces nothing",
+        f"database {database} has {table} already, and it is not a table whose rows could be replaced",
         hint="--as NAME restores its rows beside it",
         code="restore.name_taken",
     )
+
+
+def plan_replacement(
+    context: EngineContext, login: Login, name: Name, options: RestoreOptions
+) -> RowReplacement | None:
+    """Return how the rows of the live table `name` are replaced; None if the restore adds a table."""
+    database = options.databases[0]
+    existing = None if options.rename else read_existing(context, login, database, name)
+    if existing is None:
+        return None
+    if not options.may_replace_table:
+        raise Refused(
+            f"database {database} has {name} already, and only --force on the command line replaces its rows",
+            hint="hasteward diff --rows finds lost rows; --as NAME restores a copy; --force replaces them",
+            code="restore.name_taken",
+        ).of_existing_table()
+    return RowReplacement.planned(context, login, existing, keep=options.keep_old)
 
 
 def read_table(source: RestoreSource, database: str, wanted: str, *, whole: bool) -> DumpedTable:
@@ -196,22 +231,59 @@ def read_table(source: RestoreSource, database: str, wanted: str, *, whole: bool
 
 
 def _prepare(
-    context: EngineContext, destination: Destination, source: RestoreSource, options: RestoreOptions
-) -> tuple[Build, Sequence[Link], list[str]]:
-    """How the table is loaded, what will link it to others, and notes for the plan."""
+    context: EngineContext,
+    destination: Destination,
+    source: RestoreSource,
+    dumped: DumpedTable,
+    options: RestoreOptions,
+) -> _TableWork:
+    database, login, table = options.databases[0], destination.login, dumped.table
+    unlogged = source.manifest.catalog["databases"][database].get("unlogged", ())
+    replacement = plan_replacement(context, login, table.qualified, options)
+    if replacement:
+        check_logged(sorted(table.decoded(b".".join(member)) for member in table.members), unlogged)
+        existing = replacement.table
+        return _TableWork(
+            build=replacement.build(context, table),
+            steps=[replacement.step("the loaded rows")],
+            notes=list(replacement.notes()),
+            locks=TableLocks(context, login, database, existing.links, renamed=existing.oid),
+            # the backup's rows are written twice: beside the table, and into it
+            size=2 * table.size + (replacement.rows.size if replacement.kept else 0),
+            replacement=replacement,
+        )
+    build, notes = _prepare_addition(context, destination, source, dumped, options)
+    changes = [f"name it {Name(table.schema, build.name)} in database {database}, owned by {build.owner}"]
+    changes += [f"add {link}" for link in build.links]
+    return _TableWork(
+        build=build,
+        steps=[Step(change, Reversal.REVERSIBLE) for change in changes],
+        notes=[*notes, *unlogged_notes(database, unlogged)],
+        locks=TableLocks(context, login, database, build.links),
+        size=table.size,
+    )
+
+
+def _prepare_addition(
+    context: EngineContext,
+    destination: Destination,
+    source: RestoreSource,
+    dumped: DumpedTable,
+    options: RestoreOptions,
+) -> tuple[Build, list[str]]:
+    """Return how a new table is loaded, and notes for the plan."""
     database, login = options.databases[0], destination.login
-    dumped = read_table(source, database, options.table, whole=not options.rename)
     table, live = dumped.table, _read_live(context, destination, dumped, options)
     notes, able = _check_live(destination, live, dumped, options), live["owners"]
     owners = {name: one.owner if one.owner in able else able[0] for name, one in dumped.rights.items()}
     if dumped.whole is None:
         notes.append("it gets the columns and rows, but no default, constraint, index, trigger or privilege")
         own = f"{NEW_PREFIX}{context.run.job}"
-        return _copy(table, own, options.rename, owners[table.qualified]), (), notes
+        return _copy(table, own, options.rename, owners[table.qualified]), notes
     whole, existing = fit_into(context, login, database, dumped.whole)
     maintain = bool(with_maintain(source_major(source.manifest), destination.server.major))
     dropped = Dropped(whole, existing, dumped.rights, owners, live["roles"], dumped.sequences, maintain)
-    return dropped.build(context, login, force=options.force), whole.links, [*notes, *dropped.notes()]
+    return dropped.build(context, login, force=options.force), [*notes, *dropped.notes()]
 
 
 def _copy(table: Table, own: str, name: str, owner: str) -> Build:

@@ -23,6 +23,7 @@ from hasteward_sql.postgresql.restore import sequences
 from hasteward_sql.postgresql.restore.attempts import reported
 from hasteward_sql.postgresql.restore.cleanup import drop_loading_table
 from hasteward_sql.postgresql.restore.exclusive import Exclusive
+from hasteward_sql.postgresql.restore.history import restores_of
 from hasteward_sql.postgresql.restore.replay import replay_command
 from hasteward_sql.postgresql.restore.role import LoadRole, drop_role, log_in
 from hasteward_sql.postgresql.restore.survey import survey
@@ -161,7 +162,7 @@ class TableLoad:
         context = self.held.context
         try:
             now = survey(context, self.held.destination.login)
-            if any(table.run == added.run and table.oid for table in now.record.tables):
+            if any(entry.run == added.run and entry.live for entry in restores_of(now).entries):
                 return True
             if self.database not in now.databases or now.databases[self.database].oid != added.database:
                 raise RunFailed("the database was renamed or dropped")

@@ -15,7 +15,8 @@ from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.marks import AddedTable, SetAside
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.table_links import Link, links_in
-from hasteward_sql.postgresql.names import OLD_PREFIX
+from hasteward_sql.postgresql.facts.table_names import Name
+from hasteward_sql.postgresql.names import OLD_PREFIX, kept_schema
 from hasteward_sql.postgresql.restore import sequences
 from hasteward_sql.postgresql.restore.blockers import TableLocks
 from hasteward_sql.postgresql.restore.cleanup import drop_leftovers
@@ -28,7 +29,7 @@ from hasteward_sql.postgresql.restore.target import Destination, Leftovers, Surv
 
 #: asking for the size of a locked table would wait
 _NAMES = """
-SELECT coalesce(json_object_agg(c.oid, json_build_array(nspname, relname,
+SELECT coalesce(json_object_agg(run, json_build_array(c.oid::bigint, nspname, relname,
   (WITH RECURSIVE f(id) AS (SELECT c.oid UNION SELECT inhrelid FROM f JOIN pg_inherits ON inhparent = id
     WHERE c.relkind = 'p')
    SELECT sum(pg_total_relation_size(id)) FROM f WHERE NOT EXISTS (SELECT FROM pg_locks
@@ -38,7 +39,7 @@ SELECT coalesce(json_object_agg(c.oid, json_build_array(nspname, relname,
   array(SELECT DISTINCT ev_class::regclass::text FROM pg_depend JOIN pg_rewrite r ON r.oid = objid
     WHERE (classid, refclassid, refobjid) = (r.tableoid, c.tableoid, c.oid) AND ev_type = '1'
     ORDER BY 1))), '{{}}')
-FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE c.oid IN ({})
+FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN (VALUES {}) v(run, wanted) ON c.oid = wanted
 """
 _FAMILY = (
     "WITH RECURSIVE f(id) AS (SELECT {oid}::oid UNION SELECT inhrelid FROM f, pg_inherits, pg_class c"
@@ -77,6 +78,7 @@ class LiveTable:
     """An added table that still has the name that its run gave it."""
 
     added: AddedTable
+    oid: int
     database: str
     schema: str
     size: int | None
@@ -89,9 +91,7 @@ class LiveTable:
     def statement(self, verb: str, rest: str = "") -> str:
         """``ALTER`` or ``DROP`` it, in a transaction that fails if its name is another table's by now."""
         name = f"{identifier(self.schema)}.{identifier(self.added.name)}"
-        same = require(
-            f"{literal(name)}::regclass::oid = {int(self.added.oid)}", "the table was replaced meanwhile"
-        )
+        same = require(f"{literal(name)}::regclass::oid = {self.oid}", "the table was replaced meanwhile")
         return f"LOCK TABLE {name};\n{same}\n{verb} TABLE {name} {rest};\n"
 
 
@@ -101,13 +101,20 @@ def added_tables(context: EngineContext, login: Login, found: Survey) -> dict[st
     for name, database in found.databases.items():
         added = [table for table in found.record.tables if table.oid and table.database == database.oid]
         if added and database.connectable and not name.startswith(OLD_PREFIX):
-            asked = _NAMES.format(", ".join(str(int(one.oid)) for one in added))
+            asked = _NAMES.format(", ".join(f"({literal(table.run)}, {_oid_of(table)})" for table in added))
             names = query(context, login, asked, database=name)
             for one in added:
-                schema, table, size, publications, views = names.get(str(one.oid), ("", "", None, (), ()))
+                oid, schema, table, size, publications, views = names.get(one.run, (0, "", "", None, (), ()))
                 if table == one.name:
-                    tables[one.run] = LiveTable(one, name, schema, size, publications, views)
+                    tables[one.run] = LiveTable(one, oid, name, schema, size, publications, views)
     return tables
+
+
+def _oid_of(added: AddedTable) -> str:
+    """Return an SQL expression. Kept rows are found by name: they are recorded before their table exists."""
+    if added.rows_of:
+        return Name(kept_schema(added.job), added.name).oid
+    return f"{int(added.oid)}::oid"
 
 
 def undo_table(

@@ -35,6 +35,7 @@ from hasteward_sql.postgresql.restore.plan import activity_notes, leftover_steps
 from hasteward_sql.postgresql.restore.sql import swap_record
 from hasteward_sql.postgresql.restore.survey import leftovers, survey
 from hasteward_sql.postgresql.restore.swap import standbys_caught_up, swap_all, swap_session
+from hasteward_sql.postgresql.restore.table_replace import undo_replacement
 from hasteward_sql.postgresql.restore.table_undo import added_tables, undo_table
 from hasteward_sql.postgresql.restore.target import (
     Destination,
@@ -76,20 +77,15 @@ def undo_restore(
     if chosen_run in tables:
         share.require_undoable(chosen_run, [tables[chosen_run].database], subject, named=bool(run))
         notes_for(())
-        return undo_table(context, destination, found, loading, tables[chosen_run])
+        undo = undo_replacement if tables[chosen_run].added.rows_of else undo_table
+        return undo(context, destination, found, loading, tables[chosen_run])
     if chosen_run not in swaps:
         return PutBack()
     swap, chosen = swaps[chosen_run]
     exchanges = _exchanges(context, destination, found, swap, chosen)
     names = [exchange.name for exchange in exchanges]
     share.require_undoable(chosen_run, names, subject, named=bool(run))
-    notes = notes_for(names)
-    for exchange in exchanges:
-        back = found.databases[exchange.incoming.name] if exchange.incoming else None
-        for database in (exchange.outgoing, back):
-            if database is not None:
-                check_bound(destination.texts, database, copy=True)
-                notes += blocker_notes(database.lock_holders)
+    notes = [*notes_for(names), *_check_renamable(destination, found, exchanges)]
     plan = _plan(destination, chosen_run, exchanges, [*notes, *found.replica_notes], loading)
     steps = (*plan.steps, *replica_steps(has_replicas=found.has_replicas))
     if not context.approve(replace(plan, steps=steps, after=restores.last)):
@@ -113,6 +109,18 @@ def undo_restore(
     context.reporter.emit(StepDone("undo", f"in one transaction: {'; '.join(undone)}"))
     standbys_caught_up(context, destination.login)
     return PutBack(chosen_run, undone, noted.kept)
+
+
+def _check_renamable(destination: Destination, server: Survey, exchanges: Sequence[Exchange]) -> list[str]:
+    """Refuse a database that cannot be renamed. Return notes about the locks that are in the way."""
+    notes = []
+    for exchange in exchanges:
+        back = server.databases[exchange.incoming.name] if exchange.incoming else None
+        for database in (exchange.outgoing, back):
+            if database is not None:
+                check_bound(destination.texts, database, copy=True)
+                notes += blocker_notes(database.lock_holders)
+    return notes
 
 
 def _runs(found: Survey, left: Leftovers) -> set[str]:
