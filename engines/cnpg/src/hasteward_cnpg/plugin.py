@@ -24,6 +24,7 @@ if TYPE_CHECKING:
         Captures,
         Check,
         ClusterRef,
+        CompareOptions,
         Contents,
         DrillOptions,
         DumpOptions,
@@ -46,6 +47,7 @@ if TYPE_CHECKING:
         RestoreOptions,
         RestoreOutcome,
         RestoreSource,
+        RowComparison,
         ScratchServer,
         Target,
         TriageReport,
@@ -273,6 +275,15 @@ class CnpgEngine(EngineSpec):
         from hasteward_sql.postgresql.contents import contents
 
         return contents(source, place, recursive=recursive)
+
+    @hookimpl
+    def compare_rows(
+        self, context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: CompareOptions
+    ) -> RowComparison:
+        """Compare the rows of a snapshot with the primary, or with a second snapshot."""
+        from hasteward_cnpg.dump.comparison import compare_rows
+
+        return compare_rows(context, cluster, source, options)
 
     @hookimpl
     def export(

@@ -34,6 +34,7 @@ if TYPE_CHECKING:
     from hasteward import (
         Check,
         ClusterRef,
+        CompareOptions,
         Container,
         ContainerUse,
         Contents,
@@ -59,6 +60,7 @@ if TYPE_CHECKING:
         RestoreOptions,
         RestoreOutcome,
         RestoreSource,
+        RowComparison,
         ScratchServer,
         Value,
     )
@@ -231,6 +233,15 @@ class StandaloneEngine(EngineSpec):
         else:
             return None
         return contents(source, place, recursive=recursive)
+
+    @hookimpl
+    def compare_rows(
+        self, context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: CompareOptions
+    ) -> RowComparison:
+        """Compare the rows of a snapshot with the live database, or with a second snapshot."""
+        from hasteward_standalone.dump.comparison import compare_rows
+
+        return compare_rows(context, cluster, source, options)
 
     @hookimpl
     def export(

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Any
 
 from hasteward import ClusterRef, DumpOptions, DumpProof, DumpSink, EngineContext
-from hasteward_cnpg.analyse import analyse
+from hasteward_cnpg.analyse import Analysis, analyse
 from hasteward_cnpg.collect import collect
 from hasteward_cnpg.collect.login import login_of
 from hasteward_cnpg.dump.choose import Choice, choose, primary_instead, staleness
@@ -33,7 +33,6 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     if unlogged and options.instance is None:
         because = f"only it has the rows of unlogged tables ({', '.join(unlogged)})"
         choice = primary_instead(context, cluster, evidence, analysis, because)
-        login = login_of(pod_of(cluster, choice.member))
     for gap in staleness(cluster, evidence, analysis, choice, context.clock.now()):
         context.reporter.emit(gap)
     plan = dump_plan(
@@ -49,17 +48,22 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     options.announce(databases.names)
     if databases.incomplete:
         options.flag_incomplete(databases.incomplete)
-    source = Source(
-        login,
+    source = source_of(cluster, analysis, choice)
+    writer, catalog = write(context, source, sink, found, databases, unlogged=unlogged)
+    return DumpProof(
+        choice.member, choice.server.version, writer.sections, catalog | _position(evidence, choice)
+    )
+
+
+def source_of(cluster: ClusterRef, analysis: Analysis, choice: Choice) -> Source:
+    """The chosen member as the source of a dump."""
+    return Source(
+        login_of(pod_of(cluster, choice.member)),
         Release(choice.server.version, choice.server.version_number),
         in_recovery=choice.server.in_recovery,
         primary=login_of(pod_of(cluster, analysis.primary)) if analysis.primary else None,
         memory_limit=choice.memory_limit,
         parameters="spec.postgresql.parameters",
-    )
-    writer, catalog = write(context, source, sink, found, databases, unlogged=unlogged)
-    return DumpProof(
-        choice.member, choice.server.version, writer.sections, catalog | _position(evidence, choice)
     )
 
 

@@ -48,16 +48,21 @@ def dump(
     options.announce(databases.names)
     if databases.incomplete:
         options.flag_incomplete(databases.incomplete)
-    free = free_memory(context, login.place, str(login.place))
-    source = Source(
-        login,
+    source = source_of(context, server)
+    writer, catalog = write(context, source, sink, found, databases, unlogged=unlogged)
+    require_not_swapped(context, login, found, databases)
+    return DumpProof(str(login), server.release.text, writer.sections, catalog)
+
+
+def source_of(context: EngineContext, server: Server) -> Source:
+    """The server as the source of a dump, with the memory that pg_dump may use there."""
+    free = free_memory(context, server.login.place, str(server.login.place))
+    return Source(
+        server.login,
         server.release,
         in_recovery=server.in_recovery,
         memory_limit=producer_limit(free.value) if isinstance(free, Known) else 0,
     )
-    writer, catalog = write(context, source, sink, found, databases, unlogged=unlogged)
-    require_not_swapped(context, login, found, databases)
-    return DumpProof(str(login), server.release.text, writer.sections, catalog)
 
 
 def refuse_standby(context: EngineContext, server: Server) -> None:

@@ -129,14 +129,18 @@ class Login:
 
     def shell_command(self, *more: str, terminal: bool = False) -> str:
         """A psql command to paste into a shell; psql asks for the password if it needs one."""
+        return shlex.join(self.shown_argv(*more, exec_flags=["-it"] if terminal else []))
+
+    def shown_argv(self, *more: str, exec_flags: Sequence[str]) -> list[str]:
+        """The words of a psql command for the user, without secrets. `exec_flags` are for kubectl exec."""
         match self.place:
             case PodRef() as pod:
-                way = ["kubectl", "exec", *(["-it"] if terminal else []), "-n", pod.namespace, pod.name]
+                way = ["kubectl", "exec", *exec_flags, "-n", pod.namespace, pod.name]
                 way += [*(["-c", pod.container] if pod.container else []), "--"]
             case host:
                 way = list(host.shown_prefix)
         variables = ["env", *self.connection_variables] if self.connection_variables else []
-        return shlex.join([*way, *variables, "psql", *self.options[1:], *more])
+        return [*way, *variables, "psql", *self.options[1:], *more]
 
     @property
     def settings(self) -> tuple[str, ...]:

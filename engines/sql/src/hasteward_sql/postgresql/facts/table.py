@@ -146,9 +146,10 @@ class _Statements:
 
 
 @dataclass(slots=True)
-class _Definition:
+class Definition:
     """A table or a composite type. `parents` give it columns, and so does the type of a typed table."""
 
+    name: Key
     kind: bytes
     statement: bytes
     parents: list[Key]
@@ -157,6 +158,47 @@ class _Definition:
     #: None if the dump has no COPY for it
     rows: int | None = None
     size: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class ListedColumn:
+    """A column in a definition. A typed table lists a column without its `type`, to give it a default.
+
+    `options` follow the type. In `masked_options`, what is in quotes or brackets is crossed out.
+    """
+
+    name: bytes
+    type: bytes
+    options: bytes
+    masked_options: bytes
+
+
+def parse_definition(statement: bytes) -> Definition | None:
+    """The table or type that `statement` creates, if any."""
+    created = _CREATE.match(statement)
+    if created is None:
+        return None
+    rest = statement[created.end() :]
+    masked = _masked(rest)
+    inherits = re.search(rb"\nINHERITS \((.*?)\)", masked)
+    listed = rest[slice(*inherits.span(1))] if inherits else created[3] or b""
+    parents = [unquoted(name) for name in re.findall(QUALIFIED, listed)]
+    return Definition(unquoted(created[2]), created[1], rest, parents, b"\nPARTITION BY " in masked)
+
+
+def listed_columns(text: bytes) -> Iterator[ListedColumn]:
+    """The columns in a `Definition.statement`."""
+    masked = _masked(text)
+    listed = re.match(rb"(?: AS)? \((.*)\n\)", masked, re.DOTALL)
+    if listed is None:
+        return
+    for item in re.compile(rb"\s*([^,\s]+)([^,]*)").finditer(masked, *listed.span(1)):
+        start, end = item.span(2)
+        after_type = _AFTER_TYPE.search(masked, start, end)
+        if after_type and item[1] not in {b"CONSTRAINT", b"NOT"}:
+            options = slice(after_type.start(), end)
+            name = text[slice(*item.span(1))]
+            yield ListedColumn(name, text[start + 1 : options.start], text[options], masked[options])
 
 
 def find_table(dump: Chunks, wanted: str, database: str, encoding: str) -> Table:
@@ -215,8 +257,8 @@ def _with_tables(dump: Chunks) -> Iterator[tuple[Part, bytes, Key]]:
         yield part, text, key
 
 
-def _read(dump: Chunks, codec: str) -> tuple[dict[Key, _Definition], bytes, list[Statement]]:
-    known: dict[Key, _Definition] = {}
+def _read(dump: Chunks, codec: str) -> tuple[dict[Key, Definition], bytes, list[Statement]]:
+    known: dict[Key, Definition] = {}
     settings, statements = b"", _Statements()
     for part, text, key in _with_tables(dump):
         if part is not Part.ROWS:
@@ -228,12 +270,8 @@ def _read(dump: Chunks, codec: str) -> tuple[dict[Key, _Definition], bytes, list
             known[key].rows = -1  # the end marker is a line too
         elif key:
             continue  # a table of an extension
-        elif found := _CREATE.match(text):
-            rest, masked = text[found.end() :], _masked(text[found.end() :])
-            inherits = re.search(rb"\nINHERITS \((.*?)\)", masked)
-            listed = rest[slice(*inherits.span(1))] if inherits else found[3] or b""
-            parents = [unquoted(name) for name in re.findall(QUALIFIED, listed)]
-            known[unquoted(found[2])] = _Definition(found[1], rest, parents, b"\nPARTITION BY " in masked)
+        elif definition := parse_definition(text):
+            known[definition.name] = definition
         elif (found := _ATTACH.match(text)) and (parent := known.get(unquoted(found[1]))):
             parent.partitions.append(unquoted(found[2]))
         elif _SETTING.match(text):
@@ -260,7 +298,7 @@ def _choose(tables: dict[Key, list[str]], wanted: str, database: str) -> Key:
     )
 
 
-def _members(known: dict[Key, _Definition], key: Key) -> Iterator[Key]:
+def _members(known: dict[Key, Definition], key: Key) -> Iterator[Key]:
     """The rows of a foreign partition are in another server, and in no dump."""
     if known[key].partitioned:
         for partition in known[key].partitions:
@@ -269,24 +307,18 @@ def _members(known: dict[Key, _Definition], key: Key) -> Iterator[Key]:
         yield key
 
 
-def _columns(known: dict[Key, _Definition], key: Key, wanted: str) -> dict[Key, tuple[bytes, bytes]]:
+def _columns(known: dict[Key, Definition], key: Key, wanted: str) -> dict[Key, tuple[bytes, bytes]]:
     """The definition and the type of each column, the inherited ones first."""
     if key not in known:
         raise _not_whole(wanted, "gets columns from an extension")
     columns: dict[Key, tuple[bytes, bytes]] = {}
     for parent in known[key].parents:
         columns |= _columns(known, parent, wanted)
-    text = known[key].statement
-    masked = _masked(text)
-    listed = re.match(rb"(?: AS)? \((.*)\n\)", masked, re.DOTALL)
-    for item in re.compile(rb"\s*([^,\s]+)([^,]*)").finditer(masked, *(listed.span(1) if listed else (0, 0))):
-        start, end = item.span(2)
-        after = _AFTER_TYPE.search(masked, start, end)
-        # a typed table lists a column without its type, to give it a default
-        if item[1] not in {b"CONSTRAINT", b"NOT"} and after and after.start() > start:
-            name, kind = text[slice(*item.span(1))], text[start + 1 : after.start()]
-            kept = (text[slice(*found.span())] for one in _KEPT if (found := one.search(masked, start, end)))
-            columns[unquoted(name)] = (b"".join([name, b" ", kind, *kept]), kind)
+    for column in listed_columns(known[key].statement):
+        if column.type:
+            clauses = (pattern.search(column.masked_options) for pattern in _KEPT)
+            kept = (column.options[slice(*clause.span())] for clause in clauses if clause)
+            columns[unquoted(column.name)] = (b"".join([column.name, b" ", column.type, *kept]), column.type)
     return columns
 
 

@@ -1,0 +1,29 @@
+"""Chooses the member whose rows are compared with a snapshot."""
+
+from __future__ import annotations
+
+from hasteward import ClusterRef, CompareOptions, EngineContext, RestoreSource, RowComparison
+from hasteward_cnpg.analyse import analyse
+from hasteward_cnpg.analyse.members import server_of
+from hasteward_cnpg.collect import collect
+from hasteward_cnpg.collect.login import login_of
+from hasteward_cnpg.dump import source_of
+from hasteward_cnpg.dump.choose import choose, primary_instead
+from hasteward_cnpg.resources import pod_of
+from hasteward_sql.postgresql.comparison.compare import compare_snapshots, compare_with_live
+
+
+def compare_rows(
+    context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: CompareOptions
+) -> RowComparison:
+    """Compare with the primary if it can be read, and otherwise with the member that a backup would use."""
+    if options.against is not None:
+        # kubectl exec finds the primary behind this service, so nobody has to be asked now.
+        service = login_of(pod_of(cluster, f"service/{cluster.name}-rw"))
+        return compare_snapshots(context, service, source, options)
+    evidence = collect(context, cluster)
+    analysis = analyse(evidence)
+    choice = choose(context, cluster, evidence, analysis, None)
+    if choice.server.in_recovery and server_of(evidence.member(analysis.primary)) is not None:
+        choice = primary_instead(context, cluster, evidence, analysis, "a replica lacks the latest writes")
+    return compare_with_live(context, source_of(cluster, analysis, choice), source, options)

@@ -1,0 +1,150 @@
+-- Check the live rows, write the rows above, and check the result. Only this statement changes your tables.
+DO $apply$
+DECLARE
+    strike CONSTANT text := 'Remove the line of that row from the file, or compare again.';
+    step record;
+    counter record;
+    subject text;
+    row_key text;
+    total bigint;
+    furthest numeric;
+    differing text[];
+    assignments text;
+    is_rewritten boolean := false;
+    report text[] := '{}';
+    error_table text;
+    error_detail text;
+    error_hint text;
+BEGIN
+    SET CONSTRAINTS ALL DEFERRED;
+
+    -- Stop if a row has changed since the comparison.
+    FOR step IN SELECT * FROM pg_temp.hasteward_plan ORDER BY number LOOP
+        subject := step.name;
+        EXECUTE format('ANALYZE pg_temp.hasteward_step_%s', step.number);
+        IF step.action = 'insert' THEN
+            EXECUTE format('SELECT min(%s) FROM %s JOIN %s ON %s', step.key, step.staged, step.live, step.same_key)
+                INTO row_key;
+            IF row_key IS NOT NULL THEN
+                RAISE 'the key of a missing row exists now' USING HINT = 'Was this file applied already? ' || strike;
+            END IF;
+            CONTINUE;
+        END IF;
+        EXECUTE format('SELECT count(*) FROM (SELECT FROM %s JOIN %s ON %s FOR NO KEY UPDATE OF live) AS locked',
+            step.staged, step.live, step.same_key);
+        EXECUTE format('SELECT min(%s) FROM %s WHERE NOT EXISTS (SELECT FROM %s WHERE %s)',
+            step.key, step.staged, step.live, step.same_key) INTO row_key;
+        IF row_key IS NOT NULL THEN
+            RAISE 'a row to update is gone' USING HINT = strike;
+        END IF;
+        EXECUTE format('SELECT min(%s) FROM %s JOIN %s ON %s WHERE %s',
+            step.key, step.staged, step.live, step.same_key, step.differs_before) INTO row_key;
+        IF row_key IS NOT NULL THEN
+            RAISE 'a row has changed since the comparison' USING HINT = strike
+                || ' With hasteward.check_whole_rows = off at the top, only the columns to put back are checked.';
+        END IF;
+    END LOOP;
+
+    -- Advance sequences past the values that come back. This is done first, so that nobody takes one meanwhile.
+    FOR counter IN
+        SELECT plan.name AS table_name, plan.staged, fields.staged AS field, seqrelid::regclass AS name,
+            seqincrement AS increment, sign(seqincrement::numeric) AS direction, seqmin, seqmax
+        FROM pg_temp.hasteward_plan AS plan
+        JOIN pg_temp.hasteward_fields AS fields USING (number)
+        JOIN pg_attribute AS stage ON stage.attrelid = to_regclass('pg_temp.hasteward_step_' || number)
+            AND stage.attnum = place AND stage.atttypid = ANY ('{int2, int4, int8, numeric}'::regtype[])
+        JOIN pg_attribute AS target ON target.attrelid = relation AND target.attname = fields.name
+        LEFT JOIN pg_attrdef ON adrelid = relation AND adnum = target.attnum
+        JOIN pg_sequence ON seqrelid = CASE
+            WHEN adbin IS NULL THEN pg_get_serial_sequence(plan.name, fields.name)::regclass::oid
+            WHEN pg_get_expr(adbin, adrelid) ~ '^\(?nextval\(''.*''::regclass\)(\)::\w+)?$' THEN (
+                SELECT min(refobjid) FROM pg_depend WHERE classid = 'pg_attrdef'::regclass
+                    AND objid = pg_attrdef.oid AND refclassid = 'pg_class'::regclass AND refobjid <> relation)
+            END
+        WHERE is_written ORDER BY number, place
+    LOOP
+        subject := counter.table_name;
+        EXECUTE format('SELECT max(%1$s * $1) * $1 FROM %2$s WHERE %1$s BETWEEN $2 AND $3', counter.field, counter.staged)
+            INTO furthest USING counter.direction, counter.seqmin, counter.seqmax;
+        CONTINUE WHEN furthest IS NULL OR (furthest - pg_sequence_last_value(counter.name)) * counter.direction <= 0;
+        IF (SELECT pg_has_role(relowner, 'USAGE') FROM pg_class WHERE oid = counter.name) THEN
+            -- This keeps the increment. It makes nextval wait, and setval a part of the transaction.
+            EXECUTE format('ALTER SEQUENCE %s INCREMENT BY %s', counter.name, counter.increment);
+        END IF;
+        EXECUTE format('SELECT setval($1, (last_value + div($2 - last_value, $3) * $3)::bigint) FROM %s'
+            ' WHERE ($2 - last_value) * $3 >= 0', counter.name)
+            INTO total USING counter.name, furthest, counter.increment;
+        IF total IS NOT NULL THEN
+            report := report || format('sequence %s: advanced to %s', counter.name, total);
+        END IF;
+    END LOOP;
+
+    -- Write. The steps of a batch refer to each other, so they are one statement, at whose end keys are checked.
+    FOR step IN
+        SELECT string_agg(DISTINCT name, ', ') AS names,
+            CASE WHEN count(*) = 1 THEN min(command) ELSE format('WITH %s %s',
+                string_agg(format('step_%s AS (%s RETURNING 1)', number, command), ', '),
+                string_agg(format('SELECT count(*) FROM step_%s', number), ' UNION ALL ' ORDER BY number))
+            END AS command
+        FROM pg_temp.hasteward_plan, LATERAL (
+            SELECT CASE action
+                WHEN 'insert' THEN format('INSERT INTO %s (%s) OVERRIDING SYSTEM VALUE SELECT %s FROM %s',
+                    name, written_columns, written_values, staged)
+                ELSE format('UPDATE %s SET %s FROM %s WHERE %s', live, written_pairs, staged, same_key)
+            END AS command
+        ) AS commands
+        GROUP BY batch ORDER BY batch
+    LOOP
+        subject := step.names;
+        EXECUTE step.command;
+    END LOOP;
+    SET CONSTRAINTS ALL IMMEDIATE;
+
+    -- A trigger may have stamped a row, or counted a child twice. Write those values once more, children first.
+    FOR step IN SELECT * FROM pg_temp.hasteward_plan ORDER BY number DESC LOOP
+        subject := step.name;
+        EXECUTE format('SELECT %s FROM %s JOIN %s ON %s WHERE %s',
+            step.differing_columns, step.staged, step.live, step.same_key, step.differs_after) INTO differing;
+        CONTINUE WHEN cardinality(differing) = 0;
+        SELECT string_agg(format('%I = %s', name, staged), ', ') INTO assignments
+        FROM pg_temp.hasteward_fields WHERE number = step.number AND is_written AND name = ANY (differing);
+        is_rewritten := true;
+        BEGIN
+            EXECUTE format('UPDATE %s SET %s FROM %s WHERE %s AND %s',
+                step.live, assignments, step.staged, step.same_key, step.differs_after);
+        EXCEPTION WHEN raise_exception OR insufficient_privilege OR feature_not_supported THEN
+            NULL; -- The table allows no updates. The next check reports the columns.
+        END;
+    END LOOP;
+
+    -- Stop unless the stored rows are the reviewed rows.
+    FOR step IN SELECT * FROM pg_temp.hasteward_plan ORDER BY number LOOP
+        subject := step.name;
+        EXECUTE format('SELECT min(%s) FROM %s WHERE NOT EXISTS (SELECT FROM %s WHERE %s)',
+            step.key, step.staged, step.live, step.same_key) INTO row_key;
+        IF row_key IS NOT NULL THEN
+            RAISE 'a trigger or rule has discarded a row, or changed its key' USING HINT = strike;
+        END IF;
+        EXECUTE format('SELECT count(*) FROM %s', step.staged) INTO total;
+        report := report || format('%s: %s %s', step.name, total,
+            CASE step.action WHEN 'insert' THEN 'inserted' ELSE format('updated (%s)', step.written_columns) END);
+        CONTINUE WHEN NOT is_rewritten;
+        EXECUTE format('SELECT %s FROM %s JOIN %s ON %s WHERE %s',
+            step.differing_columns, step.staged, step.live, step.same_key, step.differs_after) INTO differing;
+        CONTINUE WHEN cardinality(differing) = 0;
+        IF NOT current_setting('hasteward.accept_trigger_changes')::boolean THEN
+            RAISE 'a trigger or the column''s type has changed the values of %', array_to_string(differing, ', ')
+                USING HINT = 'To keep the changed values, set hasteward.accept_trigger_changes = on at the top.';
+        END IF;
+        report := report || format('%s: accepted changed values of %s', step.name, array_to_string(differing, ', '));
+    END LOOP;
+    PERFORM set_config('hasteward.report', array_to_string(report || 'Committed.'::text, E'\n'), true);
+EXCEPTION WHEN OTHERS THEN
+    GET STACKED DIAGNOSTICS
+        error_table = TABLE_NAME, error_detail = PG_EXCEPTION_DETAIL, error_hint = PG_EXCEPTION_HINT;
+    RAISE 'Nothing was changed. Table %: %.', coalesce(nullif(error_table, ''), subject), SQLERRM USING
+        ERRCODE = SQLSTATE,
+        DETAIL = coalesce('The row has the key ' || row_key || '.', nullif(error_detail, ''), 'Rolled back.'),
+        HINT = coalesce(nullif(error_hint, ''), 'Fix the cause or remove the rows from the file, and apply it again.');
+-- The rest is one line, so that a file that lacks its last lines changes nothing, even with psql -1.
+END $apply$; SELECT current_setting('hasteward.report') AS hasteward_report \gset \\ COMMIT; \echo :hasteward_report \endif

@@ -1,0 +1,90 @@
+"""Compares a snapshot with a live PostgreSQL database, or with a second snapshot."""
+
+from __future__ import annotations
+
+import shlex
+from collections.abc import Sequence
+from dataclasses import replace
+
+from hasteward import (
+    CompareOptions,
+    DumpProof,
+    DumpSink,
+    EngineContext,
+    InvalidInput,
+    RestoreSource,
+    RowComparison,
+    RunFailed,
+    Warned,
+)
+from hasteward_sql.comparison.compare import compare_rows
+from hasteward_sql.comparison.tables import TableName
+from hasteward_sql.postgresql.collect.catalog import read_globals
+from hasteward_sql.postgresql.collect.client import Login, query
+from hasteward_sql.postgresql.comparison.dialect import PostgresDialect
+from hasteward_sql.postgresql.dump import Source, choose_databases, write
+from hasteward_sql.postgresql.facts.without_rows import Name, WithoutRows
+
+#: pg_dump fails on the rows of these tables, which would keep all others from being compared
+_UNDER_ROW_SECURITY = """
+SELECT to_json(array(SELECT ARRAY[nspname, relname]
+ FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
+ WHERE relrowsecurity AND row_security_active(c.oid)))
+"""
+
+
+def compare_with_live(
+    context: EngineContext, server: Source, snapshot: RestoreSource, options: CompareOptions
+) -> RowComparison:
+    """Compare with a dump of the database in `server`."""
+    database = options.database
+    # A standby cannot apply the script, so the command that is shown must not lead there.
+    dialect = PostgresDialect(database, server.primary if server.in_recovery else server.login)
+    dialect.sections(snapshot.manifest)
+    server_globals = read_globals(context, server.login)
+    choice = choose_databases(server_globals).only([database])
+    if not choice.databases:
+        raise InvalidInput(
+            f"{server.login} has no database {database} that accepts connections",
+            hint=f"if it was dropped: hasteward restore --database {shlex.quote(database)}",
+            code="dump.no_such_database",
+        )
+    if server.in_recovery:
+        text = f"{server.login} is a standby and may lack the latest writes; apply the SQL on the primary"
+        context.reporter.emit(Warned("diff.standby", text))
+
+    def dump_live(sink: DumpSink, unneeded: Sequence[TableName]) -> DumpProof:
+        skipped = _under_row_security(context, server.login, database)
+        for table in unneeded:
+            for schema, name in dialect.with_partitions(table):
+                # The live database may have an encoding that lacks other characters.
+                if (schema + name).isascii():
+                    skipped.append((schema, name))
+        # pg_dump gets one name on each line.
+        without_rows = WithoutRows(tuple(name for name in skipped if "".join(name).isprintable()))
+        narrowed = replace(choice, without_rows={database: without_rows})
+        writer, catalog = write(context, server, sink, server_globals, narrowed)
+        if database not in catalog["databases"]:
+            raise RunFailed(
+                f"database {database} was dropped, renamed or closed meanwhile", code="dump.failed"
+            )
+        return DumpProof(str(server.login), server.release.text, writer.sections, catalog)
+
+    return compare_rows(context, dialect, snapshot, options, dump_live)
+
+
+def compare_snapshots(
+    context: EngineContext, login: Login | None, snapshot: RestoreSource, options: CompareOptions
+) -> RowComparison:
+    """Compare with `options.against`. Nothing connects with `login`; it is for the command that is shown."""
+    return compare_rows(context, PostgresDialect(options.database, login), snapshot, options, _no_live_dump)
+
+
+def _no_live_dump(_sink: DumpSink, _unneeded: Sequence[TableName]) -> DumpProof:
+    raise AssertionError("two snapshots are compared without a server")
+
+
+def _under_row_security(context: EngineContext, login: Login, database: str) -> list[Name]:
+    if login.superuser:
+        return []
+    return [(schema, name) for schema, name in query(context, login, _UNDER_ROW_SECURITY, database=database)]

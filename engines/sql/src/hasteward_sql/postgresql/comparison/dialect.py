@@ -1,0 +1,105 @@
+"""PostgreSQL's `Dialect`."""
+
+from __future__ import annotations
+
+import re
+import shlex
+from collections.abc import Callable, Collection, Iterable, Iterator
+from dataclasses import replace
+
+from hasteward import InvalidInput, Manifest, RestoreOptions
+from hasteward_sql.comparison.dialect import DumpReader, Script, TakeRows
+from hasteward_sql.comparison.tables import Column, TableName
+from hasteward_sql.formatting import some
+from hasteward_sql.postgresql.collect.client import Login
+from hasteward_sql.postgresql.comparison.reader import RowReader
+from hasteward_sql.postgresql.comparison.script import write_script
+from hasteward_sql.postgresql.comparison.values import keeps_values
+from hasteward_sql.postgresql.facts.encoding import printable
+from hasteward_sql.postgresql.facts.quoting import conninfo, identifier
+from hasteward_sql.postgresql.restore.gates import check_source
+
+
+class PostgresDialect:
+    """Serves one comparison of `database`. `login` is only for the command that applies the script."""
+
+    def __init__(self, database: str, login: Login | None = None) -> None:
+        self._database = database
+        self._login = login
+        self._readers: list[RowReader] = []
+
+    def sections(self, manifest: Manifest) -> Collection[str]:
+        """The one section with the content of the database."""
+        check_source(manifest, RestoreOptions(databases=(self._database,)))
+        return [f"database:{self._database}"]
+
+    def reader(self, take_rows: TakeRows, wants_rows: Callable[[TableName], bool]) -> DumpReader:
+        """A reader for one dump."""
+        self._readers.append(RowReader(self._database, take_rows, wants_rows))
+        return self._readers[-1]
+
+    def shown(self, table: TableName) -> str:
+        """SCHEMA.TABLE, with quotes if a dot within a name would make that ambiguous."""
+        has_dot = any("." in part for part in table)
+        return printable(_quoted(table) if has_dot else ".".join(table))
+
+    def find_table(self, typed: str, tables: Collection[TableName]) -> TableName | None:
+        """The table that TABLE or SCHEMA.TABLE means."""
+        matches = self._matches(typed, tables)
+        if len(matches) > 1:
+            choices = " or ".join(shlex.quote(self.shown(table)) for table in sorted(matches))
+            raise InvalidInput(
+                f"database {self._database} has {len(matches)} tables named {typed}",
+                hint=f"give the schema too: {choices}",
+                code="option.invalid",
+            )
+        if matches:
+            return matches[0]
+        schema = self._readers[0].schema
+        for name in self._matches(typed, schema.relations):
+            if (root := schema.root_of(name)) in tables:
+                raise InvalidInput(
+                    f"{typed} is a partition, and its rows are compared as part of {self.shown(root)}",
+                    hint=f"name that table instead: {shlex.quote(self.shown(root))}",
+                    code="option.invalid",
+                )
+        return None
+
+    def keeps_values(self, old: Column, new: Column) -> bool:
+        """Whether values have the same spelling and meaning in both types."""
+        return keeps_values(old.type, new.type)
+
+    def write_script(self, script: Script) -> Iterable[bytes]:
+        """The file for psql."""
+        script = replace(script, comments=(*script.comments, *self._lost_partition_comments(script)))
+        return map(str.encode, write_script(script, self._readers[-1].encoding))
+
+    def client(self) -> tuple[str, ...]:
+        """The psql command. With ``-f -``, its errors have line numbers."""
+        is_plain = re.fullmatch(r"\w[\w.-]*", self._database)
+        arguments = ("-X", "-d", self._database if is_plain else conninfo(self._database), "-f", "-")
+        if self._login is None:
+            return ("psql", *arguments)
+        return tuple(self._login.shown_argv(*arguments, exec_flags=["-i"]))
+
+    def with_partitions(self, table: TableName) -> list[TableName]:
+        """A table, and the partitions that it has in the snapshot."""
+        relation = self._readers[0].schema.relations.get(table)
+        return [member.name for member in relation.family()] if relation else [table]
+
+    def _matches(self, typed: str, tables: Collection[TableName]) -> list[TableName]:
+        matches = [table for table in tables if typed in {".".join(table), _quoted(table), self.shown(table)}]
+        return matches or [table for table in tables if typed == table[-1]]
+
+    def _lost_partition_comments(self, script: Script) -> Iterator[str]:
+        newer = self._readers[-1].schema
+        for table in script.tables:
+            root = table.table.name
+            lost = [self.shown(name) for name in self.with_partitions(root) if newer.root_of(name) != root]
+            if lost and table.insert_count:
+                yield f"{self.shown(root)} has lost partitions, whose rows count as missing: {some(lost)}."
+                yield "Create a partition for these rows first, or remove their lines."
+
+
+def _quoted(table: TableName) -> str:
+    return ".".join(map(identifier, table))

@@ -1,0 +1,66 @@
+-- Make an empty temporary table for each step, with the types of the live table.
+DO $prepare$
+DECLARE
+    step record;
+    selected text;
+BEGIN
+    IF current_database() <> current_setting('hasteward.database') THEN
+        RAISE 'Nothing was changed. This file is for database %, but this is database %.',
+            current_setting('hasteward.database'), current_database()
+            USING HINT = 'To apply it here, change hasteward.database at the top of the file.';
+    END IF;
+    IF (SELECT setting FROM pg_settings WHERE name = 'session_replication_role') = 'replica' THEN
+        RAISE 'Nothing was changed. This session has the replication role "replica", which checks no foreign keys.';
+    END IF;
+
+    -- One row for each value in a line of a step.
+    CREATE TEMPORARY TABLE hasteward_fields ON COMMIT DROP AS
+    SELECT number, place, name, format('live.%I', name) AS live, format('staged.c%s', place) AS staged,
+        place <= cardinality(columns) AND name = ANY (key) AS is_key,
+        place > cardinality(columns) OR action = 'insert' AS is_written,
+        place <= cardinality(columns)
+            AND (name = ANY (restored) OR current_setting('hasteward.check_whole_rows')::boolean) AS is_checked
+    FROM pg_temp.hasteward_steps, unnest(columns || restored) WITH ORDINALITY AS field (name, place);
+
+    -- The parts of each step's statements. Values are compared as text, which is exact and works for every type.
+    CREATE TEMPORARY TABLE hasteward_plan ON COMMIT DROP AS
+    SELECT number, batch, action, name, oid AS relation, relkind, parts.*,
+        -- Rows of partitions and of TimescaleDB's chunks belong to the table; those of other children do not.
+        CASE WHEN relkind = 'r' AND EXISTS (
+            SELECT FROM pg_inherits WHERE inhparent = oid AND inhrelid::regclass::text !~ '_hyper_\d+_\d+_chunk"?$'
+        ) THEN 'ONLY ' ELSE '' END || name || ' AS live' AS live,
+        format('(SELECT * FROM pg_temp.hasteward_step_%s AS r WHERE NOT ROW(r.*) IS NULL) AS staged', number) AS staged
+    FROM pg_temp.hasteward_steps AS steps
+    CROSS JOIN format('%I.%I', schema_name, table_name) AS name
+    LEFT JOIN pg_class ON oid = to_regclass(name)
+    CROSS JOIN LATERAL (
+        SELECT string_agg(live || ' = ' || staged, ' AND ') FILTER (WHERE is_key) AS same_key,
+            format('ROW(%s)::text', string_agg(staged, ', ') FILTER (WHERE is_key)) AS key,
+            string_agg(quote_ident(fields.name), ', ') FILTER (WHERE is_written) AS written_columns,
+            string_agg(staged, ', ') FILTER (WHERE is_written) AS written_values,
+            string_agg(format('%I = %s', fields.name, staged), ', ') FILTER (WHERE is_written) AS written_pairs,
+            format('ROW(%s)::text COLLATE "C" <> ROW(%s)::text', string_agg(live, ', ') FILTER (WHERE is_checked),
+                string_agg(staged, ', ') FILTER (WHERE is_checked)) AS differs_before,
+            format('ROW(%s)::text COLLATE "C" <> ROW(%s)::text', string_agg(live, ', ') FILTER (WHERE is_written),
+                string_agg(staged, ', ') FILTER (WHERE is_written)) AS differs_after,
+            format('array_remove(ARRAY[%s], NULL)', string_agg(
+                format('CASE WHEN bool_or(ROW(%s)::text COLLATE "C" <> ROW(%s)::text) THEN %L END',
+                    live, staged, fields.name), ', ') FILTER (WHERE is_written)) AS differing_columns
+        FROM pg_temp.hasteward_fields AS fields WHERE fields.number = steps.number
+    ) AS parts;
+
+    FOR step IN SELECT * FROM pg_temp.hasteward_plan ORDER BY number LOOP
+        BEGIN
+            IF step.relation IS NULL OR step.relkind NOT IN ('r', 'p') THEN
+                RAISE 'it is gone, or is no longer an ordinary table';
+            END IF;
+            -- coalesce removes domains and lengths, so that no value is rounded before it is compared.
+            SELECT string_agg(format('coalesce(%s, NULL) AS c%s', live, place), ', ' ORDER BY place) INTO selected
+            FROM pg_temp.hasteward_fields WHERE number = step.number;
+            EXECUTE format('CREATE TEMPORARY TABLE hasteward_step_%s ON COMMIT DROP AS SELECT %s FROM %s LIMIT 0',
+                step.number, selected, step.live);
+        EXCEPTION WHEN OTHERS THEN
+            RAISE 'Nothing was changed. Table %: %.', step.name, SQLERRM USING ERRCODE = SQLSTATE;
+        END;
+    END LOOP;
+END $prepare$;

@@ -1,0 +1,201 @@
+"""Reads the tables and rows of one database from a dump. Rows are passed on as COPY writes them, in UTF-8."""
+
+from __future__ import annotations
+
+import re
+from collections import Counter
+from collections.abc import Callable, Mapping, Sequence
+from typing import Any
+
+from hasteward import TableNote, Unproven
+from hasteward_sql.comparison.dialect import TakeRows
+from hasteward_sql.comparison.tables import NULL, SEPARATOR, Table, TableName
+from hasteward_sql.postgresql.comparison.schema import Relation, Schema, names_of
+from hasteward_sql.postgresql.comparison.values import Respelling, in_utf8, respelling
+from hasteward_sql.postgresql.facts.encoding import encoded, printable
+from hasteward_sql.postgresql.facts.statements import END_OF_ROWS, QUALIFIED, Part, Splitter
+from hasteward_sql.postgresql.names import AIDS_SCHEMA, NEW_PREFIX, OLD_PREFIX
+
+_COPY = re.compile(rb"COPY (%s) (.*)FROM stdin;\n" % QUALIFIED, re.DOTALL)
+_ENCODING = re.compile(rb"SET client_encoding = '(\w+)';")
+_TIMESCALE_SCHEMAS = "_timescaledb_"
+_LARGE_OBJECTS = ("pg_catalog", "pg_largeobject")
+
+_EXCLUDED = TableNote(
+    "rows.excluded", "the dump lacks its rows: they were excluded, or row security hides them from this user"
+)
+_PARTITION_EXCLUDED = TableNote("rows.excluded", "the dump lacks the rows of some of its partitions")
+_UNLOGGED = TableNote("rows.unlogged", "it is unlogged, so a standby or a point in time lacks its rows")
+_UNEVEN = TableNote("rows.partitions", "a column is generated in only some of its partitions")
+_COMPRESSED = TableNote(
+    "rows.compressed", "TimescaleDB has compressed its rows; use restore --as to read them"
+)
+_NOT_DUMPED = TableNote("rows.extension", "it belongs to an extension, and pg_dump leaves out its rows")
+_OF_EXTENSION = TableNote("rows.extension", "it belongs to an extension, so the dump lacks its definition")
+_NOT_ROWS = TableNote("rows.large_objects", "large objects are neither compared nor put back")
+
+
+class _Copy:
+    """Brings the rows of one COPY into the order of their root's `columns`, and into one spelling."""
+
+    def __init__(self, root: Relation, columns: Sequence[str], copied: Sequence[str]) -> None:
+        self.table = root.name
+        self._order = [copied.index(name) for name in columns]
+        self._is_in_order = columns == copied
+        self._respellings: list[Respelling] = []
+        for position, name in enumerate(copied):
+            if rule := respelling(position, root.column(name).type):
+                self._respellings.append(rule)
+
+    def normalized(self, rows: bytes) -> bytes:
+        """Return whole rows in their normal form, which they usually have already."""
+        signs = {rule.sign for rule in self._respellings}
+        present = {sign for sign in signs if sign.search(b"\n" + rows)}
+        if self._is_in_order and not present:
+            return rows
+        rules = [rule for rule in self._respellings if rule.sign in present]
+        return b"".join(self._normalized_row(row, rules) for row in rows[:-1].split(b"\n"))
+
+    def _normalized_row(self, row: bytes, rules: Sequence[Respelling]) -> bytes:
+        values = row.split(SEPARATOR)
+        if len(values) != len(self._order):
+            table = printable(".".join(self.table))
+            raise Unproven(f"a row of table {table} in the dump lacks values or has too many")
+        for rule in rules:
+            if values[rule.position] != NULL:
+                values[rule.position] = rule.respell(values[rule.position])
+        return SEPARATOR.join([values[position] for position in self._order]) + b"\n"
+
+
+class RowReader:
+    """Implements `DumpReader`."""
+
+    def __init__(self, database: str, take_rows: TakeRows, wants_rows: Callable[[TableName], bool]) -> None:
+        self.schema = Schema()
+        self.encoding = "UTF8"
+        self._database = database
+        self._take_rows = take_rows
+        self._wants_rows = wants_rows
+        self._splitter = Splitter()
+        self._is_in_database = False
+        self._copy: _Copy | None = None
+        self._unfinished_row: list[bytes] = []
+        #: by root: the order of the values that are passed on, and the number of COPY statements
+        self._columns: dict[TableName, tuple[str, ...]] = {}
+        self._copies = Counter[TableName]()
+        self._unread: dict[TableName, TableNote] = {}
+        self._of_extensions: set[TableName] = set()
+
+    def begin(self, kind: str, name: str) -> None:
+        """Start a section."""
+        self._is_in_database = (kind, name) == ("database", self._database)
+
+    def write(self, data: bytes | memoryview) -> None:
+        """Read the next bytes."""
+        if not self._is_in_database:
+            return
+        for part, text in self._splitter.feed(data):
+            if part is Part.STATEMENT:
+                self._read_statement(in_utf8(text, self.encoding))
+            elif part is Part.ROWS and self._copy is not None:
+                self._read_rows(self._copy, text)
+
+    def finish(self, catalog: Mapping[str, Any]) -> Mapping[TableName, Table]:
+        """Return the tables. Raises Unproven if the dump ends within rows."""
+        list(self._splitter.end())
+        entry = catalog.get("databases", {}).get(self._database, {})
+        for quoted in entry.get("left_out", ()):
+            self._unread[names_of(encoded(quoted))] = _NOT_DUMPED
+        tables = {name: Table(name, (), unread=note) for name, note in self._unread.items()}
+        for name, relation in self.schema.relations.items():
+            if relation.is_table and relation.partition_of is None:
+                tables[name] = self._table(relation, self._why_unread(relation, entry))
+        return {name: table for name, table in tables.items() if not _is_internal(name)}
+
+    def _read_statement(self, statement: bytes) -> None:
+        if copy := _COPY.fullmatch(statement):
+            self._copy = self._begin_copy(names_of(copy[1]), names_of(copy[2]))
+        elif setting := _ENCODING.match(statement):
+            self.encoding = setting[1].decode()
+        elif statement.startswith(b"SELECT pg_catalog.lo_create("):
+            self._unread[_LARGE_OBJECTS] = _NOT_ROWS
+        else:
+            self.schema.read(statement)
+
+    def _begin_copy(self, table: TableName, copied: tuple[str, ...]) -> _Copy | None:
+        """Return None if the rows that follow are not wanted."""
+        name = self.schema.root_of(table)
+        if name not in self.schema.relations:
+            self._of_extensions.add(name)
+            self.schema.relations[name] = Relation(name)
+        root = self.schema.relations[name]
+        self._copies[name] += 1
+        is_as_declared = set(root.stored_columns) == set(copied)
+        columns = self._columns.setdefault(name, root.stored_columns if is_as_declared else copied)
+        if set(columns) != set(copied):
+            self._unread[name] = _UNEVEN
+            return None
+        if _is_internal(name) or not self._wants_rows(name):
+            return None
+        return _Copy(root, columns, copied)
+
+    def _read_rows(self, copy: _Copy, data: bytes) -> None:
+        end = data.rfind(b"\n") + 1
+        if not end:
+            self._unfinished_row.append(data)
+            return
+        rows = b"".join([*self._unfinished_row, data[:end]])
+        self._unfinished_row = [data[end:]]
+        if rows == END_OF_ROWS or rows.endswith(b"\n" + END_OF_ROWS):
+            rows = rows.removesuffix(END_OF_ROWS)
+        if rows:
+            self._take_rows(copy.table, copy.normalized(in_utf8(rows, self.encoding)))
+
+    def _why_unread(self, root: Relation, entry: Mapping[str, Any]) -> TableNote | None:
+        with_rows = [member for member in root.family() if member.is_table and not member.is_partitioned]
+        is_unlogged = any(member.is_unlogged for member in with_rows)
+        if is_unlogged and entry.get("unlogged"):
+            return _UNLOGGED
+        # COPY statements are counted, because that of a partition may name the root.
+        if self._copies[root.name] < len(with_rows):
+            if is_unlogged and list(root.name) not in entry.get("emptied", ()):
+                return _UNLOGGED
+            return _PARTITION_EXCLUDED if self._copies[root.name] else _EXCLUDED
+        is_hypertable = bool(root.partitions) and not root.is_partitioned
+        if is_hypertable and self._has_compressed_chunk(root):
+            return _COMPRESSED
+        return self._unread.get(root.name)
+
+    def _has_compressed_chunk(self, hypertable: Relation) -> bool:
+        """A compressed chunk has the columns of its hypertable, and a count of the rows in each batch."""
+        columns = {*hypertable.stored_columns, "_ts_meta_count"}
+        return any(columns <= relation.columns.keys() for relation in self.schema.relations.values())
+
+    def _table(self, root: Relation, unread: TableNote | None) -> Table:
+        columns = self._columns.get(root.name, root.stored_columns)
+        # The dump has no values for a key on a generated column.
+        unique_keys = [key for key in root.unique_keys() if set(key) <= set(columns)]
+        keys = tuple(key for key in unique_keys if all(map(root.is_not_null, key)))
+        foreign_keys = []
+        triggers: dict[str, bytes] = {}
+        for member in root.family():
+            foreign_keys += member.foreign_keys
+            triggers |= member.triggers
+        return Table(
+            root.name,
+            tuple(map(root.column, columns)),
+            keys=keys,
+            nullable_keys=tuple(key for key in unique_keys if key not in keys),
+            foreign_keys=tuple(dict.fromkeys(foreign_keys)),
+            insert_triggers=tuple(name for name, events in triggers.items() if b"INSERT" in events),
+            update_triggers=tuple(name for name, events in triggers.items() if b"UPDATE" in events),
+            unread=unread,
+            unwritable=_OF_EXTENSION if root.name in self._of_extensions else None,
+        )
+
+
+def _is_internal(table: TableName) -> bool:
+    """Whether a restore or TimescaleDB keeps the table for itself."""
+    if table[0] == AIDS_SCHEMA or table[0].startswith(_TIMESCALE_SCHEMAS):
+        return True
+    return any(part.startswith((NEW_PREFIX, OLD_PREFIX)) for part in table)

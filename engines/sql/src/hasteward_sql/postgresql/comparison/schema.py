@@ -1,0 +1,258 @@
+"""Collects what the statements of a dump say about its tables. Pure."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from dataclasses import dataclass, field, replace
+
+from hasteward_sql.comparison.tables import Column, ForeignKey, TableName
+from hasteward_sql.postgresql.comparison.values import fold_of
+from hasteward_sql.postgresql.facts.encoding import decoded, printable
+from hasteward_sql.postgresql.facts.statements import NAME, QUALIFIED, masked, unquoted
+from hasteward_sql.postgresql.facts.table import ListedColumn, listed_columns, parse_definition
+
+Key = tuple[str, ...]
+
+
+def _pattern(template: bytes) -> re.Pattern[bytes]:
+    template = template.replace(b"{table}", b"(?P<table>{qualified})")
+    template = template.replace(b"{names}", b"{name}(?:, {name})*")
+    return re.compile(template.replace(b"{qualified}", QUALIFIED).replace(b"{name}", NAME))
+
+
+_ALTER_TABLE = _pattern(rb"ALTER TABLE (?:ONLY )?{table}\s+")
+_ATTACH = _pattern(rb"ATTACH PARTITION {table} ")
+_ALTER_COLUMN = _pattern(rb"ALTER COLUMN ({name}) (SET NOT NULL|SET DEFAULT|ADD GENERATED)")
+_KEY = _pattern(
+    rb"ADD CONSTRAINT {name} (PRIMARY KEY|UNIQUE)(?: NULLS NOT DISTINCT)? \(({names})(?: WITHOUT OVERLAPS)?\)"
+)
+_FOREIGN_KEY = _pattern(
+    rb"ADD CONSTRAINT {name} FOREIGN KEY \((?P<columns>{names})\) REFERENCES {table}\((?P<parents>{names})\)"
+)
+_NOT_FIRING = _pattern(rb"(?:DISABLE|ENABLE REPLICA) (TRIGGER|RULE) ({name});")
+#: a column of an index, with its collation, operator class and order
+_INDEXED = rb"({name})(?:[ .]{name})*"
+_INDEXED_COLUMN = _pattern(_INDEXED)
+_UNIQUE_INDEX = _pattern(
+    rb"CREATE UNIQUE INDEX {name} ON (?:ONLY )?{table} USING {name} \((?P<columns>%s(?:, %s)*)\)"
+    % (_INDEXED, _INDEXED)
+)
+_TRIGGER = _pattern(
+    rb"CREATE (?:CONSTRAINT )?(?P<kind>TRIGGER) (?P<name>{name}) (?P<events>(?:{name},? )+?)ON {table} "
+)
+_RULE = _pattern(rb"CREATE (?P<kind>RULE) (?P<name>{name}) AS\s+ON (?P<events>\w+) TO {table}")
+_DOMAIN = _pattern(rb"CREATE DOMAIN ({qualified}) AS (.+?)(?= COLLATE| CONSTRAINT| NOT NULL| DEFAULT|;?\n)")
+_CASELESS_COLLATION = _pattern(
+    rb"CREATE COLLATION ({qualified}) .*deterministic = false.*(?:ks-level[12]|=primary|=secondary)"
+)
+_COLLATE = _pattern(rb" COLLATE ({qualified})\s*\Z")
+_PARTITION_BY = _pattern(rb"\nPARTITION BY \w+ \(({names})\)")
+#: TimescaleDB's chunks inherit from their hypertable, and are used like partitions
+_CHUNK = re.compile(r"_hyper_\d+_\d+_chunk")
+
+
+def names_of(listed: bytes) -> tuple[str, ...]:
+    """The identifiers in a qualified name or a list."""
+    return tuple(map(decoded, unquoted(listed)))
+
+
+@dataclass(slots=True)
+class DeclaredColumn:
+    """A column as its table declares it. For a domain, `type` is the base type."""
+
+    type: str = ""
+    is_not_null: bool = False
+    has_default: bool = False
+    is_generated: bool = False
+    ignores_case: bool = False
+
+
+@dataclass(slots=True)
+class Relation:
+    """A table, a partition, a foreign table or a composite type."""
+
+    name: TableName
+    is_table: bool = True
+    is_partitioned: bool = False
+    is_unlogged: bool = False
+    columns: dict[str, DeclaredColumn] = field(default_factory=dict)
+    partition_of: TableName | None = None
+    partitions: list[Relation] = field(default_factory=list)
+    #: empty if the table is partitioned by an expression
+    partition_columns: Key = ()
+    keys: list[Key] = field(default_factory=list)
+    foreign_keys: list[ForeignKey] = field(default_factory=list)
+    #: the events of each trigger and rule that fires
+    triggers: dict[str, bytes] = field(default_factory=dict)
+
+    @property
+    def stored_columns(self) -> tuple[str, ...]:
+        """The names of the columns that are not generated."""
+        return tuple(name for name, column in self.columns.items() if not column.is_generated)
+
+    def family(self) -> Iterator[Relation]:
+        """The table and its partitions at all levels."""
+        yield self
+        for partition in self.partitions:
+            yield from partition.family()
+
+    def column(self, name: str) -> Column:
+        """Describe a column. The dump does not declare the columns that come from an extension."""
+        declared = self.columns.get(name, DeclaredColumn())
+        return Column(
+            name,
+            printable(declared.type),
+            is_required=declared.is_not_null and not declared.has_default,
+            fold=fold_of(declared.type, ignores_case=declared.ignores_case),
+        )
+
+    def is_not_null(self, name: str) -> bool:
+        """Whether the table, or else each of its partitions, forbids NULL in the column."""
+        if name in self.columns and self.columns[name].is_not_null:
+            return True
+        return bool(self.partitions) and all(partition.is_not_null(name) for partition in self.partitions)
+
+    def unique_keys(self) -> list[Key]:
+        """The keys that are unique across all partitions, the primary key first."""
+        keys = list(self.keys)
+        if self.partitions and self.partition_columns:
+            first, *others = (partition.unique_keys() for partition in self.partitions)
+            for key in first:
+                if all(key in other for other in others):
+                    # Two partitions may use the same key, but not with the same partition key.
+                    columns = dict.fromkeys(key + self.partition_columns)
+                    keys.append(tuple(columns))
+        return list(dict.fromkeys(keys))
+
+
+class Schema:
+    """The relations of one database."""
+
+    def __init__(self) -> None:
+        self.relations: dict[TableName, Relation] = {}
+        self._domains: dict[str, DeclaredColumn] = {}
+        self._caseless_collations: set[bytes] = set()
+
+    def root_of(self, name: TableName) -> TableName:
+        """The table under which the rows of `name` are compared."""
+        relation = self.relations.get(name)
+        if relation is None or relation.partition_of is None:
+            return name
+        return self.root_of(relation.partition_of)
+
+    def read(self, statement: bytes) -> None:
+        """Take note of a statement in UTF-8."""
+        if match := _ALTER_TABLE.match(statement):
+            self._alter(self._table_in(match), statement[match.end() :])
+        elif match := _UNIQUE_INDEX.match(statement):
+            if b" WHERE " not in masked(statement):
+                columns = _INDEXED_COLUMN.findall(match["columns"])
+                self._table_in(match).keys.append(names_of(b", ".join(columns)))
+        elif match := _TRIGGER.match(statement) or _RULE.match(statement):
+            name = _trigger_name(match["kind"], match["name"])
+            self._table_in(match).triggers[name] = masked(match["events"])
+        elif match := _DOMAIN.match(statement):
+            domain = self._column_of_type(match[2])
+            domain.has_default |= b" DEFAULT" in masked(statement)
+            domain.is_not_null |= b" NOT NULL" in masked(statement).partition(b"\n")[0]
+            self._domains[_type_text(match[1])] = domain
+        elif match := _CASELESS_COLLATION.match(statement):
+            self._caseless_collations.add(match[1])
+        else:
+            self._create(statement)
+
+    def _table_in(self, match: re.Match[bytes]) -> Relation:
+        """The table that a statement names. What is said about a view goes to a relation that is not kept."""
+        name = names_of(match["table"])
+        return self.relations.get(name) or Relation(name, is_table=False)
+
+    def _create(self, statement: bytes) -> None:
+        definition = parse_definition(statement)
+        if definition is None:
+            return
+        relation = Relation(
+            tuple(map(decoded, definition.name)),
+            is_table=definition.kind == b"TABLE",
+            is_partitioned=definition.partitioned,
+            is_unlogged=statement.startswith(b"CREATE UNLOGGED "),
+        )
+        if definition.partitioned and (match := _PARTITION_BY.search(statement)):
+            relation.partition_columns = names_of(match[1])
+        for parent_name in definition.parents:
+            if parent := self.relations.get(tuple(map(decoded, parent_name))):
+                _inherit(relation, parent)
+        for listed in listed_columns(definition.statement):
+            self._declare(relation, listed)
+        self.relations[relation.name] = relation
+
+    def _declare(self, relation: Relation, listed: ListedColumn) -> None:
+        name = names_of(listed.name)[0]
+        column = relation.columns.setdefault(name, self._column_of_type(listed.type))
+        column.is_not_null |= b" NOT NULL" in listed.masked_options
+        column.has_default |= b" DEFAULT" in listed.masked_options
+        column.is_generated |= b" GENERATED ALWAYS AS (" in listed.masked_options
+        if collation := _COLLATE.search(listed.options):
+            column.ignores_case = collation[1] in self._caseless_collations
+
+    def _column_of_type(self, declared: bytes) -> DeclaredColumn:
+        name = _type_text(declared)
+        if domain := self._domains.get(name):
+            return replace(domain)
+        if element := self._domains.get(name.removesuffix("[]")):
+            return DeclaredColumn(f"{element.type}[]")
+        return DeclaredColumn(name)
+
+    def _alter(self, relation: Relation, action: bytes) -> None:
+        if match := _ATTACH.match(action):
+            if relation.is_table:
+                _attach(self._table_in(match), relation)
+        elif match := _ALTER_COLUMN.match(action):
+            column = relation.columns.setdefault(names_of(match[1])[0], DeclaredColumn())
+            if match[2] == b"SET NOT NULL":
+                column.is_not_null = True
+            else:
+                column.has_default = True
+        elif match := _KEY.match(action):
+            _add_key(relation, names_of(match[2]), is_primary=match[1] == b"PRIMARY KEY")
+        elif match := _FOREIGN_KEY.match(action):
+            foreign_key = ForeignKey(
+                columns=names_of(match["columns"]),
+                parent=self.root_of(names_of(match["table"])),
+                parent_columns=names_of(match["parents"]),
+                sets_null=b" ON DELETE SET " in masked(action),
+            )
+            relation.foreign_keys.append(foreign_key)
+        elif match := _NOT_FIRING.match(action):
+            relation.triggers.pop(_trigger_name(match[1], match[2]), None)
+
+
+def _inherit(relation: Relation, parent: Relation) -> None:
+    for name, column in parent.columns.items():
+        relation.columns.setdefault(name, replace(column))
+    if _CHUNK.fullmatch(relation.name[1]):
+        _attach(relation, parent)
+
+
+def _attach(partition: Relation, parent: Relation) -> None:
+    partition.partition_of = parent.name
+    parent.partitions.append(partition)
+
+
+def _add_key(relation: Relation, key: Key, *, is_primary: bool) -> None:
+    if not is_primary:
+        relation.keys.append(key)
+        return
+    relation.keys.insert(0, key)
+    for name in key:
+        relation.columns.setdefault(name, DeclaredColumn()).is_not_null = True
+
+
+def _trigger_name(kind: bytes, quoted: bytes) -> str:
+    name = printable(names_of(quoted)[0])
+    return f"{name} (a rule)" if kind == b"RULE" else name
+
+
+def _type_text(declared: bytes) -> str:
+    """A type without quotes: which words need them depends on the server."""
+    return decoded(declared).replace('"', "")

@@ -1,0 +1,222 @@
+"""Writes the file for psql that puts rows back.
+
+The file has settings, a list of steps, and the rows of each step. The code that acts on them is the same in
+every file (``prepare.sql`` and ``apply.sql``), so names and values from a dump are only ever string
+constants. Rows are not given to COPY: after an error, an interactive psql would run them as statements.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from importlib.resources import files
+
+from hasteward_sql.comparison.dialect import Script, TableScript, UpdateGroup
+from hasteward_sql.comparison.tables import NULL
+from hasteward_sql.postgresql.comparison.values import unescaped
+from hasteward_sql.postgresql.facts.encoding import codec_of, decoded
+
+#: The server needs many times the size of a statement in memory.
+_STATEMENT_SIZE = 256 * 1024
+_NOT_PLAIN = re.compile(r"[^ -\[\]-~]")
+_ESCAPES = {"\\": r"\\", "\n": r"\n", "\r": r"\r", "\t": r"\t"}
+_OPENING = r"""
+\set ON_ERROR_STOP on
+\set ON_ERROR_ROLLBACK off
+\set QUIET on
+\set VERBOSITY default
+\set SHOW_CONTEXT never
+\set hasteward_report 'Nothing was changed.'
+BEGIN;
+SET LOCAL client_encoding = 'UTF8';
+SET LOCAL standard_conforming_strings = on;
+
+-- The file stops in any other database. Change the name to try it on a copy.
+SET LOCAL hasteward.database = {database};
+-- on: stop if a row to update has changed in any column. off: only if in a column that is put back.
+SET LOCAL hasteward.check_whole_rows = {check_whole_rows};
+-- on: go on if a trigger insists on other values than those below, for example in updated_at.
+SET LOCAL hasteward.accept_trigger_changes = off;
+
+-- The last line closes this block, so psql reports a file that was cut short.
+\if true
+SET LOCAL DateStyle = 'ISO';
+SET LOCAL IntervalStyle = 'postgres';
+SET LOCAL extra_float_digits = 3;
+SET LOCAL xmloption = content;
+SET LOCAL array_nulls = on;
+SET LOCAL row_security = off;
+SET LOCAL statement_timeout = 0;
+SET LOCAL idle_in_transaction_session_timeout = 0;
+SET LOCAL jit = off;
+-- Triggers keep the session's search path. Keys may need the operators of an extension.
+SELECT pg_catalog.set_config('search_path', pg_catalog.concat_ws(', ', 'pg_catalog',
+    (SELECT pg_catalog.string_agg(pg_catalog.quote_ident(name), ', ')
+        FROM pg_catalog.unnest(pg_catalog.current_schemas(false)) AS name), 'public',
+    (SELECT pg_catalog.string_agg(extnamespace::pg_catalog.regnamespace::pg_catalog.text, ', ')
+        FROM pg_catalog.pg_extension)), true) AS hasteward_search_path \gset
+
+CREATE TEMPORARY TABLE hasteward_steps (
+    number int, batch int, action text, schema_name text, table_name text,
+    key text[], columns text[], restored text[]
+) ON COMMIT DROP;
+"""
+_REVIEW = 'The rows follow the lines that begin with "-- Step". To leave out a row, remove its line.'
+_TWIN = " -- twin: a new row differs from this row only in its key"
+
+
+@dataclass(frozen=True, slots=True)
+class _Step:
+    """Updates the rows of `group`, or without a group inserts the table's missing rows. The steps of a
+    `batch` run as one statement.
+    """
+
+    number: int
+    batch: int
+    table: TableScript
+    group: UpdateGroup | None
+
+    @property
+    def columns(self) -> list[str]:
+        return [column.name for column in self.table.columns]
+
+    @property
+    def restored(self) -> tuple[str, ...]:
+        return self.group.columns if self.group else ()
+
+
+class _Literals:
+    """Writes string constants for a database with the given encoding, each on one line and in valid UTF-8."""
+
+    def __init__(self, encoding: str) -> None:
+        self._codec = codec_of(encoding)
+        # Python and PostgreSQL map some characters of these encodings differently.
+        self._needs_bytes = encoding.startswith(("EUC_", "MULE_"))
+
+    def text(self, text: str) -> str:
+        quoted = text.replace("'", "''")
+        if quoted.isprintable() and "\\" not in quoted and not self._needs_bytes:
+            return f"'{quoted}'"
+        return f"E'{_NOT_PLAIN.sub(self._escape, quoted)}'"
+
+    def array(self, texts: Iterable[str]) -> str:
+        return f"ARRAY[{', '.join(map(self.text, texts))}]::text[]"
+
+    def values(self, values: Iterable[bytes]) -> str:
+        return ", ".join(map(self._value, values))
+
+    def _value(self, value: bytes) -> str:
+        if value == NULL:
+            return "NULL"
+        return self.text(decoded(unescaped(value)))
+
+    def _escape(self, match: re.Match[str]) -> str:
+        character = match[0]
+        if character in _ESCAPES:
+            return _ESCAPES[character]
+        if character.isprintable() and not self._needs_bytes:
+            return character
+        try:
+            stored = character.encode(self._codec, "surrogateescape")
+        except UnicodeEncodeError:
+            # The snapshot had another encoding. The server will say that it lacks this character.
+            return f"\\U{ord(character):08x}"
+        return "".join(f"\\x{byte:02x}" for byte in stored)
+
+
+def write_script(script: Script, encoding: str) -> Iterator[str]:
+    """The file in pieces. `encoding` is that of the database to which it will be applied."""
+    yield from map(_comment, script.comments)
+    steps = _steps(script.tables)
+    if not steps:
+        yield "\\echo There is nothing to put back.\n"
+        return
+    literals = _Literals(encoding)
+    yield _comment(_REVIEW)
+    yield _OPENING.format(
+        database=literals.text(script.database),
+        check_whole_rows="on" if script.checks_whole_rows else "off",
+    )
+    for step in steps:
+        yield _declaration(step, literals)
+    yield _code("prepare.sql")
+    for step in steps:
+        yield _heading(step)
+        yield from _staging(step, _lines(step, literals))
+    yield _code("apply.sql")
+
+
+def _steps(tables: Sequence[TableScript]) -> list[_Step]:
+    steps: list[_Step] = []
+    positions = {table.table.name: position for position, table in enumerate(tables)}
+    batch = 0
+    # A batch stays open up to the last table that one of its tables refers to.
+    last_parent = -1
+    for position, table in enumerate(tables):
+        is_batch_open = last_parent >= position
+        for foreign_key in table.table.foreign_keys:
+            last_parent = max(last_parent, positions.get(foreign_key.parent, -1))
+        # Updates come first: they may free a unique value that a missing row needs.
+        groups: list[UpdateGroup | None] = list(table.updates)
+        if table.insert_count:
+            groups.append(None)
+        for group in groups:
+            if not is_batch_open:
+                batch += 1
+            steps.append(_Step(len(steps) + 1, batch, table, group))
+            is_batch_open = last_parent >= position
+    return steps
+
+
+def _declaration(step: _Step, literals: _Literals) -> str:
+    action = "update" if step.group else "insert"
+    names = ", ".join(map(literals.text, (action, *step.table.table.name)))
+    columns = ", ".join(map(literals.array, (step.table.key, step.columns, step.restored)))
+    return f"INSERT INTO pg_temp.hasteward_steps VALUES ({step.number}, {step.batch}, {names}, {columns});\n"  # noqa: S608  quoted
+
+
+def _heading(step: _Step) -> str:
+    table = ".".join(step.table.table.name)
+    columns = ", ".join(step.columns)
+    if step.group is None:
+        title = f"rows to insert into {table} ({step.table.insert_count})"
+    else:
+        title = f"rows to update in {table} ({step.group.count})"
+        columns += f" as they are now; then the values to put back in {', '.join(step.restored)}"
+    return "\n" + _comment(f"Step {step.number}: {title}") + _comment(f"Columns: {columns}")
+
+
+def _lines(step: _Step, literals: _Literals) -> Iterator[str]:
+    if step.group is None:
+        for insert in step.table.inserts():
+            yield f"({literals.values(insert.values)}),{_TWIN if insert.has_twin else ''}\n"
+    else:
+        for update in step.group.rows():
+            current, restored = literals.values(update.current), literals.values(update.restored)
+            yield f"({current}, /* put back: */ {restored}),\n"
+
+
+def _staging(step: _Step, lines: Iterable[str]) -> Iterator[str]:
+    """Each statement ends with an empty row that is ignored, so that any line before it can be removed."""
+    opening = f"INSERT INTO pg_temp.hasteward_step_{step.number} VALUES\n"
+    empty_row = ", ".join(["NULL"] * (len(step.columns) + len(step.restored)))
+    closing = f"/* end of the list; keep this line */ ({empty_row});\n"
+    pending: list[str] = []
+    size = 0
+    for line in lines:
+        if size >= _STATEMENT_SIZE:
+            yield "".join([opening, *pending, closing])
+            pending, size = [], 0
+        pending.append(line)
+        size += len(line)
+    yield "".join([opening, *pending, closing])
+
+
+def _comment(text: str) -> str:
+    visible = "".join(character if character.isprintable() else ascii(character)[1:-1] for character in text)
+    return f"-- {visible}".rstrip() + "\n"
+
+
+def _code(name: str) -> str:
+    return "\n" + files("hasteward_sql.postgresql.comparison").joinpath(name).read_text(encoding="utf-8")

@@ -1,0 +1,176 @@
+"""Gives a value in the text format of COPY one spelling, whatever the settings of its dump were. Pure.
+
+pg_dump itself pins the styles of dates and intervals and the digits of floats. That leaves the encoding,
+the time zone and ``bytea_output``.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable
+from dataclasses import dataclass
+from datetime import datetime, timedelta
+
+from hasteward_sql.postgresql.facts.encoding import codec_of, decoded, encoded
+
+Respell = Callable[[bytes], bytes]
+
+_ESCAPE = re.compile(rb"\\(.)")
+_CONTROLS = {b"b": b"\b", b"f": b"\f", b"n": b"\n", b"r": b"\r", b"t": b"\t", b"v": b"\v"}
+_MODIFIER = re.compile(r"\(([^()]*)\)")
+_ZONED_TYPES = frozenset({"timestamp with time zone", "tstzrange", "tstzmultirange"})
+_OTHER_ZONE = re.compile(rb":\d\d(?:\.\d++)?+(?:-\d|\+(?!00[^:]))")
+_TIMESTAMP = re.compile(
+    rb"(?P<year>\d{4,})(?P<rest>-\d\d-\d\d \d\d:\d\d:\d\d)(?P<fraction>\.\d+|)"
+    rb"(?P<sign>[+-])(?P<hours>\d\d)(?::(?P<minutes>\d\d))?(?::(?P<seconds>\d\d))?(?P<era> BC)?"
+)
+#: the calendar repeats after so many years
+_CYCLE = 400
+_ARRAY_ELEMENT = re.compile(rb'"((?:[^"\\]|\\.)*)"|[^{},]+')
+#: Python would turn this character of EUC_JP into the tilde of ASCII
+_EUC_TILDE = b"\x8f\xa2\xb7"
+#: within a family, a value is spelled the same in every type
+_FAMILIES = (
+    frozenset({"smallint", "integer", "bigint"}),
+    frozenset({"text", "character varying", "citext"}),
+)
+
+
+@dataclass(frozen=True, slots=True)
+class Respelling:
+    """How to respell the values of a column. A block of rows needs it only if `sign` occurs in the block,
+    which is searched with a line break before its first row.
+    """
+
+    position: int
+    sign: re.Pattern[bytes]
+    respell: Respell
+
+
+def in_utf8(text: bytes, encoding: str) -> bytes:
+    """Convert text from the encoding of a database. Bytes that have no character in Unicode are kept."""
+    if encoding == "UTF8" or text.isascii():
+        return text
+    if encoding == "EUC_JP" and _EUC_TILDE in text:
+        return _EUC_TILDE.join(in_utf8(part, encoding) for part in text.split(_EUC_TILDE))
+    return encoded(text.decode(codec_of(encoding), "surrogateescape"))
+
+
+def unescaped(value: bytes) -> bytes:
+    """The text of a value that COPY has written."""
+    if b"\\" not in value:
+        return value
+    return _ESCAPE.sub(lambda escape: _CONTROLS.get(escape[1], escape[1]), value)
+
+
+def respelling(position: int, column_type: str) -> Respelling | None:
+    """How to respell a column of this type, or None if its values have only one spelling."""
+    name = _type_name(column_type)
+    before = rb"\n(?:[^\t\n]*+\t){%d}" % position
+    if name.removesuffix("[]") in _ZONED_TYPES:
+        return Respelling(position, _OTHER_ZONE, _in_utc)
+    if name == "bytea":
+        return Respelling(position, re.compile(before + rb"(?!\\N|\\\\x|\Z)"), _bytea_in_hex)
+    if name == "bytea[]":
+        return Respelling(position, re.compile(before + rb"[{\[]"), _bytea_array_in_hex)
+    return None
+
+
+def fold_of(column_type: str, *, ignores_case: bool) -> Respell | None:
+    """See `Column.fold`. `ignores_case` is about the column's collation."""
+    name = _type_name(column_type)
+    if ignores_case or name == "citext":
+        return _in_lower_case
+    if name == "numeric":
+        return _without_trailing_zeros
+    if name in {"character", "bpchar"}:
+        return _without_padding
+    return None
+
+
+def keeps_values(old_type: str, new_type: str) -> bool:
+    """Whether a value has the same spelling and meaning in both types."""
+    if old_type == new_type:
+        return True
+    if old_type.endswith("[]") != new_type.endswith("[]"):
+        return False
+    old_name = _type_name(old_type).removesuffix("[]")
+    new_name = _type_name(new_type).removesuffix("[]")
+    if old_name != new_name:
+        return any({old_name, new_name} <= family for family in _FAMILIES)
+    old_modifier, new_modifier = _modifier(old_type), _modifier(new_type)
+    if old_name == "numeric":
+        return not new_modifier or old_modifier[1:] == new_modifier[1:]
+    if old_name.startswith(("time ", "timestamp ")):
+        return _precision(old_modifier) <= _precision(new_modifier)
+    return old_modifier == new_modifier or old_name in {"character varying", "bit varying"}
+
+
+def _type_name(column_type: str) -> str:
+    """The type without its modifier; citext also without its schema, which the user chooses."""
+    name = _MODIFIER.sub("", column_type)
+    return re.sub(r".*\.(?=citext\b)", "", name)
+
+
+def _modifier(column_type: str) -> list[str]:
+    modifier = _MODIFIER.search(column_type)
+    return modifier[1].split(",") if modifier else []
+
+
+def _precision(modifier: list[str]) -> int:
+    return int(modifier[0]) if modifier else 6
+
+
+def _in_lower_case(value: bytes) -> bytes:
+    return encoded(decoded(value).lower())
+
+
+def _without_trailing_zeros(value: bytes) -> bytes:
+    return value.rstrip(b"0").rstrip(b".") if b"." in value else value
+
+
+def _without_padding(value: bytes) -> bytes:
+    return value.rstrip(b" ")
+
+
+def _in_utc(value: bytes) -> bytes:
+    return _TIMESTAMP.sub(_timestamp_in_utc, value)
+
+
+def _timestamp_in_utc(stamp: re.Match[bytes]) -> bytes:
+    year = 1 - int(stamp["year"]) if stamp["era"] else int(stamp["year"])
+    # PostgreSQL has more years than Python, so calculate in a year with the same calendar.
+    similar_year = 2000 + year % _CYCLE
+    local = datetime.fromisoformat(f"{similar_year}{stamp['rest'].decode()}")
+    offset = timedelta(
+        hours=int(stamp["hours"]), minutes=int(stamp["minutes"] or 0), seconds=int(stamp["seconds"] or 0)
+    )
+    utc = local - offset if stamp["sign"] == b"+" else local + offset
+    year += utc.year - similar_year
+    rest = utc.isoformat(" ")[4:].encode() + stamp["fraction"]
+    if year < 1:
+        return b"%04d%s+00 BC" % (1 - year, rest)
+    return b"%04d%s+00" % (year, rest)
+
+
+def _hex_digits(text: bytes) -> bytes:
+    if text.startswith(b"\\x"):
+        return text[2:]
+    # The escape format has octal escapes and doubled backslashes, as Python has.
+    return text.decode("unicode_escape").encode("latin-1").hex().encode()
+
+
+def _bytea_in_hex(value: bytes) -> bytes:
+    return rb"\\x" + _hex_digits(unescaped(value))
+
+
+def _bytea_array_in_hex(value: bytes) -> bytes:
+    bounds, brace, elements = unescaped(value).partition(b"{")
+    return bounds + brace + _ARRAY_ELEMENT.sub(_element_in_hex, elements)
+
+
+def _element_in_hex(element: re.Match[bytes]) -> bytes:
+    if element[0] == b"NULL":
+        return element[0]
+    text = element[0] if element[1] is None else _ESCAPE.sub(rb"\1", element[1])
+    return rb'"\\\\x%s"' % _hex_digits(text)
