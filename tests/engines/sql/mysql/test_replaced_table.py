@@ -241,7 +241,7 @@ def test_a_backup_without_its_rows_does_not_empty_it(server: Any, steward: Any) 
         put_back(steward)
     partial = steward.backup(exclude_table_data=("s.orders",))
     with pytest.raises(InvalidInput, match="leaves out the rows of orders"):
-        put_back(steward, snapshot=partial.saved.snapshot_id)
+        put_back(steward, snapshot=partial.snapshot)
 
 
 @pytest.mark.long
