@@ -44,6 +44,15 @@ class Catalog:
         named = (spec.name for spec in self._specs() if not typed.isdisjoint({spec.name, *spec.aliases}))
         return next(named, "")
 
+    def is_observed(self, words: list[str]) -> bool:
+        """Whether observers are told of the run of this command line."""
+        spec = self.spec(self.named_by(words))
+        if spec is None:
+            return False
+        # only our own commands have several forms, and that of a plugin may fail to be imported
+        command = self.find(spec.name) if spec in built_in().commands else None
+        return command.form_with(words).observed if command else spec.observed
+
     def is_group(self, word: str) -> bool:
         """Whether there are commands of two words that begin with this one."""
         first = next((spec.name for spec in self._specs() if f"{spec.name} ".startswith(f"{word} ")), word)

@@ -102,8 +102,7 @@ class Runs:
         """
         command = installed().named_by(list(argv))
         record = RunRecord(secrets.token_hex(8), command, *about, asked_by or user(), datetime.now(UTC))
-        plugins = installed().plugins()
-        if (spec := plugins.command(command)) and spec.observed and not plugins.is_off("runs"):
+        if installed().is_observed(list(argv)) and not installed().plugins().is_off("runs"):
             record = replace(record, cancellable=True)
         own = {RECORD_VARIABLE: record.id, "HASTEWARD_OUTPUT": "jsonl"}
         with self.create(record) as file:
