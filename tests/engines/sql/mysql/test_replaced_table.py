@@ -17,9 +17,11 @@ from typing import Any
 import local_servers
 import pytest
 import standalone_kit
+import sweeps
 from binlog_kit import logged_site, moment
 from mysql_kit import PROGRAMS, MySQL, needs_mysql
 from test_others_act import reading, watched
+from test_replicas import started
 from test_schema_copies import NO_SUPER, become, oracle  # noqa: F401 - oracle is a fixture
 
 from hasteward import InvalidInput, Refused, RunFailed
@@ -409,7 +411,7 @@ def test_after_a_kill_at_any_statement_one_undo_brings_it_back(
     server.sql(f"{setup}; DROP TRIGGER s.stamp; DROP TRIGGER s.gone")
     spoil(server, steward)
     before = all_else(server)
-    for count in itertools.count(1):
+    for count in itertools.count(1, sweeps.stride(3)):
         if undoing:
             put_back(steward)
         with cut_off(server, steward, tmp_path, CHANGES, count) as left:
@@ -453,3 +455,32 @@ def test_it_goes_back_to_a_moment_and_a_later_recovery_replays_that(log_format: 
 
         assert rows(site.server, "copy.v") == rows(site.server)
         assert site.numbers("copy.log") == "-51,-50,0,50,51"
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("user", "filters"),
+    [("root", ["--replicate-do-db=s", "--replicate-do-db=far"]), ("few", [])],
+    ids=["filtered rows", "statements"],
+)
+def test_a_replica_follows(tmp_path: Path, user: str, filters: list[str]) -> None:
+    port = local_servers.free_port()
+    network = ("--skip-networking=0", "--bind-address=127.0.0.1", f"--port={port}")
+    logging = ("--log-bin=log", "--binlog-format=STATEMENT", "--log-bin-trust-function-creators")
+    with started(*network, *logging) as primary, started("--server-id=2", *filters) as replica:
+        source = f"MASTER_HOST='127.0.0.1', MASTER_PORT={port}, MASTER_USER='root'"
+        replica.sql(f"CHANGE MASTER TO {source}; START SLAVE", password="")
+        primary.sql(
+            f"CREATE USER few@localhost; GRANT {NO_SUPER} ON *.* TO few@localhost; {SHOP}", password=""
+        )
+        via, options = standalone_kit.HostRef(primary.prefix), {"db_type": "mariadb", "db_user": user}
+        steward = standalone_kit.Steward(standalone_kit.local(tmp_path), via, {**options})
+        steward.backup()
+        primary.sql(ACCIDENT, password="")
+
+        put_back(steward)
+
+        position = primary.sql("USE s; INSERT orders () VALUES (); SELECT @@gtid_binlog_pos", password="")
+        assert replica.sql(f"SELECT MASTER_GTID_WAIT('{position.strip()}', 30)", password="") == "0\n"
+        look = "SELECT * FROM s.orders; SELECT * FROM s.log; SELECT * FROM far.items"
+        assert replica.sql(look, password="") == primary.sql(look, password="")

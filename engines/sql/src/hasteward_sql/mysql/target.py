@@ -60,7 +60,7 @@ from hasteward_sql.mysql.manifest import SchemaEntry, catalog_of, may_have_event
 from hasteward_sql.mysql.needs import needed_accounts
 from hasteward_sql.mysql.privileges import FOR_TABLES
 from hasteward_sql.mysql.record import Survey, may_record, read_survey
-from hasteward_sql.mysql.replacement.plan import plan_restore
+from hasteward_sql.mysql.replacement_plan import plan_restore
 from hasteward_sql.mysql.replicas import Followers, read_followers
 from hasteward_sql.mysql.rewrite import Rewrite, User, definers_in
 from hasteward_sql.mysql.rights import check_schemas

@@ -44,8 +44,8 @@ from hasteward_sql.mysql.kept_use import record_baselines
 from hasteward_sql.mysql.leftovers import leftover_steps, survey_again
 from hasteward_sql.mysql.limits import check_swap
 from hasteward_sql.mysql.record import Recorder, Survey, read_survey
-from hasteward_sql.mysql.replacement.plan import plan_undo
 from hasteward_sql.mysql.replacement.run import replace_rows
+from hasteward_sql.mysql.replacement_plan import plan_undo
 from hasteward_sql.mysql.replicas import FILTERED, read_followers
 from hasteward_sql.mysql.rewrite import Rewrite
 from hasteward_sql.mysql.server_lock import locked, require_idle

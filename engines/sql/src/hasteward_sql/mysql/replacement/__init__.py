@@ -4,6 +4,6 @@ A RENAME would take the foreign keys of other tables along. So the table stays, 
 rows into a kept schema, deletes them without cascades, and inserts the other rows. Triggers cannot be
 disabled: they are dropped for that time, behind a barrier that rejects the application's writes.
 
-`live_table` reads the catalog, `checks` refuses, `plan` describes, `statements` writes the script, and `run`
-runs it. `journal` ends the work, also that of a killed run.
+`live_table` reads the catalog, `checks` refuses, `statements` writes the script, and `run` runs it.
+`journal` ends the work, also that of a killed run.
 """

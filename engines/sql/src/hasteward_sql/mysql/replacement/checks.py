@@ -5,13 +5,9 @@ from __future__ import annotations
 from hasteward import EngineContext, InvalidInput, Refused, RunFailed, some_of
 from hasteward_sql.formatting import counted
 from hasteward_sql.mysql.client import Server
-from hasteward_sql.mysql.limits import check_logged_programs, check_swap, check_system_users
 from hasteward_sql.mysql.parked import Link, Table
-from hasteward_sql.mysql.privileges import FOR_TABLES
 from hasteward_sql.mysql.replacement.live_table import ReplacedTable, read_columns, read_count
 from hasteward_sql.mysql.replacement.statements import orphans_sql
-from hasteward_sql.mysql.rewrite import definers_in
-from hasteward_sql.mysql.rights import check_schemas
 
 #: other storage engines cannot delete rows, or have them in other tables
 _ENGINES = ("InnoDB", "MyISAM", "Aria", "MEMORY", "CSV", "ROCKSDB")
@@ -36,22 +32,6 @@ def check_kind(server: Server, table: ReplacedTable) -> None:
         hint="restore it beside the live one: --as NEW_NAME",
         code="restore.exists",
     )
-
-
-def check_privileges(context: EngineContext, server: Server, table: ReplacedTable, old: str) -> list[str]:
-    """Refuse what the user cannot do, also in the kept schema `old`. Returns notes for the plan."""
-    # Without TRIGGER, the server hides triggers that would fire.
-    check_schemas(server, [*FOR_TABLES, "TRIGGER"], [table.schema.name])
-    check_schemas(server, [*FOR_TABLES, "UPDATE", "TRIGGER"], [old])
-    closed = table.tables_to_close(server)
-    if closed:
-        check_schemas(server, ["TRIGGER"], [schema for schema, _ in closed])
-        check_logged_programs(context, server, {"trigger"})
-    check_system_users(context, server, set(definers_in(table.triggers)))
-    notes = check_swap(context, server, [], ours=[], incoming=[table.triggers], force=True)
-    if server.privileges.lacks(["SELECT"]):
-        notes.append(f"foreign keys from schemas that {server.user} cannot see are not checked")
-    return notes
 
 
 def check_fit(context: EngineContext, server: Server, table: ReplacedTable, source: Table) -> None:

@@ -115,7 +115,7 @@ def _copy_back(context: EngineContext, server: Server, live: Schema, kept: Table
         return ReplacementStage.COPIED
     table = read_table(context, server, (live.name, closed_name))
     statements = [
-        *copying_session_sql(table, longest_attempt(context)),
+        *copying_session_sql(server, table, longest_attempt(context)),
         *refill_sql(table, kept),
         stage_sql(old, ReplacementStage.ABANDONED),
     ]

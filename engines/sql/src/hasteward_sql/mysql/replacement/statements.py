@@ -57,7 +57,7 @@ def replacement_script(
     It waits `seconds` for each lock. Wherever it stops, `journal.settle` can end the work.
     """
     closed = table.tables_to_close(server)
-    sql = script([*copying_session_sql(table, seconds), *_lock_sql(server, table, source, old)])
+    sql = script([*copying_session_sql(server, table, seconds), *_lock_sql(server, table, source, old)])
     sql += script(_require_pending_sql(old))
     for place in closed:
         sql += close_live_sql(*place)
@@ -75,9 +75,9 @@ def replacement_script(
     return sql
 
 
-def copying_session_sql(table: ReplacedTable, seconds: int) -> list[str]:
+def copying_session_sql(server: Server, table: ReplacedTable, seconds: int) -> list[str]:
     """Return the settings with which every value is copied as it is, and a DELETE does not cascade."""
-    return [
+    statements = [
         f"SET lock_wait_timeout = {seconds}, innodb_lock_wait_timeout = {seconds}",
         "SET foreign_key_checks = 0, unique_checks = 1",
         "SET sql_mode = 'NO_AUTO_VALUE_ON_ZERO,ALLOW_INVALID_DATES'",
@@ -86,6 +86,10 @@ def copying_session_sql(table: ReplacedTable, seconds: int) -> list[str]:
         PASS_BARRIERS,
         use(table.schema.name),
     ]
+    if server.privileges.has_any(["BINLOG ADMIN"]):
+        # A filtered replica lacks the schema that the rows are copied from. MySQL logs rows by default.
+        statements.append("SET binlog_format = 'ROW'")
+    return statements
 
 
 def create_triggers_sql(server: Server, schema: str, triggers: bytes) -> bytes:

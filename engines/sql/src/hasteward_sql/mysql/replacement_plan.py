@@ -10,11 +10,15 @@ from hasteward_sql.mysql.blockers import is_blocked
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.definitions import trigger_tables
 from hasteward_sql.mysql.gates import check_primary, local_names
+from hasteward_sql.mysql.limits import check_logged_programs, check_swap, check_system_users
 from hasteward_sql.mysql.load import Item
+from hasteward_sql.mysql.privileges import FOR_TABLES
 from hasteward_sql.mysql.quoting import qualified
-from hasteward_sql.mysql.replacement.checks import check_fit, check_kind, check_privileges
+from hasteward_sql.mysql.replacement.checks import check_fit, check_kind
 from hasteward_sql.mysql.replacement.live_table import ReplacedTable, read_count, read_table
 from hasteward_sql.mysql.replacement.statements import may_lock
+from hasteward_sql.mysql.rewrite import definers_in
+from hasteward_sql.mysql.rights import check_schemas
 from hasteward_sql.mysql.state import Kept
 
 
@@ -54,7 +58,7 @@ def plan_undo(context: EngineContext, server: Server, kept: Kept, old: str, *, i
 
 def _plan(context: EngineContext, server: Server, table: ReplacedTable, old: str, *, keep_old: bool) -> Plan:
     check_kind(server, table)
-    notes = check_privileges(context, server, table, old)
+    notes = _check_privileges(context, server, table, old)
     notes.append(_availability(server, table))
     if table.triggers:
         names = some_of(list(trigger_tables(table.triggers)))
@@ -69,6 +73,22 @@ def _plan(context: EngineContext, server: Server, table: ReplacedTable, old: str
     rows = _live_rows(context, server, table)
     given_up = f"table {table} ({rows}, with all later writes, out of service; {fate})"
     return Plan("", tuple(steps), (given_up,), tuple(notes))
+
+
+def _check_privileges(context: EngineContext, server: Server, table: ReplacedTable, old: str) -> list[str]:
+    """Refuse what the user cannot do, also in the kept schema `old`. Returns notes for the plan."""
+    # Without TRIGGER, the server hides triggers that would fire.
+    check_schemas(server, [*FOR_TABLES, "TRIGGER"], [table.schema.name])
+    check_schemas(server, [*FOR_TABLES, "UPDATE", "TRIGGER"], [old])
+    closed = table.tables_to_close(server)
+    if closed:
+        check_schemas(server, ["TRIGGER"], [schema for schema, _ in closed])
+        check_logged_programs(context, server, {"trigger"})
+    check_system_users(context, server, set(definers_in(table.triggers)))
+    notes = check_swap(context, server, [], ours=[], incoming=[table.triggers], force=True)
+    if server.privileges.lacks(["SELECT"]):
+        notes.append(f"foreign keys from schemas that {server.user} cannot see are not checked")
+    return notes
 
 
 def _live_rows(context: EngineContext, server: Server, table: ReplacedTable) -> str:
