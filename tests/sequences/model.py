@@ -121,7 +121,13 @@ class Attempt:
         text = " ".join([*plan["givesUp"], *steps])
         words = set(re.findall(r"[\w-]+", text))
         whole_directory = re.search(r"/site(?!/)", text)
-        return {row for row in rows if _name(row) in words or (whole_directory and row.live)}
+        # kept rows of a table go with the database that they lie in
+        databases = re.findall(r"database (\w+) \(", " ".join(plan["givesUp"]))
+        return {
+            row
+            for row in rows
+            if _name(row) in words or row.database in databases or (whole_directory and row.live)
+        }
 
 
 def _name(row: Row) -> str:
@@ -240,7 +246,7 @@ class Model:
             return True
         if command.verb == "restore":
             own_runs = {past.run.id for past in (attempt, *self.unfinished(attempt))}
-            return bool(origin.runs & own_runs)
+            return bool(origin.runs & own_runs) or row.database in attempt.places
         named = command.after("discard")
         is_named = not named or named in origin.runs or named.endswith(_name(row))
         return is_named and bool(command.selected(origin.databases))

@@ -247,10 +247,17 @@ def restore_copy(game: Game, pick: Pick) -> Command:
 def restore_table(game: Game, pick: Pick) -> Command:
     if game.model.of_files:
         return restore_of(game, pick(["shop/orders", "shop/notes"]))
-    name = pick(["orders_a", "orders_b", "notes", "postings"])
+    name = pick(weighted({"orders_a": 2, "orders": 1, "invoices": 1, "notes": 2, "postings": 2}))
     if name in {"notes", "postings"}:
         return after_drop_of(game, name)
+    if name in {"orders", "invoices"}:
+        return in_place(game, name)
     return Command(f"{_restore_table(game, 'orders')} --as {name}", (f"shop/{name}",), "shop/orders")
+
+
+def in_place(game: Game, table: str) -> Command:
+    """For `invoices` this is refused as soon as there are newer postings."""
+    return Command(f"{_restore_table(game, table)} --force --yes", (f"shop/{table}",))
 
 
 def after_drop_of(game: Game, table: str) -> Command:

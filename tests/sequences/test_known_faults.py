@@ -241,3 +241,14 @@ def test_others_act_as_soon_as_a_swap_shows(
         game.play(command, swapping)
     game.play(UNDO)
     assert game.play(RESTORE).run.status == 0
+
+
+@on(long=("postgres", "mariadb"))
+def test_a_table_goes_back_in_place_and_no_later_write_is_lost(game: Game) -> None:
+    assert game.play(moves.in_place(game, "invoices")).run.error["code"] == "restore.orphans"
+    for pause in (None, Pause(when=game.differs, kill=True)):
+        assert game.play(moves.in_place(game, "notes"), pause).changed
+        moves.write(game)
+        assert game.play(UNDO).run.status == 0
+    assert game.play(moves.plus(RESTORE, "--no-keep-old")).run.status == 0
+    assert game.play(Command("discard --yes")).run.status == 0

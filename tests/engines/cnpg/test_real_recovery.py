@@ -94,6 +94,19 @@ def test_a_moment_is_restored_exactly_or_refused(lab: Lab, hasteward: Tool) -> N
 
 
 @pytest.mark.long
+def test_an_existing_table_goes_back_and_its_later_rows_are_kept(lab: Lab, hasteward: Tool) -> None:
+    time, moment = commit(lab)
+    commit(lab)
+
+    assert restored(hasteward, moment, "--table", "t", "--force", "--yes") == time
+
+    assert (sql(lab, "TABLE t"), list(kept(hasteward).values())) == ("1", ["replaced"])
+    succeeds(hasteward, "undo", "--yes")
+    succeeds(hasteward, "discard", "--yes")
+    assert (sql(lab, "TABLE t"), kept(hasteward)) == ("1\n2", {})
+
+
+@pytest.mark.long
 def test_a_dropped_table_and_a_dropped_database_come_back(lab: Lab, hasteward: Tool) -> None:
     time, moment = commit(lab)
     sql(lab, "DROP TABLE t")

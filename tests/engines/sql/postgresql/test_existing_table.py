@@ -32,8 +32,8 @@ CREATE TABLE lands (id int PRIMARY KEY); INSERT INTO lands VALUES (1), (2);
 CREATE TABLE customers (id int GENERATED ALWAYS AS IDENTITY PRIMARY KEY, name varchar(20), tier tier,
   land int REFERENCES lands DEFERRABLE INITIALLY DEFERRED, boss int REFERENCES customers ON DELETE SET NULL,
   "it's {a} \ ""%s"" :☃" point2, twice int GENERATED ALWAYS AS (id * 2) STORED);
-INSERT INTO customers VALUES (DEFAULT, 'secret', 'new', 1, 2, '(,)'),
-  (DEFAULT, '', NULL, 2, NULL, '(0.30000000000000004,1)');
+INSERT INTO customers VALUES (DEFAULT, 'secret', 'new', 1, 1, '(,)');
+INSERT INTO customers VALUES (DEFAULT, '', NULL, 2, 1, '(0.30000000000000004,1)');
 ALTER TABLE customers ADD CONSTRAINT named CHECK (name <> '') NOT VALID;
 CREATE TABLE orders (customer int CONSTRAINT "of whom" REFERENCES customers ON DELETE CASCADE);
 COMMENT ON CONSTRAINT "of whom" ON orders IS 'a\'; COMMENT ON CONSTRAINT named ON customers IS 'b';
@@ -193,7 +193,7 @@ def test_orphans_and_changed_columns_refuse_the_restore(shop: Shop) -> None:
     with shop.refusing("restore.orphans", "customers_land_fkey"):
         shop.restore()
     shop.sql("ALTER TABLE customers DROP tier, ADD age int, ALTER land TYPE bigint")
-    with shop.refusing("restore.columns_changed", "age is new; tier is gone; land was integer and is bigint"):
+    with shop.refusing("restore.columns", "age is new; tier is gone; land was integer and is bigint"):
         shop.restore()
 
 
@@ -204,8 +204,12 @@ def test_orphans_changed_columns_and_another_table_refuse_the_undo(shop: Shop) -
         (f"{NEW_CUSTOMER} INSERT INTO orders VALUES (3)", "restore.orphans", "of whom"),
         ("DELETE FROM customers; DELETE FROM lands", "restore.orphans", "customers_land_fkey"),
         # the kept rows do not hold up this migration
-        ("ALTER TABLE customers ALTER tier TYPE text; DROP TYPE tier", "restore.columns_changed", "tier was"),
-        ("ALTER TABLE customers RENAME TO c; CREATE TABLE customers (LIKE c)", "undo.replaced", "renamed"),
+        ("ALTER TABLE customers ALTER tier TYPE text; DROP TYPE tier", "restore.columns", "tier was"),
+        (
+            "ALTER TABLE customers RENAME TO c; CREATE TABLE customers (LIKE c)",
+            "restore.table_gone",
+            "renamed",
+        ),
     ):
         shop.sql(change)
         with shop.refusing(code, message):

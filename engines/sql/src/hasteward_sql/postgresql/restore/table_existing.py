@@ -213,5 +213,5 @@ def check_columns(table: ExistingTable, earlier: Mapping[str, str], *, since: st
         raise Refused(
             f"the columns of table {table} have changed since {since}: {some(printable(changes))}",
             hint=f"change the columns back, or copy the rows yourself: {rows_at}",
-            code="restore.columns_changed",
+            code="restore.columns",
         )

@@ -211,7 +211,7 @@ def _table_of(context: EngineContext, login: Login, kept: LiveTable, rows_at: st
         raise Refused(
             f"table {kept.database}.{name} was renamed, dropped or created again after run {run}",
             hint=f"give the table its name back, or copy the rows yourself: {rows_at}",
-            code="undo.replaced",
+            code="restore.table_gone",
         )
     check_columns(table, rows_of.columns, since=f"run {run}", rows_at=rows_at)
     return table
