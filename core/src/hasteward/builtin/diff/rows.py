@@ -20,7 +20,7 @@ from hasteward.builtin.diff.row_results import (
 from hasteward.domain.capability import Capability
 from hasteward.pipelines.catalog import LATEST
 from hasteward.pipelines.compare.parameters import CompareParameters, require_valid
-from hasteward.pipelines.compare.run import CompareResult, Comparison, by_ids
+from hasteward.pipelines.compare.run import CompareResult, ComparisonRun, by_ids
 from hasteward.pipelines.recover import ClusterHistory
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
@@ -77,7 +77,7 @@ class RowDiffRequest(CompareParameters):
             if self.file and not run.dry_run:
                 output = run.world.output.opened(self.file, run.run.id, force=self.force)
                 script = _ScriptSink(stack.enter_context(output))
-            comparison = Comparison(
+            comparison = ComparisonRun(
                 ClusterHistory(engine, context, self.cluster.cluster, repository),
                 asked=self,
                 command=self._base_command(),

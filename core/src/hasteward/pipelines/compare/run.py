@@ -54,7 +54,7 @@ def by_ids(asked: CompareParameters, snapshots: Sequence[Snapshot]) -> ComparePa
 
 
 @dataclass(slots=True)
-class Comparison:
+class ComparisonRun:
     """One run of ``diff --rows``.
 
     `command` is the user's command without the arguments in `asked`, for hints. `require` raises an error
