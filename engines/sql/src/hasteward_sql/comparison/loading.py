@@ -8,7 +8,7 @@ from typing import Any
 
 from hasteward import EngineContext, Progress, RestoreSource, RunFailed, TableNote
 from hasteward_sql.comparison.dialect import Dialect, DumpReader
-from hasteward_sql.comparison.storage import NoSpace, Spool, Storage
+from hasteward_sql.comparison.storage import MORE_SPACE, NoSpace, Spool, Storage
 from hasteward_sql.comparison.tables import Table, TableName
 
 _BLOCK = 256 * 1024
@@ -46,7 +46,7 @@ class StoredRows:
         """Free the space of a table, which is then not compared."""
         self.older[table].clear()
         self.newer[table].clear()
-        self.given_up[table] = TableNote(error.code, f"{error.message}; {error.hint}")
+        self.given_up[table] = TableNote("rows.no_space", f"{error}; {MORE_SPACE}")
 
 
 class Loader:

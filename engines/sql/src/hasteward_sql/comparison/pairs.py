@@ -90,13 +90,15 @@ class TablePair:
                 f"column {changes} has changed its type, so it is not compared and no rows are put back;"
                 f" {_BY_HAND}",
             )
+        if self.newer.unwritable:
+            return self.newer.unwritable
         if not self.key:
             return TableNote(
                 "rows.no_key",
                 "no primary key or unique NOT NULL key identifies its rows, so an updated row counts as"
                 f" missing and new, and no rows are put back; {_BY_HAND}",
             )
-        return self.newer.unwritable
+        return None
 
     @cached_property
     def insert_obstacle(self) -> TableNote | None:

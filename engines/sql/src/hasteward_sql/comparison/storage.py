@@ -40,10 +40,8 @@ _RECORD_OVERHEAD = 40
 Record = Sequence[int | bytes | None]
 
 
-class NoSpace(DependencyError):
+class NoSpace(Exception):
     """The temporary data does not fit. What was stored so far is intact."""
-
-    code = "rows.no_space"
 
 
 class Storage:
@@ -69,10 +67,8 @@ class Storage:
         if self._limit is not None:
             capacity = min(capacity, self._limit)
         if (pages - free_pages) * _PAGE + size > capacity:
-            raise NoSpace(
-                f"too little temporary space: {self._folder} has room for {human(max(capacity, 0))}",
-                hint=MORE_SPACE,
-            )
+            room = human(max(capacity, 0))
+            raise NoSpace(f"too little temporary space: {self._folder} has room for {room}")
 
     def write(self, statement: str, records: Iterable[Record]) -> int:
         """Execute `statement` for each record, and return the number of rows written. Raises NoSpace."""
@@ -164,6 +160,8 @@ def open_storage(limit: int | None = None) -> Iterator[Storage]:
         try:
             sql.executescript(_SETUP)
             yield Storage(sql, descriptor, folder, limit)
+        except NoSpace as error:
+            raise DependencyError(str(error), hint=MORE_SPACE, code="rows.no_space") from error
         except sqlite3.OperationalError as error:
             # a quota, or a program that fills the disk faster than we look
             if not error.sqlite_errorname.startswith(("SQLITE_FULL", "SQLITE_IOERR")):
