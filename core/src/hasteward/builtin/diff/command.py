@@ -140,7 +140,7 @@ COMMAND = Command(
         "hasteward diff 4f2a9c1e 91be07d3 --backups-path /backups",
         "hasteward diff --rows -c shop --database shop -o back.sql",
     ),
-    essential=("rows", "database", "file", "changed", "at", "instance"),
+    essential=("rows", "database", "file", "changed", "trust_key", "at", "instance"),
     observed=True,
     plain=PlainForm(_MANIFESTS, unless=ROWS),
 )
