@@ -182,6 +182,7 @@ if TYPE_CHECKING:
     from hasteward.kit.helperpod import start_helper as start_helper
     from hasteward.kit.helperpod import end_helper as end_helper
     from hasteward.kit.helperpod import is_helper as is_helper
+    from hasteward.kit.capture_pod import capture_pod as capture_pod
 
     # Verifying a backup
     from hasteward.ports.drill import DrillOptions as DrillOptions

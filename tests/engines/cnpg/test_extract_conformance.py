@@ -11,13 +11,14 @@ from typing import Any
 import heal_kit
 import pytest
 
+from hasteward.kit.capture_pod import UNPACK
 from hasteward.pipelines.escrow import Escrow
 from hasteward.ports.kubernetes import PODS, PodRef
 from hasteward.testing import FakeRepository, Program, Result, World
 from hasteward.testing.conformance import ExtractConformance
 from hasteward_cnpg.capture import save_pgdata
 from hasteward_cnpg.collect.files import Place
-from hasteward_cnpg.extract import POSITION_SQL, START, UNPACK
+from hasteward_cnpg.extract import POSITION_SQL, START
 from hasteward_cnpg.plugin import plugin
 from hasteward_cnpg.resources import DATA_DIRECTORY
 from hasteward_sql.postgresql.collect import catalog

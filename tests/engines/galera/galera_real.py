@@ -186,7 +186,8 @@ class Steward:
 def as_this_user(folder: Path) -> str:
     """A PATH with a mariadbd wrapper that also works as root, which a pod never is."""
     shim = folder / "mariadbd"
-    shim.write_text('#!/bin/sh\nexec /usr/sbin/mariadbd "$@" --user="$(id -un)"\n')
+    server = shutil.which("mariadbd") or "/usr/sbin/mariadbd"
+    shim.write_text(f'#!/bin/sh\nexec {server} "$@" --user="$(id -un)"\n')
     shim.chmod(0o755)
     return f"{folder}:{os.environ['PATH']}"
 

@@ -135,7 +135,8 @@ class EngineInfo:
     with. `new_host_restores` gets the table and the last backup of a cluster of a lost host. It returns the
     engine's options for each restore that ``config init`` prints; by default there is one, without options.
     `shares` means that `put_back` and `kept` stay within `EngineContext.share`; for other engines, core
-    goes by `KeptData.database`.
+    goes by `KeptData.database`. `prefers_dump` is for a repair that saved both a dump and the files of a
+    member: ``export -i`` and ``restore -i`` then take the dump, which needs no scratch server.
     """
 
     name: str
@@ -158,6 +159,7 @@ class EngineInfo:
     options_of: Callable[[DumpLayout], Mapping[str, Value]] | None = None
     new_host_restores: Callable[[Mapping[str, Value], Manifest], Sequence[Mapping[str, Value]]] | None = None
     shares: bool = False
+    prefers_dump: bool = False
 
     def capability(self, wanted: Capability) -> Supported | Unsupported:
         """What is declared for `wanted`. When core loads an engine, it adds what follows from the hooks."""

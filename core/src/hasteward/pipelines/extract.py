@@ -80,9 +80,11 @@ def choose(
     now: datetime | None = None,
     databases: tuple[str, ...] = (),
     table: str = "",
+    needs_last_commits: bool = False,
 ) -> SnapshotEntry:
     """The snapshot that `reference` means (see `catalog.find`): a dump, or a capture that can be turned into
-    one. `databases` and `table` are what was asked for by name.
+    one. `databases` and `table` are what was asked for by name. `needs_last_commits` overrules
+    `EngineInfo.prefers_dump`, because a member can commit between its dump and its capture.
 
     Raises InvalidInput if the newest data of a member is a capture, and the engine cannot turn it into a
     dump.
@@ -90,6 +92,9 @@ def choose(
     wanted = wanted_snapshots(engine, layout, cluster, instance, selected.only(databases))
     if instance is None:  # an older capture of a member may be of another branch
         wanted = (replace(wanted[0], required=databases, table=table),)
+    if len(wanted) > 1 and engine.info.prefers_dump and not needs_last_commits:
+        extracted, captured, dumped = wanted
+        wanted = (extracted, dumped, captured)
     files = engine.info.capture
     among = partial(
         find, repository, reference, chosen=chosen, selections=engine.info.selections, tell=tell, now=now

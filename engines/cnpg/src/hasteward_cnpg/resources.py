@@ -61,9 +61,6 @@ OPERATOR_VERSION: Final = "cnpg.io/operatorVersion"
 #: on a pod: the operator deletes the member with its volumes and clones it again
 UNRECOVERABLE: Final = "alpha.cnpg.io/unrecoverable"
 
-#: on the pods of scratch servers, in addition to our common label
-LABEL_SCRATCH: Final = "hasteward.prplanit.com/scratch"
-OURS: Final = "app.kubernetes.io/managed-by=hasteward"
 #: on a scratch Cluster: the name of its source, and that --keep-server has left it
 LABEL_RECOVERY_OF: Final = "hasteward.prplanit.com/recovery-of"
 LABEL_KEPT: Final = "hasteward.prplanit.com/kept"

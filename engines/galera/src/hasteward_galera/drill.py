@@ -5,7 +5,6 @@ from __future__ import annotations
 from contextlib import AbstractContextManager
 
 from hasteward import (
-    PODS,
     ClusterRef,
     DrillOptions,
     EngineContext,
@@ -15,6 +14,7 @@ from hasteward import (
     in_a_pod,
     on_this_machine,
 )
+from hasteward_galera.collect.clusters import member_pods
 from hasteward_galera.resources import CONTAINER
 from hasteward_sql.mysql.scratch import MYSQL
 
@@ -25,7 +25,6 @@ def drill(
     """Start the server on this machine with ``--programs``, otherwise in a pod."""
     if options.programs:
         return on_this_machine(MYSQL, context, cluster, manifest, options)
-    selector = f"app.kubernetes.io/instance={cluster.name},app.kubernetes.io/name=mariadb"
-    pods = context.kubernetes.list(PODS, cluster.namespace, labels=selector)
+    pods = member_pods(context, cluster)
     helper = helper_like(next(iter(pods), None), CONTAINER, options)
     return in_a_pod(MYSQL, context, cluster, manifest, options, helper=helper, pods=pods)

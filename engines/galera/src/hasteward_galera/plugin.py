@@ -70,6 +70,16 @@ _REPAIR = (
     Right("create", "", "pods"),
     Right("delete", "", "pods"),
 )
+#: the pod of the scratch server, and the settings of a member
+_EXTRACT = (
+    Right("get", "k8s.mariadb.com", "mariadbs"),
+    Right("list", "", "pods"),
+    Right("get", "", "pods"),
+    Right("create", "", "pods"),
+    Right("delete", "", "pods"),
+    Right("get", "", "pods", "exec"),
+    Right("create", "", "pods", "exec"),
+)
 
 
 class GaleraEngine(EngineSpec):
@@ -89,6 +99,7 @@ class GaleraEngine(EngineSpec):
             shares=True,
             ignores=frozenset({"as_superuser"}),
             capture=DumpLayout("datadir.tar", "mariadb-datadir-tar-1"),
+            prefers_dump=True,
             capabilities={
                 Capability.RECOVER: Unsupported(
                     "Galera has no point-in-time recovery here, because a member's binary log may lack the"
@@ -100,6 +111,7 @@ class GaleraEngine(EngineSpec):
                     (Capability.TRIAGE, Capability.DUMP, Capability.RESTORE, Capability.CHECKS), _RIGHTS
                 ),
                 Capability.HEAL: (*_RIGHTS, *_REPAIR),
+                Capability.EXTRACT: _EXTRACT,
                 Capability.DISCOVER: (Right("list", "k8s.mariadb.com", "mariadbs"),),
                 Capability.DRILL: (Right("list", "", "pods"),),
             },
@@ -201,6 +213,15 @@ class GaleraEngine(EngineSpec):
         from hasteward_galera.dump.comparison import compare_rows
 
         return compare_rows(context, cluster, source, options)
+
+    @hookimpl
+    def extract(
+        self, context: EngineContext, cluster: ClusterRef, source: RestoreSource, sink: DumpSink
+    ) -> DumpProof:
+        """Recover a member's captured files in a scratch server, and dump it."""
+        from hasteward_galera.extract import extract
+
+        return extract(context, cluster, source, sink)
 
     @hookimpl
     def contents(self, source: RestoreSource, place: tuple[str, ...], recursive: bool) -> Contents | None:

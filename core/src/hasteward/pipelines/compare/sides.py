@@ -85,6 +85,7 @@ def choose_side(
         tell=context.reporter.emit,
         now=context.clock.now(),
         databases=asked.databases,
+        needs_last_commits=True,
     )
     require_proven(entry)
     if reference.is_latest and entry.predecessor:

@@ -8,15 +8,10 @@ that it recovered to is compared with the end of the member's WAL.
 
 from __future__ import annotations
 
-import contextlib
-from collections.abc import Iterator
 from dataclasses import replace
 from typing import Any
 
 from hasteward import (
-    PODS,
-    Algorithm,
-    ApiNotFound,
     ClusterRef,
     DumpProof,
     DumpSink,
@@ -32,12 +27,11 @@ from hasteward import (
     Unproven,
     Warned,
     capture,
-    helper_pod,
-    upload,
+    capture_pod,
 )
 from hasteward_cnpg.collect import cluster_body
 from hasteward_cnpg.collect.clusters import member_pods
-from hasteward_cnpg.facts.objects import HelperFacts, helper_facts, mapping, name_of
+from hasteward_cnpg.facts.objects import HelperFacts, helper_facts
 from hasteward_cnpg.facts.scratch import (
     DATA,
     ROOM,
@@ -52,7 +46,7 @@ from hasteward_cnpg.facts.scratch import (
     settings,
     space_for,
 )
-from hasteward_cnpg.resources import CAPTURE_FILE, LABEL_SCRATCH, OURS, SUPERUSER
+from hasteward_cnpg.resources import CAPTURE_FILE, SUPERUSER
 from hasteward_sql.postgresql.collect.catalog import Globals, read_globals
 from hasteward_sql.postgresql.collect.client import Login, one_line, query
 from hasteward_sql.postgresql.dump import Source, choose_databases, write
@@ -61,13 +55,7 @@ from hasteward_sql.postgresql.facts.release import Release
 
 #: the section with the tar; the note before it repeats the catalog
 _FILES = "files:pgdata"
-#: an abandoned pod ends after this time; large databases take hours
-_POD_SECONDS = 24 * 3600
-#: and after this idle time, once its run has died
-_IDLE_SECONDS = 600
 _START_SECONDS = 24 * 3600
-#: $1 data directory; reads the tar from standard input
-UNPACK = 'mkdir -m 700 "$1" && tar -x -p -f - -C "$1" && cat >/dev/null'
 #: $1 data directory, $2 run directory, $3 tablespaces, $4 1 for a standby, $5 seconds, then the settings
 START = (
     r"""
@@ -105,7 +93,6 @@ def extract(context: EngineContext, cluster: ClusterRef, source: RestoreSource, 
     plan = extract_plan(cluster, found, source.snapshot_id, facts.image, name)
     if not context.approve(plan):
         return DumpProof(found.member, source.manifest.server_version, (), planned_only=True)
-    _delete_ended_pods(context, cluster)
     helper = Helper(
         name=name,
         image=facts.image,
@@ -113,18 +100,12 @@ def extract(context: EngineContext, cluster: ClusterRef, source: RestoreSource, 
         user=facts.user,
         group=facts.group,
         account=facts.account,
-        seconds=_POD_SECONDS,
         scratch=(Scratch(ROOM, space_for(found)),),
-        purpose=f"starting a scratch server for the files of {found.member}",
         pull_secrets=facts.pull_secrets,
         tolerations=facts.tolerations,
-        labels={LABEL_SCRATCH: cluster.name},
-        cluster=cluster,
-        idle=_IDLE_SECONDS,
         provisions=facts.provisions,
     )
-    with helper_pod(context, cluster.namespace, helper) as pod:
-        _unpack(context, pod, source, found)
+    with capture_pod(context, cluster, source, helper=helper, section=_FILES, folder=DATA) as pod:
         _start(context, pod, found)
         return _dump(context, pod, source, sink, found)
 
@@ -164,31 +145,6 @@ def _helper_facts(context: EngineContext, cluster: ClusterRef, found: Captured) 
             code="extract.no_image",
         ) from error
     return replace(facts, image=found.image or facts.image)
-
-
-def _delete_ended_pods(context: EngineContext, cluster: ClusterRef) -> None:
-    """Delete scratch pods of earlier runs that have ended. A running one may still be in use."""
-    for pod in context.kubernetes.list(
-        PODS, cluster.namespace, labels=f"{LABEL_SCRATCH}={cluster.name},{OURS}"
-    ):
-        if mapping(pod.get("status")).get("phase") in {"Failed", "Succeeded"}:
-            with contextlib.suppress(ApiNotFound):
-                context.kubernetes.delete(PODS, cluster.namespace, name_of(pod))
-
-
-def _unpack(context: EngineContext, pod: PodRef, source: RestoreSource, found: Captured) -> None:
-    def pieces() -> Iterator[memoryview]:
-        for _, chunks in source.read([_FILES]):
-            yield from chunks
-
-    context.reporter.emit(PhaseStarted("extract", f"unpacking the files of {found.member} in {pod.name}"))
-    section = source.manifest.section(_FILES)
-    assert section is not None  # noqa: S101  seen by _captured
-    argv = ["sh", "-c", UNPACK, "sh", DATA]
-    kind = Algorithm(section.algorithm)
-    proof = upload(context, pod, argv, pieces(), what="unpacking the files", algorithm=kind)
-    if proof.digest != section.digest:
-        raise Unproven(f"the files unpacked in {pod.name} differ from the capture", code="extract.digest")
 
 
 def _start(context: EngineContext, pod: PodRef, found: Captured) -> None:

@@ -4,7 +4,7 @@ The manifest's catalog has::
 
     {"member", "image", "bytes": on disk, "position": "UUID:SEQNO", "" if unknown}
 
-To read the data, unpack the tar and start a MariaDB of that image on it, with ``wsrep_on=OFF``.
+`hasteward_galera.extract` turns a capture into a dump.
 """
 
 from __future__ import annotations

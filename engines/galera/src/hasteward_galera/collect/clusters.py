@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
 
-from hasteward import EngineContext, FoundCluster, Json, Reading, list_clusters
+from hasteward import PODS, ClusterRef, EngineContext, FoundCluster, Json, Reading, list_clusters
 from hasteward_galera.facts.objects import is_galera, is_replicated, mapping
 from hasteward_galera.resources import MARIADBS, SUSPENDED_BY
 
@@ -25,3 +26,9 @@ def _found(body: Json) -> FoundCluster:
         untriaged_without_exec=is_replicated(body),
         failover_off=is_suspended and SUSPENDED_BY in mapping(body["metadata"].get("annotations")),
     )
+
+
+def member_pods(context: EngineContext, cluster: ClusterRef) -> Sequence[Json]:
+    """The pods of a MariaDB; none if it does not exist."""
+    selector = f"app.kubernetes.io/instance={cluster.name},app.kubernetes.io/name=mariadb"
+    return context.kubernetes.list(PODS, cluster.namespace, labels=selector)

@@ -113,12 +113,24 @@ exit 0
 """
 )
 
+#: Sets $layout to the server options for the data directory $w. The cluster's own configuration is not at
+#: hand, so they are read from the files: the page size from the flags of the first page, in either of their
+#: formats, and the size of each part of the system tablespace.
+INNODB_LAYOUT: Final = r"""
+b=$(od -An -j56 -N2 -tu1 "$w/ibdata1" | { read -r x y; echo $((${x:-0} * 256 + ${y:-0})); })
+b=$((b & 16 ? b & 15 : b >> 6 & 15))
+parts= n=1
+while [ -f "$w/ibdata$n" ]; do
+  parts="$parts${parts:+;}ibdata$n:$(($(wc -c <"$w/ibdata$n") >> 20))M"; n=$((n + 1))
+done
+layout="--innodb-page-size=$((b ? 512 << b : 16384)) ${parts:+--innodb-data-file-path=$parts:autoextend}"
+"""
+
 #: $1 data directory (not written to), $2 scratch directory, $3 limit for the copy in KiB, $4 Galera library.
 #: Position and last view are in the system tablespace, the redo log and the schema mysql. Without the
-#: provider and binlog_format=ROW, the server refuses or skips the recovery. The cluster's own configuration
-#: is not at hand, so the layout is read from the files: the page size from the flags of the first page, in
-#: either of their formats, and the size of each part of the system tablespace.
-RECOVER: Final = r"""
+#: provider and binlog_format=ROW, the server refuses or skips the recovery.
+RECOVER: Final = (
+    r"""
 w=$2/copy
 k=$(cd "$1" && du -ck ibdata* ib_logfile* undo[0-9]* mysql 2>/dev/null | tail -n 1 | cut -f 1)
 if [ "${k:-0}" -gt "$3" ]; then echo "@@ recover 9"; echo "[ERROR] $k KiB are too much to copy"; exit 0; fi
@@ -130,11 +142,9 @@ for n in mariadbd mysqld; do s=$(command -v "$n" || ls "/usr/sbin/$n" 2>/dev/nul
 rm -rf "$w"; mkdir "$w" && for f in "$1"/ibdata* "$1"/ib_logfile* "$1"/undo[0-9]* "$1"/mysql; do
   [ -e "$f" ] && { cp -R "$f" "$w/" || exit 1; }
 done
-b=$(od -An -j56 -N2 -tu1 "$w/ibdata1" | { read -r x y; echo $((${x:-0} * 256 + ${y:-0})); })
-b=$((b & 16 ? b & 15 : b >> 6 & 15))
-d= n=1
-while [ -f "$w/ibdata$n" ]; do d="$d${d:+;}ibdata$n:$(($(wc -c <"$w/ibdata$n") >> 20))M"; n=$((n + 1)); done
-layout="--innodb-page-size=$((b ? 512 << b : 16384)) ${d:+--innodb-data-file-path=$d:autoextend}"
+"""  # noqa: S608 - constants
+    + INNODB_LAYOUT
+    + r"""
 o=$("$s" --no-defaults $layout --datadir="$w" --tmpdir="$2" --socket="$2/s" --pid-file="$2/p" \
   --skip-networking --innodb-force-recovery=1 --binlog-format=ROW --wsrep-on=ON --wsrep-provider="$l" \
   --wsrep-cluster-address=gcomm:// --wsrep-recover 2>&1); r=$?
@@ -149,6 +159,7 @@ echo "@@ view $r"; printf '%s\n' "$o"
 rm -rf "$w" "$2/s" "$2/p"
 exit 0
 """
+)
 
 
 def status_argv(data: str, config: str, *, measure: bool = False) -> list[str]:

@@ -45,18 +45,37 @@ from hasteward_sql.mysql.setup import FIXED, engines, needs_time_zones, server_o
 from hasteward_sql.mysql.wording import Wordings
 
 _USER: Final = "root"
-_QUIET: Final = ("--skip-networking", "--event-scheduler=OFF", "--skip-log-bin", "--loose-mysqlx=OFF")
+QUIET: Final = ("--skip-networking", "--event-scheduler=OFF", "--skip-log-bin", "--loose-mysqlx=OFF")
+#: prepares the folder $d for a server, and for clients that have it as their HOME
+PREPARE_FOLDER: Final = r"""
+mkdir -m 700 "$d/tmp" || exit 1
+printf '%s\n' '[client]' host=localhost protocol=socket "socket=$d/s" password= >"$d/.my.cnf"
+"""
+#: Starts the program $s on $d/data with the options "$@", and waits for it. The dots count as progress
+#: during a long crash recovery.
+RUN_SERVER: Final = r"""
+set -- --no-defaults "$@" --datadir="$d/data" --tmpdir="$d/tmp" --socket="$d/s" --pid-file="$d/pid"
+for n in "unshare --net" "unshare --map-current-user --net" ""; do $n true 2>/dev/null && break; done
+$n setsid "$s" "$@" >>"$d/log" 2>&1 </dev/null &
+p=$!
+until [ -S "$d/s" ] && [ -s "$d/pid" ]; do
+  kill -0 "$p" 2>/dev/null || { grep -i error "$d/log" | tail -n 3 >&2; exit 1; }
+  printf .; sleep 0.2
+done
+"""
 #: Arguments: the folder, the flavour, the release (such as ``10.11``), the options with which the data
 #: directory is created as one word, the server's options. Clients find the socket through the option file in
 #: HOME, which overrides those of the machine. Without symbolic links, MariaDB ignores a DATA DIRECTORY.
 #: MySQL does not start if the folder that its package has for secure_file_priv is missing.
-_START = r"""
+_START = (
+    r"""
 d=$1 f=$2 v=$3 o=$4; shift 4; set -f
 s=mysqld; if [ "$f" = MariaDB ] && command -v mariadbd >/dev/null; then s=mariadbd; fi
 w=$("$s" --no-defaults --version) || exit 3
 case $w in *" $v."*) ;; *) echo "$w" >&2; exit 4 ;; esac
-mkdir -m 700 "$d/tmp" || exit 1
-printf '%s\n' '[client]' host=localhost protocol=socket "socket=$d/s" password= >"$d/.my.cnf"
+"""
+    + PREPARE_FOLDER
+    + r"""
 if [ "$f" = MariaDB ]; then
   set -- --skip-symbolic-links "$@"
   b=$(command -v "$s") b=${b%/*} b=${b%/*}
@@ -68,15 +87,9 @@ else
   "$s" --no-defaults --datadir="$d/data" --tmpdir="$d/tmp" --skip-log-bin --innodb-flush-log-at-trx-commit=0 \
     --secure-file-priv=NULL $o --initialize-insecure >"$d/log" 2>&1
 fi || { grep -F '[ERROR]' "$d/log" | head -n 3 | grep . >&2 || tail -n 3 "$d/log" >&2; exit 1; }
-set -- --no-defaults "$@" --datadir="$d/data" --tmpdir="$d/tmp" --socket="$d/s" --pid-file="$d/pid"
-for n in "unshare --net" "unshare --map-current-user --net" ""; do $n true 2>/dev/null && break; done
-$n setsid "$s" "$@" >>"$d/log" 2>&1 </dev/null &
-p=$!
-until [ -S "$d/s" ] && [ -s "$d/pid" ]; do
-  kill -0 "$p" 2>/dev/null || { grep -i error "$d/log" | tail -n 3 >&2; exit 1; }
-  sleep 0.2
-done
 """
+    + RUN_SERVER
+)
 _NO_PROGRAMS, _OTHER_VERSION = 3, 4
 #: Arguments: the flavour, the client. If this fails, a load that needs a zone says so.
 _TIME_ZONES = """
@@ -190,7 +203,7 @@ def start(
     flavour, wanted = Flavour(catalog["flavour"]), _release(manifest)
     settings = server_options(catalog, options.settings)
     fixed = " ".join(one for one in settings if one.partition("=")[0].endswith(FIXED))
-    words = [folder, flavour, wanted, fixed, *settings, *_QUIET]
+    words = [folder, flavour, wanted, fixed, *settings, *QUIET]
     answer = capture(context, place, ["env", "LC_ALL=C", "sh", "-c", _START, "sh", *words])
     said = one_line(answer.stderr)
     if answer.exit_status in {_NO_PROGRAMS, _OTHER_VERSION}:

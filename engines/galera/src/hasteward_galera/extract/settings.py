@@ -1,0 +1,35 @@
+"""Reads the cluster's settings from a running member, because a capture holds no configuration."""
+
+from __future__ import annotations
+
+from functools import partial
+
+from hasteward import ClusterRef, EngineContext, Known, Warned, attempt, short, why_not
+from hasteward_galera.collect import read_cluster
+from hasteward_galera.collect.clusters import member_pods
+from hasteward_galera.collect.login import require_password
+from hasteward_galera.facts.objects import name_of
+from hasteward_galera.resources import pod_of
+from hasteward_sql import mysql
+from hasteward_sql.mysql.manifest import Catalog
+from hasteward_sql.mysql.setup import read_setup
+
+
+def read_settings(context: EngineContext, cluster: ClusterRef) -> Catalog:
+    """Return the settings as a dump's catalog has them; none, with a warning, if no member answers."""
+    cause = "it has no pod"
+    for pod in member_pods(context, cluster):
+        member = name_of(pod)
+        settings = attempt(member, partial(_ask, short(context), cluster, member))
+        if isinstance(settings, Known):
+            return settings.value
+        cause = why_not(settings)
+    text = f"the scratch server has default settings, because those of {cluster} could not be read: {cause}"
+    context.reporter.emit(Warned("extract.settings", text))
+    return {}
+
+
+def _ask(context: EngineContext, cluster: ClusterRef, member: str) -> Catalog:
+    password = require_password(context, cluster, read_cluster(context, cluster))
+    server = mysql.connect(context, pod_of(cluster, member), user="root", password=password)
+    return {"setup": read_setup(context, server), "time_zone": server.zone}
