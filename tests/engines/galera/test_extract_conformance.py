@@ -9,10 +9,11 @@ import galera_heal
 import pytest
 import test_conformance as galera
 from galera_sql import Database
+from test_repair import engine
 
 from hasteward.domain.repair import RepairRequest
 from hasteward.ports.kubernetes import PodRef
-from hasteward.testing import FakeRepository, Result, World, load_engine
+from hasteward.testing import FakeRepository, Result, World
 from hasteward.testing.conformance import ExtractConformance
 from hasteward_galera.plugin import plugin
 
@@ -23,7 +24,7 @@ pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 def repaired() -> FakeRepository:
     """The repository after a repair that gave up the branch of db-2."""
     _, world = galera_heal.make("diverged")
-    world.repair(load_engine(plugin), RepairRequest(instance=2, force=True))
+    world.repair(engine(), RepairRequest(instance=2, force=True))
     return world.repository
 
 
