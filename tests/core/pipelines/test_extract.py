@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -12,7 +13,7 @@ from hasteward import Identity, Known, Plan, Unread, hookimpl
 from hasteward.adapters.lineage import StoredLineage
 from hasteward.domain.capability import Capability, DumpLayout, EngineInfo
 from hasteward.domain.errors import InvalidInput, Refused, Unproven
-from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter
+from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter, SnapshotType
 from hasteward.kit.sections import SectionWriter
 from hasteward.pipelines.backup import BackupOptions, backup
 from hasteward.pipelines.catalog import backups, find
@@ -253,6 +254,28 @@ def test_a_changed_byte_of_a_capture_becomes_no_dump() -> None:
 
     assert len(world.proven()) == 1
     assert pods(world) == MEMBERS
+
+
+def test_an_engine_can_prefer_the_dump_of_the_same_run_unless_the_last_commits_are_needed() -> None:
+    engine = load_engine(WithInfo(prefers_dump=True))
+    world = ToyWorld()
+    context = world.context()
+    dump = backup(engine, context, CLUSTER, world.repository, BackupOptions(SnapshotType.DIVERGED, 2))
+
+    def produce(sink: DumpSink) -> DumpProof:
+        writer = SectionWriter(context, sink, Algorithm.SHA256)
+        writer.text("files", "", FILES)
+        return DumpProof("box-2", "1", writer.sections)
+
+    files = Escrow(engine, context, CLUSTER, world.repository).save(2, "toy.tar", "physical", produce)
+    latest = partial(
+        choose, engine, world.repository, "latest", engine.layout({}), cluster=CLUSTER, instance=2
+    )
+
+    assert latest().snapshot.id == dump.snapshot
+    assert latest(needs_last_commits=True).snapshot.id == files
+    world.with_capture(FILES)
+    assert is_capture(engine, latest())
 
 
 def test_an_engine_without_captures_means_dumps_alone() -> None:

@@ -2,38 +2,43 @@
 
 from __future__ import annotations
 
-import functools
 from collections.abc import Sequence
 
-import galera_heal
+import galera_kit
 import pytest
-import test_conformance as galera
+from galera_kit import CLUSTER, ENGINE
 from galera_sql import Database
-from test_repair import engine
 
-from hasteward.domain.repair import RepairRequest
-from hasteward.ports.kubernetes import PodRef
-from hasteward.testing import FakeRepository, Result, World
+from hasteward import Algorithm, DumpProof, DumpSink, PodRef, SectionWriter
+from hasteward.pipelines.escrow import Escrow
+from hasteward.testing import Result, World
 from hasteward.testing.conformance import ExtractConformance
 from hasteward_galera.plugin import plugin
 
 pytestmark = [pytest.mark.long, pytest.mark.timeout(600)]
 
 
-@functools.cache
-def repaired() -> FakeRepository:
-    """The repository after a repair that gave up the branch of db-2."""
-    _, world = galera_heal.make("diverged")
-    world.repair(engine(), RepairRequest(instance=2, force=True))
-    return world.repository
+def add_capture(world: World) -> None:
+    """Save files of db-2 in the format that all releases have written."""
+    context = world.context()
+
+    def produce(sink: DumpSink) -> DumpProof:
+        writer = SectionWriter(context, sink, Algorithm.SHA256)
+        writer.text("files", "", b"the files of db-2\n" * 40)
+        catalog = {"member": "db-2", "image": "mariadb:11.8", "bytes": 1024, "position": ""}
+        return DumpProof("db-2", "11.8", writer.sections, catalog)
+
+    escrow = Escrow(ENGINE, context, CLUSTER, world.repository, identity={})
+    escrow.save(2, "datadir.tar", "mariadb-datadir-tar-1", produce)
 
 
 class TestExtract(ExtractConformance):
     engine = plugin
 
     def captured(self) -> World:
-        world = galera.world()
-        members = world.kubernetes.program
+        database = Database()
+        api = galera_kit.World(database=database).kubernetes()
+        members = api.program
         scratch = Database(datadir="/scratch/data", galera=False)
 
         def program(pod: PodRef, argv: Sequence[str], stdin: bytes) -> Result:
@@ -41,8 +46,7 @@ class TestExtract(ExtractConformance):
                 return members(pod, argv, stdin)
             return scratch(pod, argv, stdin) or Result()
 
-        world.kubernetes.program = program
-        world.repository.files |= repaired().files
-        world.repository.listed += [saved for saved in repaired().listed if "datadir.tar" in saved.path]
-        world.context()  # the repair's context
+        api.program = program
+        world = World(CLUSTER, api, content=lambda: database.live, damage=database.damage)
+        add_capture(world)
         return world
