@@ -157,31 +157,24 @@ def test_the_settings_of_a_running_member_are_used(member: Member) -> None:
 
 @pytest.mark.long
 @both_versions
-def test_a_commit_that_a_crash_interrupted_is_in_the_dump_and_an_undecided_one_is_reported(
-    member: Member,
-) -> None:
-    member.start("--log-bin=binlog", "--innodb-flush-log-at-trx-commit=1")
+def test_a_commit_that_a_crash_interrupted_is_in_the_dump(member: Member) -> None:
+    member.start("--log-bin=binlog")
     node = member.node
-    node.sql(
-        "SET wsrep_on = OFF; XA START 'x'; INSERT INTO Shop.Item VALUES (3, 'undecided');"
-        "XA END 'x'; XA PREPARE 'x'"
-    )
     # the next commit waits between its two phases
     node.sql("SET GLOBAL binlog_commit_wait_count = 2, GLOBAL binlog_commit_wait_usec = 50000000")
     with ThreadPoolExecutor() as pool:
         insert = pool.submit(node.sql, "INSERT INTO Shop.Item VALUES (2, 'interrupted')")
-        while node.sql("SHOW ENGINE INNODB STATUS").count("PREPARED") < 2:
+        while "PREPARED" not in node.sql("SHOW ENGINE INNODB STATUS"):
             assert not insert.done()
             time.sleep(0.1)
-        node.sql("SET wsrep_on = OFF; FLUSH NO_WRITE_TO_BINLOG ENGINE LOGS")
+        node.sql("SET wsrep_on = OFF; FLUSH LOCAL ENGINE LOGS")
         member.capture()
 
     dump = member.extract()
 
     assert insert.exception() is not None
     assert "(2,'interrupted')" in dump
-    assert "undecided" not in dump
-    assert member.warnings() == ["extract.settings", "extract.prepared"]
+    assert "(1,'committed')" in dump
 
 
 @pytest.mark.long

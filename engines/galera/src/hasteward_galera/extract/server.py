@@ -10,7 +10,6 @@ from hasteward_galera.facts.shell import INNODB_LAYOUT
 from hasteward_galera.facts.volumes import script
 from hasteward_galera.resources import SCRATCH
 from hasteward_sql import mysql
-from hasteward_sql.formatting import counted
 from hasteward_sql.mysql.catalog import RECOVERING, is_ours, read_all
 from hasteward_sql.mysql.client import one_line
 from hasteward_sql.mysql.manifest import Catalog
@@ -24,9 +23,6 @@ _OPTIONS: Final = (
     "--skip-slave-start",
     "--skip-symbolic-links",
     "--innodb-buffer-pool-load-at-startup=OFF",
-    # Galera certifies a transaction before it prepares it, so the member's branch has every prepared one.
-    # The binary log cannot decide: by default it lacks the transactions of the other members.
-    "--tc-heuristic-recover=COMMIT",
 )
 #: Root's password may have changed since the capture, and the dump must have root as it was. So we add an
 #: account that no dump includes. A password policy would reject CREATE USER.
@@ -54,7 +50,20 @@ undo=$(ls "$w" | grep -c '^undo[0-9][0-9][0-9]$')
     + INNODB_LAYOUT
     + 'set -- "$@" $layout --innodb-undo-tablespaces="$undo" --init-file="$d/init.sql"'
     + PREPARE_FOLDER
-    + RUN_SERVER
+    + f"run_server() ({RUN_SERVER}) 2>/dev/null"
+    + r"""
+# Galera certifies a transaction before it prepares it, so every prepared one belongs to the branch. The
+# binary log cannot decide: by default it lacks the transactions of the other members.
+rm -f "$w/tc.log"
+run_server "$@" --tc-heuristic-recover=COMMIT && exit 0
+if grep -q 'without --tc-heuristic-recover' "$d/log"; then
+  rm -f "$d/log" "$d/s" "$d/pid"
+  run_server "$@" && exit 0
+fi
+# the first errors name the cause
+grep -F '[ERROR]' "$d/log" | head -n 4 | grep . >&2 || tail -n 3 "$d/log" >&2
+exit 1
+"""
 )
 #: what a server without the keys logs about an encrypted redo log, tablespace or Aria table
 _ENCRYPTED: Final = r"\[(ERROR|Warning)\].*(encryption|is encrypted|decrypt)"
@@ -67,14 +76,13 @@ def start_on_files(context: EngineContext, pod: PodRef, member: str, settings: C
         server = _start(context, pod, member, settings)
         _require_all_tables(context, server, member)
     except RunFailed as error:
-        if _has_logged(context, pod, _ENCRYPTED):
+        if _lacks_keys(context, pod):
             raise RunFailed(
                 f"the files of {member} are encrypted, and the scratch server does not have the keys",
                 hint="start a MariaDB with the cluster's keys and --wsrep-on=OFF on the exported files",
                 code="extract.encrypted",
             ) from error
         raise
-    _warn_of_prepared(context, pod, server, member)
     return server
 
 
@@ -104,15 +112,5 @@ def _require_all_tables(context: EngineContext, server: mysql.Server, member: st
         raise RunFailed(text, code="extract.not_recovered")
 
 
-def _warn_of_prepared(context: EngineContext, pod: PodRef, server: mysql.Server, member: str) -> None:
-    """Only XA transactions of applications are still prepared after the recovery."""
-    if not _has_logged(context, pod, "prepared transaction"):
-        return
-    undecided = server.lines(context, "XA RECOVER FORMAT='SQL'")
-    if undecided:
-        text = f"the dump lacks {counted(len(undecided), 'prepared XA transaction')} of {member}"
-        context.reporter.emit(Warned("extract.prepared", text))
-
-
-def _has_logged(context: EngineContext, pod: PodRef, pattern: str) -> bool:
-    return bool(capture(context, pod, ["grep", "-iE", "-m", "1", pattern, f"{SCRATCH}/log"]).stdout)
+def _lacks_keys(context: EngineContext, pod: PodRef) -> bool:
+    return bool(capture(context, pod, ["grep", "-iE", "-m", "1", _ENCRYPTED, f"{SCRATCH}/log"]).stdout)

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from functools import partial
+from typing import cast
 
 from hasteward import ClusterRef, EngineContext, Known, Warned, attempt, short, why_not
 from hasteward_galera.collect import read_cluster
@@ -26,10 +27,10 @@ def read_settings(context: EngineContext, cluster: ClusterRef) -> Catalog:
         cause = why_not(settings)
     text = f"the scratch server has default settings, because those of {cluster} could not be read: {cause}"
     context.reporter.emit(Warned("extract.settings", text))
-    return {}
+    return cast("Catalog", {})
 
 
 def _ask(context: EngineContext, cluster: ClusterRef, member: str) -> Catalog:
     password = require_password(context, cluster, read_cluster(context, cluster))
     server = mysql.connect(context, pod_of(cluster, member), user="root", password=password)
-    return {"setup": read_setup(context, server), "time_zone": server.zone}
+    return cast("Catalog", {"setup": read_setup(context, server), "time_zone": server.zone})
