@@ -226,11 +226,13 @@ def test_the_command_of_a_repair_shows_the_rows_in_the_files_of_the_losing_branc
         kill_at(site, command, "recovering the files of db-2")
         abandoned = scratch_pods(site)
         compared = site.tool.answer(*command, HASTEWARD_CONTEXT="repair")
-        print(branch, compared, *site.tool.told(*command))
         site.tool.answer(*command, "--database", "shop", "--table", "item", "-o", str(tmp_path / "rows.sql"))
         site.sql("db-0", (tmp_path / "rows.sql").read_text())
         extracted = site.hasteward("export", "-i", "2", "-o", "extracted.sql")
 
+        databases = {database["name"]: database for database in compared["data"]["databases"]}
+        counts = {table["name"]: table["counts"] for table in databases["shop"]["tables"]}
+        assert (counts["item"]["missing"], counts["item"]["conflicts"]) == (1, 1)
         assert "recovering the files of db-2" in compared["said"]
         assert site.sql("db-0", "SELECT word FROM shop.item WHERE n >= 100") == "winner\nonly here\n"
         assert extracted["data"]["snapshot"] != dumped["data"]["snapshot"]
