@@ -66,7 +66,7 @@ exit 1
 """
 )
 #: what a server without the keys logs about an encrypted redo log, tablespace or Aria table
-_ENCRYPTED: Final = r"\[(ERROR|Warning)\].*(encryption|is encrypted|decrypt)"
+_ENCRYPTED: Final = r"\[(ERROR|Warning)\].*(encryption|is encrypted|encrypted page|decrypt)"
 
 
 def start_on_files(context: EngineContext, pod: PodRef, member: str, settings: Catalog) -> mysql.Server:
