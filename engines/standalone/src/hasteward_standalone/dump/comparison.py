@@ -2,14 +2,14 @@
 
 from __future__ import annotations
 
-from hasteward import ClusterRef, CompareOptions, EngineContext, RestoreSource, RowComparison, Unsupported
+from hasteward import ClusterRef, CompareOptions, EngineContext, InvalidInput, RestoreSource, RowComparison
 from hasteward_standalone.resources import LAYOUTS, DbType
 
 
 def compare_rows(
     context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: CompareOptions
 ) -> RowComparison:
-    """Implements the hook. Raises Unsupported for directories and MongoDB."""
+    """Implements the hook. Raises InvalidInput for directories and MongoDB."""
     stored_format = source.manifest.format
     if LAYOUTS[DbType.POSTGRES].reads(stored_format):
         from hasteward_standalone.dump import postgres_comparison
@@ -19,7 +19,8 @@ def compare_rows(
         from hasteward_standalone.dump import mysql_comparison
 
         return mysql_comparison.compare_rows(context, cluster, source, options)
-    raise Unsupported(
+    raise InvalidInput(
         f"rows can be compared only in PostgreSQL, MariaDB and MySQL; this backup has format {stored_format}",
         hint=f"hasteward diff {cluster.flags}   (without --rows)",
+        code="option.invalid",
     )

@@ -21,7 +21,9 @@ BEGIN
     -- Stop if a row has changed since the comparison.
     FOR step IN SELECT * FROM pg_temp.hasteward_plan ORDER BY number LOOP
         subject := step.name;
-        EXECUTE format('ANALYZE pg_temp.hasteward_step_%s', step.number);
+        -- The statistics may say that the live table is empty. This index and OFFSET 0 prevent quadratic joins.
+        EXECUTE format('CREATE INDEX ON pg_temp.hasteward_step_%s (%s)', step.number, step.key_fields);
+        EXECUTE format('ANALYZE pg_temp.hasteward_step_%s (%s)', step.number, step.key_fields);
         IF step.action = 'insert' THEN
             EXECUTE format('SELECT min(%s) FROM %s JOIN %s ON %s', step.key, step.staged, step.live, step.same_key)
                 INTO row_key;
@@ -32,7 +34,7 @@ BEGIN
         END IF;
         EXECUTE format('SELECT count(*) FROM (SELECT FROM %s JOIN %s ON %s FOR NO KEY UPDATE OF live) AS locked',
             step.staged, step.live, step.same_key);
-        EXECUTE format('SELECT min(%s) FROM %s WHERE NOT EXISTS (SELECT FROM %s WHERE %s)',
+        EXECUTE format('SELECT min(%s) FROM %s WHERE NOT EXISTS (SELECT FROM %s WHERE %s OFFSET 0)',
             step.key, step.staged, step.live, step.same_key) INTO row_key;
         IF row_key IS NOT NULL THEN
             RAISE 'a row to update is gone' USING HINT = strike;
@@ -120,7 +122,7 @@ BEGIN
     -- Stop unless the stored rows are the reviewed rows.
     FOR step IN SELECT * FROM pg_temp.hasteward_plan ORDER BY number LOOP
         subject := step.name;
-        EXECUTE format('SELECT min(%s) FROM %s WHERE NOT EXISTS (SELECT FROM %s WHERE %s)',
+        EXECUTE format('SELECT min(%s) FROM %s WHERE NOT EXISTS (SELECT FROM %s WHERE %s OFFSET 0)',
             step.key, step.staged, step.live, step.same_key) INTO row_key;
         IF row_key IS NOT NULL THEN
             RAISE 'a trigger or rule has discarded a row, or changed its key' USING HINT = strike;

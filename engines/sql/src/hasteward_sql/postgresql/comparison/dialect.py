@@ -96,7 +96,8 @@ class PostgresDialect:
         for table in script.tables:
             root = table.table.name
             lost = [self.shown(name) for name in self.with_partitions(root) if newer.root_of(name) != root]
-            if lost and table.insert_count:
+            # TimescaleDB creates a missing chunk by itself.
+            if lost and table.insert_count and newer.relations[root].is_partitioned:
                 yield f"{self.shown(root)} has lost partitions, whose rows count as missing: {some(lost)}."
                 yield "Create a partition for these rows first, or remove their lines."
 

@@ -36,6 +36,7 @@ BEGIN
     CROSS JOIN LATERAL (
         SELECT string_agg(live || ' = ' || staged, ' AND ') FILTER (WHERE is_key) AS same_key,
             format('ROW(%s)::text', string_agg(staged, ', ') FILTER (WHERE is_key)) AS key,
+            string_agg('c' || place, ', ') FILTER (WHERE is_key) AS key_fields,
             string_agg(quote_ident(fields.name), ', ') FILTER (WHERE is_written) AS written_columns,
             string_agg(staged, ', ') FILTER (WHERE is_written) AS written_values,
             string_agg(format('%I = %s', fields.name, staged), ', ') FILTER (WHERE is_written) AS written_pairs,
