@@ -9,6 +9,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from postgres_comparison_kit import Shop, summary
 from postgres_kit import Postgres, drill
 
 from hasteward.domain.verdict import VerdictResult
@@ -75,3 +76,22 @@ def test_a_hypertable_is_verified_and_comes_back_with_its_jobs_running(
     assert server.psql(SCHEDULER) == "1"
     new_chunk = "INSERT INTO readings VALUES ('2030-01-01', 1, 'm3') RETURNING meter"
     assert server.psql(f"BEGIN; SET ROLE meter; {new_chunk}; ROLLBACK", "meter") == "1"
+
+
+def test_the_rows_of_chunks_return_through_their_hypertable(
+    server: Postgres, keep: Any, tmp_path: Path
+) -> None:
+    shop = Shop(server, keep(server), tmp_path / "back.sql")
+    shop.create(
+        "CREATE TABLE m (at date PRIMARY KEY, v int); SELECT create_hypertable('m', 'at');"
+        "INSERT INTO m VALUES ('2020-01-01', 1), ('2021-01-01', 2)",
+        extensions="CREATE EXTENSION timescaledb",
+    )
+    backup = shop.backup()
+    shop.sql("SELECT drop_chunks('m', date '2020-06-01'); UPDATE m SET v = 0")
+
+    result = shop.compare(backup, changed=("m.v",))
+    shop.apply()
+
+    assert summary(result) == {"m": (1, 1, 0)}
+    assert shop.sql("SELECT v FROM m ORDER BY at") == "1\n2"
