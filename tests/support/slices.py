@@ -39,6 +39,7 @@ STARTS = {
     26: "scenarios/",
     27: "sequences/",
     28: "",  # all that comes before the first slice: architecture/, with the mutants
+    29: "engines/sql/comparison/",
 }
 
 
