@@ -20,12 +20,12 @@ _BINARY = re.compile(
 _COMPUTED = re.compile(rb" GENERATED ALWAYS AS \((.*)\) (VIRTUAL|STORED)")
 _OF_ZONE = re.compile(rb"\b(?:convert_tz|from_unixtime|unix_timestamp)\(")
 _PERIOD = re.compile(rb" GENERATED ALWAYS AS ROW (?:START|END)")
-#: these take rows after `plain_rows`
+#: these take rows after `_plain`
 _ROW = re.compile(rb"\((?:[^')]*'[^']*')*[^')]*\)")
 _VALUE = re.compile(rb"(?:[^',]*'[^']*')+|[^,]+")
 #: a server prints a negative zero, and reads it as zero
-_NEGATIVE_ZERO = rb"-(?=0(?:\.0*)?[,)])(?<=[(,]-)"
-_TEXT_OR_SIGN = re.compile(rb"('[^']*')|" + _NEGATIVE_ZERO)
+NEGATIVE_ZERO = rb"-(?=0(?:\.0*)?[,)])(?<=[(,]-)"
+_TEXT_OR_SIGN = re.compile(rb"('[^']*')|" + NEGATIVE_ZERO)
 _ESCAPES = ((b"0", b"\0"), (b"n", b"\n"), (b"r", b"\r"), (b"Z", b"\x1a"), (b"q", b"'"))
 _OTHER_ESCAPE = re.compile(rb"\\(?!s)")
 
@@ -91,9 +91,9 @@ class Rows:
             return
         lines, self._held = b"".join([*self._held, memoryview(piece)[:end]]), [piece[end:]]
         second = lines.index(b"\n") + 1 if self._first else 0
-        self._add(_ROW.findall(plain_rows(lines[:second])))
+        self._add(_ROW.findall(_plain(lines[:second])))
         if second < len(lines):
-            self._add(plain_rows(lines[second : -len(ROWS_END)]).split(b",\n"))
+            self._add(_plain(lines[second : -len(ROWS_END)]).split(b",\n"))
         self._first = piece.endswith(ROWS_END)
 
     def _add(self, rows: list[bytes]) -> None:
@@ -113,14 +113,18 @@ class Rows:
 
 def values_in(rows: bytes) -> Iterator[list[bytes]]:
     """The values of each row of one INSERT statement."""
-    for row in _ROW.findall(plain_rows(rows)):
+    for row in _ROW.findall(_plain(rows)):
         yield _VALUE.findall(row, 1, len(row) - 1)
 
 
-def plain_rows(rows: bytes) -> bytes:
+def plain_quotes(rows: bytes) -> bytes:
     r"""The rows with ``\s`` for a backslash and ``\q`` for a quote: quotes then only delimit texts."""
-    rows = rows.replace(b"\\\\", b"\\s").replace(b"\\'", b"\\q")
-    return _TEXT_OR_SIGN.sub(rb"\1", rows) if re.search(_NEGATIVE_ZERO, rows) else rows
+    return rows.replace(b"\\\\", b"\\s").replace(b"\\'", b"\\q")
+
+
+def _plain(rows: bytes) -> bytes:
+    rows = plain_quotes(rows)
+    return _TEXT_OR_SIGN.sub(rb"\1", rows) if re.search(NEGATIVE_ZERO, rows) else rows
 
 
 def _bytes_of(value: bytes) -> bytes | None:

@@ -20,7 +20,8 @@ from hasteward_sql.mysql.parked import PARKED_PREFIX
 from hasteward_sql.mysql.rewrite import statements
 from hasteward_sql.mysql.scanner import Kind, Scanner, Unit, created, inserted
 
-_BLOCK_BYTES = 256 * 1024
+#: the pieces of a larger block no longer fit into the processor's cache
+_BLOCK_BYTES = 64 * 1024
 #: the ROW END of a current row: before and since MariaDB 11.5, and in a transaction-precise table
 _CURRENT = (b"2038-01-19 03:14:07.999999", b"2106-02-07 06:28:15.999999", b"18446744073709551615")
 
@@ -40,9 +41,11 @@ class _RowConverter:
         self._held = bytearray()
 
     def add(self, piece: bytes) -> None:
-        self._held += piece
-        if len(self._held) >= _BLOCK_BYTES and b"\n" in piece:
-            self.flush()
+        for start in range(0, len(piece), _BLOCK_BYTES):
+            block = piece[start : start + _BLOCK_BYTES]
+            self._held += block
+            if len(self._held) >= _BLOCK_BYTES and b"\n" in block:
+                self.flush()
 
     def flush(self) -> None:
         # A line break is always between rows, because those in values are escaped.

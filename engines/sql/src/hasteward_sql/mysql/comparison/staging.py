@@ -3,6 +3,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 
@@ -13,6 +14,7 @@ from hasteward_sql.mysql.comparison.values import WriteLiteral, binary_literal, 
 from hasteward_sql.mysql.quoting import identifier
 
 _STATEMENT_BYTES = 256 * 1024
+_LONG_VARCHAR = re.compile(r"var(?:char|binary)\(\d{3,}\)")
 _TWIN = b" -- a new row differs from this row only in its key"
 
 
@@ -70,7 +72,7 @@ class StagedRows:
             if self.type_of(live) == "enum":
                 # as text, because strict mode rejects the '' that stands for an invalid value
                 value = f"CONCAT({value})"
-            elif self.type_of(live) in {"varchar", "varbinary"} and not self._is_in_key(staged):
+            elif _LONG_VARCHAR.match(self.table.stored[live].type) and not self._is_in_key(staged):
                 # as TEXT or BLOB, which do not count towards the largest size of a row
                 value = f"REPEAT({value}, 1000)"
             selected.append(f"{value} AS {identifier(staged)}")

@@ -85,7 +85,8 @@ class StepChain:
         settings = ",\n  ".join(f"{name} = {value}" for name, value in _SESSION.items())
         return "".join(
             [
-                f"SET @hasteward_state = 'step 1', @hasteward_summary = NULL,\n  {savings}\n",
+                "SET @hasteward_state = 'step 1', @hasteward_summary = NULL, @hasteward_commit = NULL,\n",
+                f"  {savings}\n",
                 f"  /*M!110602 , {saved(_SNAPSHOT_ISOLATION)} = @@{_SNAPSHOT_ISOLATION} */;\n",
                 _select_by_default(database),
                 # MariaDB forgets the session's earlier errors only at a statement that has a table

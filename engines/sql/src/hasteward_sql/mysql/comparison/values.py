@@ -11,7 +11,7 @@ import re
 from collections.abc import Callable
 
 from hasteward_sql.comparison.tables import NULL
-from hasteward_sql.mysql.rows import plain_rows
+from hasteward_sql.mysql.rows import NEGATIVE_ZERO, plain_quotes
 
 #: the backslash comes first, so that it is escaped first and unescaped last
 _ESCAPES = (
@@ -25,6 +25,7 @@ _ESCAPES = (
 )
 #: a dump program also escapes double quotes, and bytes that look like the beginning of a character
 _NEEDLESS_ESCAPE = re.compile(rb'\\(?=["\x80-\xff])')
+_SEPARATORS = bytes.maketrans(b",;", b"\t\n")
 _HEXADECIMAL = re.compile(rb"\\x((?:[0-9A-Fa-f]{2})*)")
 _NUMBER = re.compile(rb"-?\d+(?:\.\d+)?(?:e[-+]?\d+)?")
 _NEEDS_CARE = re.compile(rb"[^ -&(-\[\]-~]")
@@ -39,12 +40,16 @@ WriteLiteral = Callable[[bytes], bytes]
 
 def as_lines(rows: bytes) -> bytes:
     """Convert whole rows, each followed by its comma or semicolon, without looking at single values."""
-    rows = _NEEDLESS_ESCAPE.sub(b"", plain_rows(rows))
+    if b"\\" in rows:
+        rows = _NEEDLESS_ESCAPE.sub(b"", plain_quotes(rows))
     pieces = rows.replace(b"\t", rb"\t").split(b"'")
     # The even pieces lie outside of the quotes. Joined, they can be rewritten all at once.
-    syntax = b"'".join(pieces[::2]).translate(None, b"( \n")
-    syntax = syntax.replace(b"),", b"\n").replace(b");", b"\n").replace(b",", b"\t")
-    syntax = syntax.replace(b"NULL", NULL).replace(b"_binary", b"")
+    syntax = b"'".join(pieces[::2])
+    if b"-" in syntax:
+        syntax = re.sub(NEGATIVE_ZERO, b"", syntax)
+    if b"_" in syntax:
+        syntax = syntax.replace(b"_binary", b"")
+    syntax = syntax.replace(b"),", b");").replace(b"NULL", NULL).translate(_SEPARATORS, b"() \n")
     has_hexadecimal = b"x" in syntax
     if has_hexadecimal:
         syntax = syntax.replace(b"0x", rb"\x")
