@@ -4,6 +4,7 @@
 from __future__ import annotations
 
 import contextlib
+import shlex
 import threading
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -150,3 +151,29 @@ def test_the_rows_of_a_table_are_replaced_while_every_member_writes(site: Site) 
     triggers = "SELECT TRIGGER_NAME FROM information_schema.TRIGGERS WHERE TRIGGER_SCHEMA = 'app'"
     assert on_each(site, triggers) == ["noted"] * 3
     site.settle()
+
+
+@pytest.mark.long
+def test_lost_rows_come_back_on_every_member_by_the_printed_command(site: Site, tmp_path: Path) -> None:
+    content, script = "CHECKSUM TABLE orders, kinds, log", tmp_path / "back.sql"
+    before = on_each(site, content)
+    site.hasteward("backup", "--database", "app")
+    newest = "ORDER BY n DESC LIMIT 50"
+    site.sql("db-1", f"USE app; DELETE FROM orders {newest}; DELETE FROM log {newest}")
+    site.sql(
+        "db-1", "USE app; UPDATE orders SET note = '' ORDER BY n LIMIT 1; ALTER SEQUENCE numbers RESTART"
+    )
+
+    options = ("--database=app", "--table=orders", "--changed=orders.note", "-o", str(script))
+    (database,) = site.hasteward("diff", "--rows", *options)["data"]["databases"]
+    command = shlex.split(database["commands"]["apply"])
+    client = command[command.index("--") + 1 : command.index("<")]
+    done = site.lab.exec(command[5], client, script.read_bytes())
+
+    assert command[:6] == ["kubectl", "exec", "-i", "-n", "db", site.lab.primary]
+    assert (done.returncode, done.stdout) == (0, b"committed\norders: 1 updated, orders: 50 inserted\n"), (
+        done.stderr
+    )
+    assert on_each(site, content) == before
+    assert site.lab.exec("db-2", client, script.read_bytes()).returncode == 1
+    assert takes_orders(site)
