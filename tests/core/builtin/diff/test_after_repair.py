@@ -71,6 +71,14 @@ def test_an_engine_that_cannot_compare_prints_no_command(cli: Cli) -> None:
     assert cli(*REPAIR, *STORE, "-i", "3", "--force", "--output", "json").data["branches"] == []
 
 
+def test_a_promoted_member_is_not_called_given_up() -> None:
+    world = ToyWorld()
+    promoted = Target("box-2", 2, Remediation.PROMOTE, "chosen", capture=True)
+    result = RepairResult(None, None, treated=(promoted,))
+
+    assert saved_branches(world.engine, world.context(), world.cluster, None, result) == []
+
+
 def test_a_promotion_names_the_other_member_but_never_a_capture_of_an_earlier_repair() -> None:
     world = ToyWorld().with_capture()
     capture = world.proven()[0].snapshot

@@ -52,7 +52,9 @@ def saved_branches(
 def _captured_members(result: RepairResult) -> dict[str, int]:
     """Return their ordinals by name."""
     targets = (*result.finished, *result.treated)
-    members = {target.member: target.ordinal for target in targets if target.capture}
+    # A member that is promoted or starts the cluster may be captured too, but its data stays.
+    overwritten = [target for target in targets if target.capture and target.remediation.overwrites]
+    members = {target.member: target.ordinal for target in overwritten}
     overruled = {name for target in targets for name in target.captures}
     for report in filter(None, (result.before, result.after)):
         for assessment in report.assessments:
