@@ -26,7 +26,8 @@ def test_equal_rows_cancel_in_any_order_and_number_of_parts(parts: int) -> None:
     expected.subtract(newer)
 
     with open_storage() as storage:
-        surpluses = sorted(unmatched(storage, [older[:7], older[7:]], [newer], parts=parts))
+        by_part = unmatched(storage, [older[:7], older[7:]], [newer], parts=parts)
+        surpluses = sorted(surplus for part in by_part for surplus in part.items())
 
     assert surpluses == sorted((row, surplus) for row, surplus in expected.items() if surplus)
 

@@ -12,8 +12,8 @@ from math import ceil
 from hasteward_sql.comparison.storage import NoSpace, Spool, Storage
 
 Blocks = Iterable[list[bytes]]
-#: a row, and how many more times the older side has it than the newer side
-Surplus = tuple[bytes, int]
+#: for each row, how many more times the older side has it than the newer side
+Surpluses = dict[bytes, int]
 
 #: bytes of memory for the rows of one part
 _MEMORY = 8 * 1024 * 1024
@@ -31,10 +31,10 @@ def parts_needed(older: Spool, newer: Spool) -> int:
 
 def unmatched(
     storage: Storage, older: Blocks, newer: Blocks, *, parts: int, divisor: int = 1
-) -> Generator[Surplus]:
-    """The rows that do not cancel. `divisor` skips the digits of the hash that were used to get this part."""
+) -> Generator[Surpluses]:
+    """The rows that do not cancel, part by part. `divisor` skips the digits of the hash that are used up."""
     if parts <= 1:
-        yield from _unmatched_in_memory(older, newer)
+        yield _unmatched_in_memory(older, newer)
         return
     width = min(parts, _MOST_PARTS)
     older_parts = [Spool(storage) for _ in range(width)]
@@ -56,12 +56,11 @@ def unmatched(
         raise
 
 
-def _unmatched_in_memory(older: Blocks, newer: Blocks) -> Generator[Surplus]:
+def _unmatched_in_memory(older: Blocks, newer: Blocks) -> Surpluses:
     older_counts = _counted(older)
     newer_counts = _counted(newer)
     differing = {row for row, _count in older_counts.items() ^ newer_counts.items()}
-    for row in differing:
-        yield row, older_counts[row] - newer_counts[row]
+    return {row: older_counts.get(row, 0) - newer_counts.get(row, 0) for row in differing}
 
 
 def _counted(blocks: Blocks) -> Counter[bytes]:

@@ -8,7 +8,7 @@ from contextlib import closing
 from enum import Enum
 from typing import NamedTuple
 
-from hasteward_sql.comparison.cancellation import Blocks, Surplus, parts_needed, unmatched
+from hasteward_sql.comparison.cancellation import Blocks, Surpluses, parts_needed, unmatched
 from hasteward_sql.comparison.pairs import TablePair
 from hasteward_sql.comparison.storage import NoSpace, Record, Spool, Storage
 from hasteward_sql.comparison.tables import SEPARATOR, Table
@@ -64,15 +64,18 @@ class Differences:
     def find(self, older: Spool, newer: Spool, *, keep_equal_rows: bool) -> None:
         """Compare the rows of both sides, which uses them up. Raises NoSpace, with nothing stored."""
         self._kept = older if keep_equal_rows else None
-        surpluses = unmatched(
+        parts = unmatched(
             self._storage,
             self._compared_columns(older.blocks(keep=keep_equal_rows), self.pair.older),
             self._compared_columns(newer.blocks(), self.pair.newer),
             parts=parts_needed(older, newer),
         )
+        written = 0
         try:
-            with closing(surpluses):
-                written = self._storage.write(_INSERT + _MATCH, self._count_and_record(surpluses))
+            with closing(parts):
+                for surpluses in parts:
+                    self._count(surpluses)
+                    written += self._storage.write(_INSERT + _MATCH, self._records(surpluses))
         except NoSpace:
             self._forget()
             raise
@@ -119,16 +122,22 @@ class Differences:
         positions = [table.column_names.index(name) for name in self.pair.names]
         return (_narrowed(lines, positions) for lines in blocks)
 
-    def _count_and_record(self, surpluses: Iterable[Surplus]) -> Iterator[Record]:
-        for line, surplus in surpluses:
+    def _count(self, surpluses: Surpluses) -> None:
+        for surplus in surpluses.values():
             if surplus > 0:
                 self.missing += surplus
-                older, newer = line, None
             else:
                 self.new -= surplus
-                older, newer = None, line
-            if self.pair.key:
-                yield self.id, self._key(line), older, newer
+
+    def _records(self, surpluses: Surpluses) -> Iterator[Record]:
+        if not self.pair.key:
+            return
+        # rows that are stored in the order of their keys are read from far fewer pages
+        for key, line in sorted((self._key(line), line) for line in surpluses):
+            if surpluses[line] > 0:
+                yield self.id, key, line, None
+            else:
+                yield self.id, key, None, line
 
     def _key(self, line: bytes) -> bytes:
         values = self.pair.pick(line.split(SEPARATOR), self.pair.key)
