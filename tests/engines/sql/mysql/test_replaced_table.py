@@ -326,6 +326,7 @@ def test_every_value_is_copied_exactly(server: Any, steward: Any) -> None:
         )
         steward.undo()
         assert server.sql(look) == spoilt, name
+    steward.discard()
 
 
 @pytest.mark.long
@@ -443,7 +444,7 @@ def test_it_goes_back_to_a_moment_and_a_later_recovery_replays_that(log_format: 
         good, at = rows(site.server), moment()
         site.sql(ACCIDENT)
         asked = ("restore", "--database", "s", "--table", "orders", "--at", at)
-        assert "diff --rows" in site.said(*asked, status=10)
+        assert "diff --rows" in site.said(*asked, status=3)
         (token,) = set(re.findall(r"--confirm (\w+)", site.said(*asked, "--force", "--dry-run")))
         site.said(*asked, "--force", "--confirm", token)
         assert rows(site.server) == good

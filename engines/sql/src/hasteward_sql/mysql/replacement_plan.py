@@ -102,7 +102,7 @@ def _live_rows(context: EngineContext, server: Server, table: ReplacedTable) -> 
 
 
 def _availability(server: Server, table: ReplacedTable) -> str:
-    if may_lock(server, [table.place, *table.relatives]):
+    if may_lock(server, table):
         return f"meanwhile, queries of {table} wait, and so do writes to its parents and children"
     closed = [".".join(place) for place in table.tables_to_close(server)]
     if closed:

@@ -43,6 +43,7 @@ class ReplacedTable:
     columns: Mapping[str, ColumnShape]
     triggers: bytes
     links: Sequence[Link]
+    uses_sequences: bool
     fingerprint: int
 
     def __str__(self) -> str:
@@ -107,6 +108,7 @@ def read_table(context: EngineContext, server: Server, place: Table) -> Replaced
         columns=read_columns(context, server, place),
         triggers=_read_triggers(context, server, schema, name),
         links=read_links(context, server, place),
+        uses_sequences=_uses_sequences(context, server, place),
         fingerprint=fingerprint,
     )
 
@@ -123,6 +125,11 @@ def read_columns(context: EngineContext, server: Server, place: Table) -> dict[s
             is_generated=generated == "1",
         )
     return columns
+
+
+def _uses_sequences(context: EngineContext, server: Server, place: Table) -> bool:
+    """Whether a default calls nextval, lastval or setval."""
+    return bool(server.plain(context, f"SELECT 1 {_from_columns(place)} AND COLUMN_DEFAULT LIKE '%val(`%'"))
 
 
 def _read_triggers(context: EngineContext, server: Server, schema: Schema, table: str) -> bytes:

@@ -4,7 +4,6 @@
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable
 from enum import StrEnum
 
 from hasteward_sql.mysql.activate import loadable
@@ -42,11 +41,14 @@ def stage_sql(old: str, stage: ReplacementStage) -> str:
     return mark(old, REPLACING, stage.encode())
 
 
-def may_lock(server: Server, tables: Iterable[Table]) -> bool:
+def may_lock(server: Server, table: ReplacedTable, *own_schemas: str) -> bool:
     """Whether to use LOCK TABLES, so that the application waits instead of failing at a barrier."""
-    if server.galera:
+    # Under LOCK TABLES, an INSERT does not find the sequences of the table's defaults.
+    if server.galera or table.uses_sequences:
         return False
-    return not any(server.privileges.lacks(["LOCK TABLES", "SELECT"], schema) for schema, _ in tables)
+    schemas = [table.schema.name, *own_schemas]
+    schemas += [schema for schema, _ in table.relatives]
+    return not any(server.privileges.lacks(["LOCK TABLES", "SELECT"], schema) for schema in schemas)
 
 
 def replacement_script(
@@ -136,7 +138,7 @@ def _ends(link: Link, replaced: Table, source: Table) -> list[str]:
 
 def _lock_sql(server: Server, table: ReplacedTable, source: Table, old: str) -> list[str]:
     written = [table.place, (old, table.name), (old, MARK)]
-    if not may_lock(server, [*written, source, *table.relatives]):
+    if not may_lock(server, table, old, source[0]):
         return []
     locks = [f"{qualified(*place)} WRITE" for place in written]
     locks.append(f"{qualified(*source)} READ")
