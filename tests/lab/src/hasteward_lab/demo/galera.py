@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from hasteward_lab.demo.deleted_rows import recover_deleted_rows
 from hasteward_lab.demo.play import repository
 from hasteward_lab.demo.stage import Stage
 from hasteward_lab.state import LabError, state_dir
@@ -36,6 +37,8 @@ def tell(stage: Stage, name: str) -> None:
     if _sums(stage, name) != before:
         raise LabError("the restored data is not what was backed up")
     stage.say("Equal on all three: every checksum is that from before the accident.")
+    client = (*_client_command(name, "db-0"), "shop")
+    recover_deleted_rows(stage, (*_WHERE, "--database", "shop"), client, sql_flag="-e")
     _a_member_dies(stage, name)
 
 
@@ -54,8 +57,13 @@ def _sums(stage: Stage, name: str) -> list[str]:
 
 
 def _client(stage: Stage, name: str, pod: str, sql: str = "", *, stdin: str = "") -> str:
-    """Run the mariadb client in a member's container, with the password from its environment."""
+    client = _client_command(name, pod)
+    if stdin:
+        return stage.run(*client, stdin=stage.folder / stdin)
+    return stage.run(*client, "-e", sql)
+
+
+def _client_command(name: str, pod: str) -> tuple[str, ...]:
+    """Return the command for the mariadb client in a member's container, which has the password."""
     script = 'exec mariadb -uroot -p"$MARIADB_ROOT_PASSWORD" -NB "$@"'
-    words = ("sh", "-c", script, "sh", *(("-e", sql) if sql else ()))
-    argv = ("hasteward", "lab", "exec", "--name", name, pod, "--", *words)
-    return stage.run(*argv, stdin=stage.folder / stdin) if stdin else stage.run(*argv)
+    return ("hasteward", "lab", "exec", "--name", name, pod, "--", "sh", "-c", script, "sh")

@@ -12,7 +12,7 @@ CREATE TABLE orders (
   id bigint GENERATED ALWAYS AS IDENTITY PRIMARY KEY,
   customer bigint NOT NULL REFERENCES customers,
   total numeric(10, 2) NOT NULL,
-  placed timestamptz NOT NULL,
+  placed timestamptz NOT NULL DEFAULT now(),
   state state NOT NULL DEFAULT 'new'
 );
 CREATE INDEX ON customers USING gin (name gin_trgm_ops);

@@ -10,6 +10,7 @@ import subprocess
 import time
 from pathlib import Path
 
+from hasteward_lab.demo.deleted_rows import recover_deleted_rows
 from hasteward_lab.demo.play import repository
 from hasteward_lab.demo.stage import Stage
 from hasteward_lab.programs import MissingError
@@ -45,7 +46,10 @@ def tell(stage: Stage, name: str) -> None:
     stage.run("hasteward", "restore", *shop, "--database", "shop", "--before", drop[1], "--yes")
     if _sums(stage) != before:
         raise LabError("the restored data is not that from before the accident")
-    stage.say("Every checksum is that from before the accident, with the new orders. A backup is plain SQL:")
+    stage.say("Every checksum is that from before the accident, with the new orders.")
+    client = ("mariadb", "--defaults-file=root.cnf", "-NB", "shop")
+    recover_deleted_rows(stage, (*shop, "--database", "shop"), client, sql_flag="-e")
+    stage.say("A backup is plain SQL:")
     stage.run("hasteward", "export", *shop, "--snapshot", "latest", "-o", "shop.sql.gz")
     _a_directory(stage)
 
@@ -73,6 +77,9 @@ def _server(stage: Stage) -> None:
     password = secrets.token_hex(8)
     (folder / "root-password").touch(mode=0o600)
     (folder / "root-password").write_text(password, encoding="ascii")
+    login = f"[client]\nsocket={folder}/s\nuser=root\npassword={password}\n"
+    (folder / "root.cnf").touch(mode=0o600)
+    (folder / "root.cnf").write_text(login, encoding="utf-8")
     whose = f"--user={_me()}"
     data = f"--datadir={folder}/data"
     stage.quietly(

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gzip
 
+from hasteward_lab.demo.deleted_rows import recover_deleted_rows
 from hasteward_lab.demo.play import repository
 from hasteward_lab.demo.stage import Stage
 from hasteward_lab.lab import Lab
@@ -33,6 +34,8 @@ def tell(stage: Stage, name: str) -> None:
     if after != before:
         raise LabError("the restored data is not what was backed up")
     stage.say(f"Equal: all {len(before.splitlines())} checksums are those from before the accident.")
+    psql = ("hasteward", "lab", "exec", "--name", name, primary, "--", *_PSQL, "-A", "-t")
+    recover_deleted_rows(stage, (*_WHERE, "--database", "app"), psql, sql_flag="-c")
     _a_member_dies(stage, name)
     _export(stage)
 
