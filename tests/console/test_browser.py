@@ -327,6 +327,27 @@ def test_clicks_verify_a_backup_and_repair_a_member_that_has_lost_its_files(
     expect(page.locator("#health .facts")).to_contain_text("Healthy")
 
 
+@pytest.mark.long
+def test_the_rows_of_a_branch_that_was_given_up_are_compared(page: Page, fleet: demo.Fleet) -> None:
+    repair = ["hasteward", "repair", "-c", "billing", "-i", "2", "--force", "--yes"]
+    subprocess.run(repair, env=without_settings(**fleet.environment), check=True)
+    page.goto("/runs")
+    page.get_by_role("link", name="Repair").first.click()
+    expect(page.locator(".result .command")).to_contain_text("hasteward diff ")
+    inspect(page)
+
+    page.get_by_role("link", name="Show the cluster").click()
+    inspect(page)
+    branch = page.locator(".backups tr", has_text="diverged").first
+    branch.get_by_role("link", name="Compare rows").click()
+    inspect(page)
+    page.get_by_role("button", name="Show the plan").click()
+    carry_out(page)
+
+    expect(page.locator(".comparison")).to_contain_text("Compared the branch of member 2")
+    inspect(page)
+
+
 @pytest.mark.parametrize("path", ["/runs", "/repositories", "/login"])
 def test_the_other_pages_have_no_fault(page: Page, path: str) -> None:
     page.goto(path)

@@ -180,6 +180,7 @@ def test_it_acts_by_objects_and_shows_what_the_operator_publishes(lab: Lab, cons
     console.clusters(lambda _: backup["data"]["snapshot"][:8] in console.page(f"/cluster?name={key}"))
 
     assert "hasteward ls --engine cnpg --namespace db --cluster pg" in console.page(f"/browse?source={key}")
+    assert "hasteward diff --rows --engine cnpg --namespace db" in console.page(f"/compare?source={key}")
     assert backup["data"]["snapshot"][:8] in console.page(f"/restore?source={key}")
     by_entry = console.call("POST", "/api/v1/plans/restore", json={"cluster": key, "entry": "app"})
     assert by_entry.json()["error"]["code"] == "console.no_listing"

@@ -1,9 +1,10 @@
-"""The pages of an act: the form of a restore, a plan, and its confirmation."""
+"""The pages of an act: its form, a plan, and its confirmation."""
 
 from fastapi import APIRouter, Request, Response
 from pydantic import ValidationError
 
 import hasteward as hw
+from hasteward_console.compare_form import compare_form
 from hasteward_console.orders import Declarations
 from hasteward_console.plans import Plans
 from hasteward_console.problem import Denied, denial, unknown
@@ -14,10 +15,19 @@ from hasteward_console.site import Site
 _LISTS = {"database", "gap"}
 
 
-def acts(site: Site, plans: Plans, declarations: Declarations) -> APIRouter:
-    """The form of a restore, and the two steps of every act."""
-    routes = APIRouter(include_in_schema=False)
+def _from_query(request: Request, *names: str) -> dict[str, str]:
+    return {name: request.query_params.get(name, "") for name in names}
 
+
+def acts(site: Site, plans: Plans, declarations: Declarations) -> APIRouter:
+    """The forms of a restore and of a comparison, and the two steps of every act."""
+    routes = APIRouter(include_in_schema=False)
+    _add_forms(routes, site, declarations)
+    _add_plans(routes, site, plans, declarations)
+    return routes
+
+
+def _add_forms(routes: APIRouter, site: Site, declarations: Declarations) -> None:
     @routes.get("/restore")
     async def restore(
         request: Request, source: str, snapshot: str = "", repository: str = "", entry: str = ""
@@ -29,6 +39,18 @@ def acts(site: Site, plans: Plans, declarations: Declarations) -> APIRouter:
     async def restore_to_a_time(request: Request, source: str) -> Response:
         return await restore_form(request, site, declarations, {"fromCluster": source, "zone": "UTC"})
 
+    @routes.get("/compare")
+    async def compare(request: Request, source: str) -> Response:
+        fields = _from_query(request, "repository", "snapshot", "database", "table")
+        return await compare_form(request, site, declarations, {"cluster": source, **fields})
+
+    @routes.get("/compare/time")
+    async def compare_with_a_time(request: Request, source: str) -> Response:
+        fields = _from_query(request, "database", "table")
+        return await compare_form(request, site, declarations, {"cluster": source, "zone": "UTC", **fields})
+
+
+def _add_plans(routes: APIRouter, site: Site, plans: Plans, declarations: Declarations) -> None:
     @routes.post("/plans")
     async def make(request: Request) -> Response:
         fields = await form_fields(request)
@@ -39,9 +61,11 @@ def acts(site: Site, plans: Plans, declarations: Declarations) -> APIRouter:
             asked = declarations.requests[command].model_validate(values)
             made = await plans.make(command, asked, request.state.user)
         except (Denied, ValidationError, hw.HastewardError) as error:
-            if command != "restore" or "fromCluster" not in fields:
-                raise
-            return await restore_form(request, site, declarations, fields, denial(error))
+            if command == "restore" and "fromCluster" in fields:
+                return await restore_form(request, site, declarations, fields, denial(error))
+            if command == "compare" and "cluster" in fields:
+                return await compare_form(request, site, declarations, fields, denial(error))
+            raise
         return see(f"/plans/{made.id}")
 
     @routes.get("/plans/{plan}")
@@ -57,5 +81,3 @@ def acts(site: Site, plans: Plans, declarations: Declarations) -> APIRouter:
         except Denied as denied:
             return page(request, "plan", denied.status, plan=found, problem=denied.problem, typed=typed)
         return see(f"/runs/{run.id}")
-
-    return routes

@@ -58,6 +58,15 @@ def _contradicts(triage: Answer, health: Health) -> bool:
     return health.time is not None and health.time < triage.time and seen != known
 
 
+def _planned_snapshot(command: str, dry_run: hw.Json) -> str:
+    """Return the id of the snapshot that the run will read; "" if it reads none, or recovers it first."""
+    if command == "compare":
+        return str(dry_run["source"]["id"]) if dry_run["source"] else ""
+    if "snapshot" in ACTS[command] and not dry_run.get("recovery"):
+        return str(dry_run["snapshot"])
+    return ""
+
+
 class Local(Site):
     """Clusters are those of the configuration file, of Kubernetes, and of the backups in the repositories."""
 
@@ -378,9 +387,9 @@ class Local(Site):
         if data["plan"] is None:
             message = f"there is nothing to {order.command}"
             raise refused("console.nothing_to_do", message, answer.command)
-        if "snapshot" in settings and not data.get("recovery"):
+        if snapshot := _planned_snapshot(order.command, data):
             # `latest` may be another one by the time of the confirmation
-            order = replace(order, values={**order.values, "snapshot": data["snapshot"][:16]})
+            order = replace(order, values={**order.values, "snapshot": snapshot[:16]})
         token = flag("confirm", data["plan"]["token"]) if "confirm" in settings else ()
         words = self.command(order) + token
         return Draft(data["plan"], self.processes.line(words), words, answer.warnings)

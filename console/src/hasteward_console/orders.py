@@ -14,7 +14,7 @@ import hasteward as hw
 from hasteward_console.overview import Cluster
 
 _SOURCES = ("snapshot", "from_cluster", "at", "zone", "before")
-#: The commands that change something, and all that a request can set of each. None of these is a path, a URL,
+#: The commands that become runs, and all that a request can set of each. None of these is a path, a URL,
 #: a prefix or a program, and none overrides a safety check. `entry` is only looked up in the snapshot.
 ACTS: dict[str, tuple[str, ...]] = {
     "backup": ("cluster", "repository"),
@@ -24,8 +24,12 @@ ACTS: dict[str, tuple[str, ...]] = {
     "repair": ("cluster", "repository"),
     "accept": ("cluster", "repository", "gap"),
     "discard": ("cluster", "name"),
+    # It changes no data, but dumps the live database, which neither a viewer nor a GET may start.
+    "compare": ("cluster", "repository", "snapshot", "at", "zone", "before", "database", "table"),
 }
-#: the same for the commands that only read
+#: the acts that are a command with a flag
+FLAGGED = {"compare": ("diff", "--rows")}
+#: as `ACTS`, for the commands that only read
 READS: dict[str, tuple[str, ...]] = {
     "triage": ("cluster",),
     "get backups": ("cluster", "repository"),
@@ -47,6 +51,13 @@ _OWN = {
     "entry": "A database, table, directory or file of the snapshot: the words of its `place` in `/api/v1/ls`,"
     " each percent-encoded, joined by commas. For example `shop,public.orders` or `/srv/www/a%2Cb.txt`.",
     "run": "The id of the run to undo. Default: the last restore.",
+}
+_OWN_OF_COMPARE = {
+    "snapshot": "The id of a backup or a diverged snapshot, `latest` (the default) or `latest-verified`.",
+    "at": "Compare a past moment, such as 14:31, instead of a snapshot.",
+    "before": "Compare the moment just before this transaction of `hasteward get changes`.",
+    "database": "The databases to compare. Default: all that have tables.",
+    "table": "Only this table and its children.",
 }
 _FORMS = {
     "gap": r"^[0-9a-f]{1,64}$",
@@ -79,9 +90,13 @@ class Declarations:
 
     def __init__(self, specs: Iterable[hw.CommandSpec]) -> None:
         self.specs = {one.name: one for one in specs if one.name in ACTS or one.name in READS}
-        self._commands: dict[str, hw.Command] = {
-            name: _imported(spec.target) for name, spec in self.specs.items()
-        }
+        self._commands: dict[str, hw.Command] = {}
+        for name, spec in self.specs.items():
+            command = _imported(spec.target)
+            self._commands[name] = command.plain.command if command.plain else command
+        for act, (name, _flag) in FLAGGED.items():
+            self.specs[act] = self.specs[name]
+            self._commands[act] = _imported(self.specs[name].target)
         self.requests = {name: self._request(name, (ACTS | READS)[name]) for name in self.specs}
 
     def settings(self, command: str) -> dict[str, hw.Setting]:
@@ -98,6 +113,7 @@ class Declarations:
 
     def _request(self, command: str, names: Iterable[str]) -> type[BaseModel]:
         settings = self.settings(command)
+        descriptions = _OWN | _OWN_OF_COMPARE if command == "compare" else _OWN
         fields: dict[str, Any] = {}
         for name in names:
             longest = _ENTRY_LENGTH if name == "entry" else 512
@@ -108,7 +124,7 @@ class Declarations:
                 text = bool
             if name in settings and settings[name].kind is hw.Kind.LIST:
                 text = Annotated[list[text], Field(max_length=100)]
-            described = _OWN.get(name) or settings[name].help
+            described = descriptions.get(name) or settings[name].help
             required = name == "cluster" or "cluster" not in names
             fields[name] = (text, Field(... if required else None, description=described))
         config = ConfigDict(extra="forbid", alias_generator=to_camel)

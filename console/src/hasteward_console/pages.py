@@ -149,6 +149,7 @@ def _cluster(site: Site, cluster: Cluster) -> dict[str, Any]:
         "unjudged": site.overview.time is None or site.behind,
         "acts": site.acts,
         "recovers": site.recovers(cluster),
+        "compares_rows": site.compares_rows(cluster),
         "hint": site.hint,
         "commands": {
             one: site.processes.line(site.words(one, cluster)) for one in ("triage", "repair", "discard")

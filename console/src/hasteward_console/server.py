@@ -22,7 +22,7 @@ from hasteward_console.app import application
 from hasteward_console.guard import Guard
 from hasteward_console.local import Local
 from hasteward_console.logins import Logins, Proxy, Role, TokensFile, User, digest
-from hasteward_console.orders import ACTS, OPTIONAL, READS, Declarations
+from hasteward_console.orders import ACTS, FLAGGED, OPTIONAL, READS, Declarations
 from hasteward_console.processes import Processes, flag
 from hasteward_console.published import Published
 from hasteward_console.site import Site
@@ -52,7 +52,7 @@ def assemble(inputs: hw.Inputs, run: hw.Execution, *, loopback: bool) -> tuple[S
     logins, token = _logins(inputs, run, loopback=loopback)
     if not loopback and not url.startswith("https:"):
         run.warn("console.plain_http", "tokens travel in plain text; put a proxy with TLS in front of it")
-    for command in sorted({*ACTS, *READS} - OPTIONAL):
+    for command in sorted({*ACTS, *READS} - OPTIONAL - FLAGGED.keys()):
         run.plugins.require_command(command)
     declarations = Declarations(run.plugins.commands)
     _drop_variables(declarations, run)

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field
 from datetime import UTC, datetime
 
 import hasteward as hw
-from hasteward_console.orders import Order
+from hasteward_console.orders import FLAGGED, Order
 from hasteward_console.overview import Backup, Cluster, Overview
 from hasteward_console.problem import Problem, refused, unknown
 from hasteward_console.processes import Answer, Processes, Words, flag
@@ -113,6 +113,13 @@ class Site(ABC):
         supported = {"time": engine.supports(hw.Capability.RECOVER), "before": engine.supports("changes")}
         return [target for target in layout.recovers if supported.get(target)]
 
+    def compares_rows(self, cluster: Cluster) -> bool:
+        """Whether ``diff --rows`` can compare the cluster's live data."""
+        layout = self.layout(cluster)
+        if not cluster.reachable or layout is None or hw.Feature.TABLE not in layout.features:
+            return False
+        return self._inputs.execution.plugins.engine(cluster.engine).supports("compare_rows")
+
     def _is_on_a_host(self, cluster: Cluster) -> bool:
         del cluster
         return False
@@ -124,7 +131,7 @@ class Site(ABC):
 
     def words(self, command: str, cluster: Cluster | None = None, repository: str = "") -> Words:
         """A command for a cluster, a repository or both."""
-        words = tuple(command.split())
+        words: Words = FLAGGED.get(command) or tuple(command.split())
         if cluster is not None and cluster.key != cluster.full_name:
             words += flag("cluster", cluster.key)
         elif cluster is not None:
