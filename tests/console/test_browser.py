@@ -329,6 +329,11 @@ def test_clicks_verify_a_backup_and_repair_a_member_that_has_lost_its_files(
 
 @pytest.mark.long
 def test_the_rows_of_a_branch_that_was_given_up_are_compared(page: Page, fleet: demo.Fleet) -> None:
+    writes = "INSERT INTO customers VALUES (9000, 'Ann'); UPDATE orders SET total = 0 WHERE id = 1"
+    with ThreadPoolExecutor(1) as pool:
+        pool.submit(fleet.billing.psql, "pg-2", writes, "app").result()
+        pool.submit(fleet.billing.chaos.heal).result()
+        pool.submit(fleet.billing.operator_up).result()
     repair = ["hasteward", "repair", "-c", "billing", "-i", "2", "--force", "--yes"]
     subprocess.run(repair, env=without_settings(**fleet.environment), check=True)
     page.goto("/runs")
@@ -344,7 +349,9 @@ def test_the_rows_of_a_branch_that_was_given_up_are_compared(page: Page, fleet: 
     page.get_by_role("button", name="Show the plan").click()
     carry_out(page)
 
-    expect(page.locator(".comparison")).to_contain_text("Compared the branch of member 2")
+    result = page.locator(".comparison", has_text="Database app").inner_text()
+    assert "Compared the branch of member 2" in result
+    assert "It inserts 1 row," in result
     inspect(page)
 
 
