@@ -7,7 +7,7 @@ with nothing. After a crash, the same command does the rest.
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 
@@ -227,8 +227,7 @@ def _put_back(
                 views = swap(context, server, swaps, announce=announce, rows={"undo": "1", "of": run})
                 counters.after_swap()
             for kept in (kept for kept in chosen if kept.table):
-                announce()
-                _put_table_back(context, server, kept, chosen[kept], survey)
+                _put_table_back(context, server, kept, chosen[kept], survey, announce=announce)
     except HastewardError as error:
         if any(kept.only_rows for kept in chosen):
             raise  # it tells the state of the table
@@ -250,13 +249,23 @@ def _put_back(
     return PutBack(run, tuple(undone), tuple(stayed))
 
 
-def _put_table_back(context: EngineContext, server: Server, kept: Kept, names: Names, survey: Survey) -> None:
+def _put_table_back(
+    context: EngineContext,
+    server: Server,
+    kept: Kept,
+    names: Names,
+    survey: Survey,
+    *,
+    announce: Callable[[], None],
+) -> None:
     if kept.only_rows:
         table = (kept.live, kept.table)
         rows = {"undo": "1", "of": kept.run}
         replace_rows(context, server, table, source=kept.name, old=names.old, rows=rows)
+        announce()  # only now, or an undo that was killed before its change would count as done
         CounterRaiser(context, server).for_live_tables({table})
         return
+    announce()
     if kept.live not in survey.schemas:
         create_missing(context, server, names, survey.schemas)
     move_back(context, server, kept, loading_name(server, context.run.job, 1), names.old)
