@@ -68,6 +68,7 @@ docs: setup-docs  ## the manual as a site in dist/manual; fails on a broken link
 
 bench: setup  ## ratios against the raw tools, and time to healthy; no test (BENCH_ARGS=--write keeps the pages)
 	@command -v mydumper >/dev/null || { echo 'make bench needs mydumper: apt-get install mydumper' >&2; exit 4; }
+	@command -v pt-table-sync >/dev/null || { echo 'make bench needs pt-table-sync: apt-get install percona-toolkit' >&2; exit 4; }
 	@python bench/run.py $(BENCH_ARGS)
 	@python bench/peers_postgresql.py $(BENCH_ARGS)
 	@python bench/heal.py $(BENCH_ARGS)
@@ -81,6 +82,7 @@ bench: setup  ## ratios against the raw tools, and time to healthy; no test (BEN
 	@python bench/files.py $(BENCH_ARGS)
 	@python bench/verify.py $(BENCH_ARGS)
 	@python bench/recovery.py $(BENCH_ARGS)
+	@python bench/rows.py $(BENCH_ARGS)
 	@python bench/serve.py $(BENCH_ARGS)
 	@python bench/console.py $(BENCH_ARGS)
 
