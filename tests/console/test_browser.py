@@ -327,15 +327,27 @@ def test_clicks_verify_a_backup_and_repair_a_member_that_has_lost_its_files(
     expect(page.locator("#health .facts")).to_contain_text("Healthy")
 
 
+def give_up_a_branch(fleet: demo.Fleet) -> None:
+    writes = "INSERT INTO customers VALUES (9000, 'Ann'); UPDATE orders SET total = 0 WHERE id = 1"
+    fleet.billing.psql("pg-2", writes, "app")
+    argv = ["hasteward", "repair", "-c", "billing", "-i", "2", "--force", "--yes", "--output", "jsonl"]
+    environment = without_settings(**fleet.environment)
+    with subprocess.Popen(argv, env=environment, stdout=subprocess.PIPE, text=True) as repair:
+        assert repair.stdout
+        # before the capture, the operator would rewind the member by itself
+        for line in repair.stdout:
+            if json.loads(line).get("phase") == "capture":
+                break
+        fleet.billing.chaos.heal()
+        fleet.billing.operator_up()
+        output = repair.stdout.read()
+    assert repair.returncode == 0, output
+
+
 @pytest.mark.long
 def test_the_rows_of_a_branch_that_was_given_up_are_compared(page: Page, fleet: demo.Fleet) -> None:
-    writes = "INSERT INTO customers VALUES (9000, 'Ann'); UPDATE orders SET total = 0 WHERE id = 1"
     with ThreadPoolExecutor(1) as pool:
-        pool.submit(fleet.billing.psql, "pg-2", writes, "app").result()
-        pool.submit(fleet.billing.chaos.heal).result()
-        pool.submit(fleet.billing.operator_up).result()
-    repair = ["hasteward", "repair", "-c", "billing", "-i", "2", "--force", "--yes"]
-    subprocess.run(repair, env=without_settings(**fleet.environment), check=True)
+        pool.submit(give_up_a_branch, fleet).result()
     page.goto("/runs")
     page.get_by_role("link", name="Repair").first.click()
     expect(page.locator(".result .command")).to_contain_text("hasteward diff ")
