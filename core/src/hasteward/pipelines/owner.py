@@ -120,6 +120,12 @@ class Owner:
         if not known and not self.force and isinstance(self.identity.data, Unread):
             raise self._refused(taken, f"this one could not be identified: {why_not(self.identity.data)}")
 
+    def require_own(self, taken: SnapshotEntry) -> None:
+        """Refuse a snapshot that ``latest`` has come to mean only by `force`."""
+        unforced = latest([taken], [SnapshotFilter()], self.identity, force=False, origin=self.origin)
+        if unforced is None or unforced.entry is None:
+            raise self._refused(taken.snapshot, "--force only says that the table is to be replaced")
+
     def is_foreign(self, taken: Snapshot) -> bool:
         """Whether the snapshot is known to be of another cluster."""
         return self._kin(taken) is IdentityMatch.OTHER

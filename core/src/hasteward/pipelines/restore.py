@@ -102,6 +102,8 @@ def restore(
             manifest = source.manifest  # reading it checks it
             lost = run.require_rows(entry, manifest)
             run.require_identity(chosen)
+            if request.options.may_replace_table and plan.gives_up:
+                run.require_own_backup(chosen)
             # 3. plan
             plan = run.completed(plan, entry, lost)
             # 4. confirm
@@ -286,6 +288,11 @@ class _Restore:
         """It comes after the engine's own gates, which usually know why the cluster does not answer."""
         if self.owner and not self.by_id:
             self.owner.require_identity(chosen.snapshot)
+
+    def require_own_backup(self, chosen: SnapshotEntry) -> None:
+        """Replacing a table always needs --force, so the flag does not say that a namesake's rows will do."""
+        if self.owner and not self.by_id:
+            self.owner.require_own(chosen)
 
     def completed(self, plan: Plan, entry: SnapshotEntry, lost: tuple[str, ...]) -> Plan:
         """The engine's plan with what only core knows."""

@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 from toy_cli import CLUSTER, STORE, Cli
 
-from hasteward import Refused, RestoreOptions, hookimpl
+from hasteward import ExitCode, Plan, Refused, RestoreOptions, RestoreOutcome, hookimpl
 
 TABLE = ("--database", "box", "--table", "t")
 
@@ -59,3 +59,20 @@ def test_no_diff_is_offered_with_the_backup_of_another_cluster(cli: Cli) -> None
     commands = offered(cli, "--from-cluster", f"{source['namespace']}/{source['name']}")
 
     assert [command[0] for command in commands] == ["restore", "restore"]
+
+
+@pytest.mark.usefixtures("asked")
+def test_force_takes_the_rows_of_a_namesake_only_by_id(cli: Cli) -> None:
+    @hookimpl
+    def restore(context: Any) -> RestoreOutcome:
+        context.approve(Plan("replace the rows", (), gives_up=("table t",)))
+        return RestoreOutcome(("t",))
+
+    cli.toy.restore = restore
+    snapshot = cli("backup", *CLUSTER, *STORE, "--output", "json").data["snapshot"]
+    forced = ("restore", *CLUSTER, *STORE, *TABLE, "--force", "--yes")
+    assert cli(*forced).code == ExitCode.OK
+    cli.machine.servers.identity = "another"
+
+    assert cli(*forced).code == ExitCode.REFUSED
+    assert cli(*forced, "--snapshot", snapshot).code == ExitCode.OK

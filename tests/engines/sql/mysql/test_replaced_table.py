@@ -485,3 +485,25 @@ def test_a_replica_follows(tmp_path: Path, user: str, filters: list[str]) -> Non
         assert replica.sql(f"SELECT MASTER_GTID_WAIT('{position.strip()}', 30)", password="") == "0\n"
         look = "SELECT * FROM s.orders; SELECT * FROM s.log; SELECT * FROM far.items"
         assert replica.sql(look, password="") == primary.sql(look, password="")
+
+
+@only_mariadb
+@pytest.mark.parametrize(
+    ("demote", "promote", "cause"),
+    [
+        ("SET GLOBAL read_only = 1", "SET GLOBAL read_only = 0", "read-only"),
+        ("CHANGE MASTER TO MASTER_HOST = '127.0.0.1'", "RESET SLAVE ALL", "replicates from"),
+    ],
+)
+def test_force_does_not_admit_a_replica(
+    server: Any, steward: Any, demote: str, promote: str, cause: str
+) -> None:
+    spoil(server, steward)
+    server.sql(demote)
+    try:
+        with pytest.raises(Refused, match=cause):
+            put_back(steward)
+    finally:
+        server.sql(promote)
+
+    assert rows(server) == SPOILT

@@ -17,6 +17,7 @@ from hasteward_sql.mysql.quoting import qualified
 from hasteward_sql.mysql.replacement.checks import check_fit, check_kind
 from hasteward_sql.mysql.replacement.live_table import ReplacedTable, read_count, read_table
 from hasteward_sql.mysql.replacement.statements import may_lock
+from hasteward_sql.mysql.replicas import read_followers
 from hasteward_sql.mysql.rewrite import definers_in
 from hasteward_sql.mysql.rights import check_schemas
 from hasteward_sql.mysql.state import Kept
@@ -37,12 +38,21 @@ def plan_restore(context: EngineContext, server: Server, item: Item, *, keep_old
     floats = [name for name, shape in table.columns.items() if shape.sql_type.split()[0] == "float"]
     if floats:
         notes.append(f"a backup has only six digits of these FLOAT columns, in every row: {some_of(floats)}")
+    notes += _require_primary(context, server)
+    return replace(plan, notes=tuple(notes))
+
+
+def _require_primary(context: EngineContext, server: Server) -> list[str]:
+    """Every replacement needs --force, so the flag does not say that a replica is meant. Returns notes."""
     try:
         check_primary(context, server, force=False, grouped=server.galera)
     except Refused as refusal:
-        # The user may have typed --force only because the table exists.
-        notes.append(f"FORCED past: {refusal.message}")
-    return replace(plan, notes=tuple(notes))
+        if refusal.code == "restore.replica" and read_followers(context, server, ()).followed:
+            # it takes writes and passes them on, as each of two primaries does
+            return [f"FORCED past: {refusal.message}"]
+        refusal.hint = "restore into the primary, or make this server the primary first"
+        raise
+    return []
 
 
 def plan_undo(context: EngineContext, server: Server, kept: Kept, old: str, *, interrupted: bool) -> Plan:
