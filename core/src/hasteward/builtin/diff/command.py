@@ -123,7 +123,7 @@ COMMAND = Command(
     exit_codes={
         **WORK_CODES,
         ExitCode.INVALID: "a value is invalid, too few backups match, or the file exists",
-        ExitCode.PARTIAL: "with --rows: something could not be compared",
+        ExitCode.PARTIAL: "with --rows: a database is gone, or a table did not fit into TMPDIR",
         ExitCode.UNPROVEN: "the stored data does not match its checksums",
     },
     notes={

@@ -13,7 +13,7 @@ from hasteward.ports.comparison import RowComparison
 
 
 def next_commands(
-    comparison: RowComparison, *, database: str, asked: CompareParameters, command: str
+    comparison: RowComparison, *, database: str, asked: CompareParameters, command: str, is_branch: bool
 ) -> RowCommandsData:
     """Return the commands for one database. `asked` names the snapshots by their ids."""
     has_file = asked.file not in {"", STDOUT}
@@ -24,7 +24,8 @@ def next_commands(
         trusting = replace(writing, trusted_keys=asked.trusted_keys + comparison.doubted_keys)
         commands = replace(commands, trust_keys=trusting.command_line(command))
     column = _most_changed_column(comparison)
-    if column and not asked.changed:
+    # the changed rows of a branch are conflicts, which --changed leaves alone
+    if column and not asked.changed and not is_branch:
         commands = replace(commands, changed=replace(writing, changed=(column,)).command_line(command))
 
     counts = [table.counts for table in comparison.tables if table.counts]

@@ -21,6 +21,7 @@ from hasteward.domain.capability import Capability
 from hasteward.pipelines.catalog import LATEST
 from hasteward.pipelines.compare.parameters import CompareParameters, require_valid
 from hasteward.pipelines.compare.run import CompareResult, ComparisonRun, by_ids
+from hasteward.pipelines.compare.sides import is_branch
 from hasteward.pipelines.recover import ClusterHistory
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
@@ -102,7 +103,11 @@ class RowDiffRequest(CompareParameters):
         for database in result.databases:
             comparison = database.comparison
             commands = next_commands(
-                comparison, database=database.name, asked=again, command=self._base_command()
+                comparison,
+                database=database.name,
+                asked=again,
+                command=self._base_command(),
+                is_branch=is_branch(result.snapshots[0]),
             )
             data = ComparedDatabaseData(
                 name=database.name,

@@ -184,6 +184,9 @@ def _tables_to_skip(older: Tables, unrelated: Counter[TableName]) -> list[TableN
 
 
 def _described(source: RestoreSource) -> str:
+    if source.manifest.type == "diverged":
+        # the manifest has the time at which captured files were dumped, which may be days later
+        return f"diverged snapshot {source.snapshot_id[:8]}"
     return f"snapshot {source.snapshot_id[:8]} of {source.manifest.dated}"
 
 
