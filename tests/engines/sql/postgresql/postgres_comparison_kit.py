@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import subprocess
+import time
 from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Any
@@ -42,6 +43,12 @@ class Shop:
 
     def sql(self, text: str) -> str:
         return self.server.psql(f"SET client_encoding = UTF8; SET ROLE clerk; {text}", "shop")
+
+    def wait_for(self, condition: str) -> None:
+        """Wait until a session of ``clerk`` meets a condition on pg_stat_activity."""
+        query = f"SELECT count(*) FROM pg_stat_activity WHERE usename = 'clerk' AND {condition}"  # noqa: S608
+        while self.sql(query) == "0":
+            time.sleep(0.02)
 
     def rows(self) -> str:
         """Every row of every table, byte by byte."""

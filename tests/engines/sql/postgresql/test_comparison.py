@@ -5,7 +5,6 @@
 from __future__ import annotations
 
 import subprocess
-import time
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -101,11 +100,6 @@ def intact(shop: Shop) -> str:
     """The rows before `ACCIDENT`, for which the script is ready."""
     shop.create(ORDERS)
     return shop.lose(ACCIDENT, changed=("customers.city",))
-
-
-def wait_for(shop: Shop, condition: str) -> None:
-    while shop.sql(f"SELECT count(*) FROM pg_stat_activity WHERE usename = 'clerk' AND {condition}") == "0":
-        time.sleep(0.02)
 
 
 def test_every_type_returns_exactly_whatever_the_settings_of_dump_and_session(shop: Shop) -> None:
@@ -249,9 +243,9 @@ def test_any_row_can_be_struck_out(shop: Shop, intact: str) -> None:
 def test_the_file_waits_for_a_writer_and_keeps_its_write(shop: Shop, intact: str, is_killed: bool) -> None:
     write = "BEGIN; UPDATE customers SET city = 'Bern' WHERE id = 2"
     with shop.start_psql("-c", write, "-f", "-") as writer:
-        wait_for(shop, "state = 'idle in transaction'")
+        shop.wait_for("state = 'idle in transaction'")
         with shop.start_psql("-f", str(shop.file)) as client:
-            wait_for(shop, "wait_event_type = 'Lock'")
+            shop.wait_for("wait_event_type = 'Lock'")
             if is_killed:
                 client.kill()
             writer.communicate("ROLLBACK;" if is_killed else "COMMIT;")

@@ -38,6 +38,8 @@ SET LOCAL hasteward.database = {database};
 SET LOCAL hasteward.check_whole_rows = {check_whole_rows};
 -- on: go on if a trigger insists on other values than those below, for example in updated_at.
 SET LOCAL hasteward.accept_trigger_changes = off;
+-- Triggers that must not fire, as in 'send_mail, touch'. You must own their tables, whose writers then wait.
+SET LOCAL hasteward.skip_triggers = '';
 
 -- The last line closes this block, so psql reports a file that was cut short.
 \if true
