@@ -474,6 +474,16 @@ def test_only_some_changes_of_type_keep_the_values(old: str, new: str, expected:
     assert keeps_values(old, new) is expected
 
 
+@pytest.mark.long
+def test_a_table_can_be_named_with_quotes_as_in_sql(shop: Shop) -> None:
+    shop.create('CREATE TABLE "User" (id int PRIMARY KEY, age int); INSERT INTO "User" VALUES (1, 1)')
+    before = shop.lose('UPDATE "User" SET age = 2', tables=('public."User"',), changed=('"User".age',))
+
+    shop.apply()
+
+    assert shop.rows() == before
+
+
 def test_a_snapshot_without_tables_is_refused(keeper: Any) -> None:
     backup = stored(MemorySink(), DumpProof("", "", ()))
     backup.manifest = replace(backup.manifest, format="mongo-archive-1")

@@ -88,8 +88,12 @@ class PostgresDialect:
         return [member.name for member in relation.family()] if relation else [table]
 
     def _matches(self, typed: str, tables: Collection[TableName]) -> list[TableName]:
-        matches = [table for table in tables if typed in {".".join(table), _quoted(table), self.shown(table)}]
-        return matches or [table for table in tables if typed == table[-1]]
+        matches = [table for table in tables if typed in self._qualified_names(table)]
+        return matches or [table for table in tables if typed in {table[-1], identifier(table[-1])}]
+
+    def _qualified_names(self, table: TableName) -> set[str]:
+        schema, name = table
+        return {f"{schema}.{name}", f"{schema}.{identifier(name)}", _quoted(table), self.shown(table)}
 
     def _lost_partition_comments(self, script: Script) -> Iterator[str]:
         newer = self._readers[-1].schema
