@@ -343,6 +343,7 @@ def test_partitions_count_under_their_root_and_inheriting_tables_apart(shop: Sho
     result = shop.compare(backup, changed=("log.v", "base.v"))
 
     assert summary(result) == {"log": (2, 1, 0), "h": (3, 0, 0), "base": (1, 1, 0), "heir": (1, 0, 0)}
+    assert [note.code for note in result.tables[-1].notes] == ["rows.lost_partition", "rows.overwrites"]
     assert "count as missing: public.log_2a" in shop.file.read_text()
     assert "no partition of relation" in shop.stop_message()
     shop.sql("CREATE TABLE log_2a PARTITION OF log_2 DEFAULT")

@@ -8,7 +8,7 @@ from hasteward import ComparedTable, RowCounts, TableNote
 from hasteward_sql.comparison.dialect import Dialect
 from hasteward_sql.comparison.graph import Reason
 from hasteward_sql.comparison.repairs import TableRepair
-from hasteward_sql.formatting import counted
+from hasteward_sql.formatting import counted, some
 
 _LEFT_OUT = {
     Reason.DIFFERS: TableNote(
@@ -55,6 +55,7 @@ def compared_table(dialect: Dialect, repair: TableRepair, *, is_branch: bool) ->
     notes = (
         *_obstacles(repair),
         *_left_out(dialect, repair, is_branch=is_branch),
+        *_about_partitions(dialect, repair),
         *_about_inserts(repair),
         *_about_updates(repair),
         *_about_writes(repair),
@@ -94,6 +95,19 @@ def _left_out(dialect: Dialect, repair: TableRepair, *, is_branch: bool) -> Iter
         wording = wordings[cause.reason]
         reason = wording.text.format(table=dialect.shown(cause.table))
         yield TableNote(wording.code, f"{counted(repair.left_out[cause], 'row')} left out: {reason}")
+
+
+def _about_partitions(dialect: Dialect, repair: TableRepair) -> Iterator[TableNote]:
+    pair = repair.table.pair
+    lost = set(pair.older.partitions) - set(pair.newer.partitions)
+    if lost and repair.table.missing:
+        names = some(sorted(map(dialect.shown, lost)))
+        yield TableNote(
+            "rows.lost_partition",
+            f"the rows of detached or dropped partitions count as missing: {names}; attach or create these"
+            " and compare again, or strike their rows out, or else they go to the default partition or stop"
+            " the file",
+        )
 
 
 def _about_inserts(repair: TableRepair) -> Iterator[TableNote]:

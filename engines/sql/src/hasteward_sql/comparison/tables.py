@@ -55,6 +55,8 @@ class Table:
     foreign_keys: tuple[ForeignKey, ...] = ()
     insert_triggers: tuple[str, ...] = ()
     update_triggers: tuple[str, ...] = ()
+    #: at all levels, but not those that the server creates when a row needs them
+    partitions: tuple[TableName, ...] = ()
     #: why the dump lacks the table's rows, or may have wrong ones
     unread: TableNote | None = None
     #: why no script may write to the table

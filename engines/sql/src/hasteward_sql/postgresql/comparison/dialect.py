@@ -4,13 +4,11 @@ from __future__ import annotations
 
 import re
 import shlex
-from collections.abc import Callable, Collection, Iterable, Iterator
-from dataclasses import replace
+from collections.abc import Callable, Collection, Iterable
 
 from hasteward import InvalidInput, Manifest, RestoreOptions
 from hasteward_sql.comparison.dialect import DumpReader, Script, TakeRows
 from hasteward_sql.comparison.tables import Column, TableName
-from hasteward_sql.formatting import some
 from hasteward_sql.postgresql.collect.client import Login
 from hasteward_sql.postgresql.comparison.reader import RowReader
 from hasteward_sql.postgresql.comparison.script import write_script
@@ -71,7 +69,6 @@ class PostgresDialect:
 
     def write_script(self, script: Script) -> Iterable[bytes]:
         """The file for psql."""
-        script = replace(script, comments=(*script.comments, *self._lost_partition_comments(script)))
         return map(str.encode, write_script(script, self._readers[-1].encoding))
 
     def client(self) -> tuple[str, ...]:
@@ -94,16 +91,6 @@ class PostgresDialect:
     def _qualified_names(self, table: TableName) -> set[str]:
         schema, name = table
         return {f"{schema}.{name}", f"{schema}.{identifier(name)}", _quoted(table), self.shown(table)}
-
-    def _lost_partition_comments(self, script: Script) -> Iterator[str]:
-        newer = self._readers[-1].schema
-        for table in script.tables:
-            root = table.table.name
-            lost = [self.shown(name) for name in self.with_partitions(root) if newer.root_of(name) != root]
-            # TimescaleDB creates a missing chunk by itself.
-            if lost and table.insert_count and newer.relations[root].is_partitioned:
-                yield f"{self.shown(root)} has lost partitions, whose rows count as missing: {some(lost)}."
-                yield "Create a partition for these rows first, or remove their lines."
 
 
 def _quoted(table: TableName) -> str:

@@ -181,6 +181,7 @@ class RowReader:
         for member in root.family():
             foreign_keys += member.foreign_keys
             triggers |= member.triggers
+        partitions = tuple(member.name for member in root.family() if member is not root)
         return Table(
             root.name,
             tuple(map(root.column, columns)),
@@ -189,6 +190,7 @@ class RowReader:
             foreign_keys=tuple(dict.fromkeys(foreign_keys)),
             insert_triggers=tuple(name for name, events in triggers.items() if b"INSERT" in events),
             update_triggers=tuple(name for name, events in triggers.items() if b"UPDATE" in events),
+            partitions=partitions if root.is_partitioned else (),
             unread=unread,
             unwritable=_OF_EXTENSION if root.name in self._of_extensions else None,
         )
