@@ -485,6 +485,17 @@ def test_a_table_can_be_named_with_quotes_as_in_sql(shop: Shop) -> None:
     assert shop.rows() == before
 
 
+@pytest.mark.long
+def test_the_version_from_before_a_migration_comes_with_a_note(shop: Shop) -> None:
+    shop.create("CREATE TABLE alembic_version (v text PRIMARY KEY); INSERT INTO alembic_version VALUES ('a')")
+    backup = shop.backup()
+    shop.sql("UPDATE alembic_version SET v = 'b'")
+
+    (table,) = shop.compare(backup).tables
+
+    assert [note.code for note in table.notes] == ["rows.migrations"]
+
+
 def test_a_snapshot_without_tables_is_refused(keeper: Any) -> None:
     backup = stored(MemorySink(), DumpProof("", "", ()))
     backup.manifest = replace(backup.manifest, format="mongo-archive-1")

@@ -38,6 +38,21 @@ _LEFT_OUT_OF_BRANCH = _LEFT_OUT | {
         "rows.conflict", "both branches have the same key in {table}, with different values"
     )
 }
+#: where common frameworks record the migrations that have run, in lower case
+_MIGRATION_TABLES = {
+    "__efmigrationshistory",
+    "_prisma_migrations",
+    "alembic_version",
+    "databasechangelog",
+    "django_migrations",
+    "doctrine_migration_versions",
+    "flyway_schema_history",
+    "goose_db_version",
+    "knex_migrations",
+    "migrations",
+    "schema_migrations",
+    "sequelizemeta",
+}
 
 
 def compared_table(dialect: Dialect, repair: TableRepair, *, is_branch: bool) -> ComparedTable:
@@ -116,6 +131,12 @@ def _about_inserts(repair: TableRepair) -> Iterator[TableNote]:
             "rows.updated_key",
             f"for {counted(repair.twins, 'missing row')}, a new row has the same values under another key;"
             " if the key was updated, strike the marked rows out of the file, or they will be duplicates",
+        )
+    if repair.inserts and repair.table.name[-1].lower() in _MIGRATION_TABLES:
+        yield TableNote(
+            "rows.migrations",
+            "it seems to record migrations; if one was run or rolled back since the snapshot, strike these"
+            " rows out of the file, or the table will not match the schema",
         )
     if repair.inserts and repair.table.pair.added:
         columns = ", ".join(repair.table.pair.added)
