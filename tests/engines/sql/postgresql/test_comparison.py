@@ -15,6 +15,7 @@ from postgres_comparison_kit import Shop, summary
 from standalone_kit import CLUSTER, PASSWORD
 
 from hasteward import CompareOptions, DumpProof, HostRef, InvalidInput
+from hasteward_sql.postgresql.comparison.dialect import PostgresDialect
 from hasteward_sql.postgresql.comparison.reader import RowReader
 from hasteward_sql.postgresql.comparison.values import keeps_values
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
@@ -494,6 +495,10 @@ def test_the_version_from_before_a_migration_comes_with_a_note(shop: Shop) -> No
     (table,) = shop.compare(backup).tables
 
     assert [note.code for note in table.notes] == ["rows.migrations"]
+
+
+def test_the_command_for_an_unknown_primary_does_not_lead_to_the_local_server() -> None:
+    assert PostgresDialect("shop").client()[:3] == ("psql", "-h", "PRIMARY_HOST")
 
 
 def test_a_snapshot_without_tables_is_refused(keeper: Any) -> None:

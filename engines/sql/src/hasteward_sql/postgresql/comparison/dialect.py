@@ -76,7 +76,8 @@ class PostgresDialect:
         is_plain = re.fullmatch(r"\w[\w.-]*", self._database)
         arguments = ("-X", "-d", self._database if is_plain else conninfo(self._database), "-f", "-")
         if self._login is None:
-            return ("psql", *arguments)
+            # Without a host, psql would write to a local database of the same name.
+            return ("psql", "-h", "PRIMARY_HOST", *arguments)
         return tuple(self._login.shown_argv(*arguments, exec_flags=["-i"]))
 
     def with_partitions(self, table: TableName) -> list[TableName]:

@@ -58,6 +58,11 @@ SELECT pg_catalog.set_config('search_path', pg_catalog.concat_ws(', ', 'pg_catal
         FROM pg_catalog.unnest(pg_catalog.current_schemas(false)) AS name), 'public',
     (SELECT pg_catalog.string_agg(extnamespace::pg_catalog.regnamespace::pg_catalog.text, ', ')
         FROM pg_catalog.pg_extension)), true) AS hasteward_search_path \gset
+DO $$ BEGIN
+    IF pg_is_in_recovery() THEN
+        RAISE 'Nothing was changed. This server is a standby.' USING HINT = 'Apply the file on the primary.';
+    END IF;
+END $$;
 
 CREATE TEMPORARY TABLE hasteward_steps (
     number int, batch int, action text, schema_name text, table_name text,
