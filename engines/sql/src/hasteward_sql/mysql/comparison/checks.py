@@ -22,7 +22,11 @@ def checks_before(steps: StepChain, rows: StagedRows) -> Iterator[str]:
     )
     if rows.group is None:
         reason = f"table {table}: the key of a missing row exists now; was the file applied already?"
-        yield steps.stop_if(rows.is_row, reason, source=rows.joined())
+        # With the absent keys locked, only our own triggers can create these rows, so we may overwrite them.
+        lock = "FOR UPDATE" if rows.filler_count else ""
+        yield steps.stop_if(rows.is_row, reason, source=rows.joined(), lock=lock)
+        if rows.takes_back_keys:
+            yield from check_unique(steps, rows, lock)
     else:
         yield from _check_current(steps, rows)
     # The transaction has read the table by now, so nobody can alter it any more.
@@ -55,24 +59,23 @@ def _check_current(steps: StepChain, rows: StagedRows) -> Iterator[str]:
 
 def _check_present(steps: StepChain, rows: StagedRows, reason: str) -> str:
     return steps.stop_if(
-        f"{rows.is_row} AND {_is_absent('live', rows.change.key)}",
+        f"{rows.is_row} AND {is_absent('live', rows.change.key)}",
         f"table {rows.table.name}: {reason}",
         source=rows.joined("LEFT JOIN"),
         lock="FOR UPDATE",
     )
 
 
-def _is_absent(alias: str, key: Sequence[str]) -> str:
+def is_absent(alias: str, key: Sequence[str]) -> str:
     """IS NULL would also be true of the date 0000-00-00."""
     return f"{alias}.{identifier(key[0])} <=> NULL"
 
 
-def check_unique(steps: StepChain, rows: StagedRows) -> Iterator[str]:
+def check_unique(steps: StepChain, rows: StagedRows, lock: str = "") -> Iterator[str]:
     """The server enforces unique keys too, but MariaDB's error does not name the table."""
-    for key in rows.table.unique_keys:
-        if key != rows.change.key and key not in rows.table.hashed_keys and set(key) <= set(rows.columns):
-            reason = f"table {rows.table.name}: another row has the unique {', '.join(key)} of a missing row"
-            yield steps.stop_if(rows.is_row, reason, source=rows.joined(key=key))
+    for key in rows.other_keys:
+        reason = f"table {rows.table.name}: another row has the unique {', '.join(key)} of a missing row"
+        yield steps.stop_if(rows.is_row, reason, source=rows.joined(key=key), lock=lock)
 
 
 def check_parents(steps: StepChain, rows: StagedRows) -> Iterator[str]:
@@ -85,7 +88,7 @@ def check_parents(steps: StepChain, rows: StagedRows) -> Iterator[str]:
     )
     for key in table.references:
         parent = qualified(key.schema, key.parent) if key.schema else identifier(key.parent)
-        matches, conditions = [], [_is_absent("parent", key.parent_columns)]
+        matches, conditions = [], [is_absent("parent", key.parent_columns)]
         for column, parent_column in zip(key.columns, key.parent_columns, strict=True):
             matches.append(f"parent.{identifier(parent_column)} = live.{identifier(column)}")
             conditions.append(f"live.{identifier(column)} IS NOT NULL")

@@ -61,6 +61,8 @@ class DumpedTable:
     references: list[TableReference] = field(default_factory=list)
     #: the columns that get their numbers from sequences
     feeds: list[NumberFeed] = field(default_factory=list)
+    #: the other tables into which triggers insert when this table gets a row
+    fills: set[str] = field(default_factory=set)
 
 
 def read_definition(schema: str, name: str, create: bytes) -> DumpedTable:

@@ -17,6 +17,9 @@ from hasteward_sql.mysql.definitions import trigger_tables
 from hasteward_sql.mysql.feeds import feeds_of_programs
 from hasteward_sql.mysql.manifest import Catalog, tables_without_rows
 from hasteward_sql.mysql.parked import PARKED_PREFIX
+from hasteward_sql.mysql.recovery.access import ObjectName, TableAccess
+from hasteward_sql.mysql.recovery.programs import StoredPrograms
+from hasteward_sql.mysql.recovery.table_changes import normalised
 from hasteward_sql.mysql.rewrite import statements
 from hasteward_sql.mysql.scanner import Kind, Scanner, Unit, created, inserted
 
@@ -109,6 +112,7 @@ class SchemaReader:
             self._follow(unit)
         self._end_rows()
         self._add_trigger_feeds()
+        self._add_filled_tables()
         triggers = self._triggers()
         unread = self._unread(cast("Catalog", catalog))
         tables: dict[TableName, Table] = {}
@@ -160,6 +164,18 @@ class SchemaReader:
             table = self.tables.get(self._fold_name(name))
             if table and schema == self._schema and not feed.copied:
                 table.feeds.append(feed)
+
+    def _add_filled_tables(self) -> None:
+        """A program may spell names in any case, if the server ignores it."""
+        schema = self._schema.lower()
+        programs = StoredPrograms()
+        for statement in list(statements(bytes(self._programs)))[1:]:
+            text = b"".join(statement.tokens[: statement.end])
+            programs.define(schema, normalised(text, lower_case=True))
+        inserts = {("INSERT", ObjectName(schema, name.lower())): name for name in self.tables}
+        for insert, name in inserts.items():
+            caused = programs.reach(TableAccess(writes={insert})).writes - {insert}
+            self.tables[name].fills = {inserts[write] for write in caused if write in inserts}
 
     def _triggers(self) -> defaultdict[tuple[str, bytes], list[str]]:
         """The names of the triggers, by table and event."""

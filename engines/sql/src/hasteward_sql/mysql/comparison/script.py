@@ -12,6 +12,7 @@ from hasteward_sql.mysql.comparison.checks import (
     check_unique,
     checks_before,
     differs,
+    is_absent,
 )
 from hasteward_sql.mysql.comparison.definition import DumpedTable
 from hasteward_sql.mysql.comparison.staging import StagedRows
@@ -56,7 +57,17 @@ def _staged_rows(script: Script, tables: Mapping[str, DumpedTable], run_id: str)
         for group in groups:
             name = identifier(f"hasteward_{run_id[-8:]}_{len(staged) + 1}")
             staged.append(StagedRows(name, change, tables[change.table.name[0]], group))
+    inserts = [rows for rows in staged if rows.group is None]
+    fillers = [rows.table for rows in inserts if rows.table.fills]
+    for rows in inserts:
+        rows.filler_count = sum(_creates_rows(filler, rows.table) for filler in fillers)
     return staged
+
+
+def _creates_rows(filler: DumpedTable, table: DumpedTable) -> bool:
+    """A trigger that adds a row's parent expects that the parent may exist, so that one still comes first."""
+    is_parent = any(key.parent == table.name for key in filler.references)
+    return table.name in filler.fills and not is_parent
 
 
 def _opening(steps: StepChain, script: Script, staged: Sequence[StagedRows]) -> Iterator[str]:
@@ -67,7 +78,7 @@ def _opening(steps: StepChain, script: Script, staged: Sequence[StagedRows]) -> 
     yield steps.open_session(script.database)
     for rows in staged:
         yield steps.run(rows.create(), f"table {rows.table.name}: its temporary table could not be created")
-    yield steps.begin()
+    yield steps.begin(locks_absent_keys=any(rows.filler_count for rows in staged))
 
 
 def _heading(rows: StagedRows) -> str:
@@ -84,7 +95,7 @@ def _applying(steps: StepChain, staged: Sequence[StagedRows]) -> Iterator[str]:
     yield "\n" + comment("Put the rows back.")
     yield from _writes(steps, staged)
     yield "\n" + comment("Where triggers have changed reviewed values, write them once more, and compare.")
-    for rows in reversed(staged):  # children first, because their triggers may change the parents
+    for rows in _rewriting_order(staged):
         if _updated_columns(rows):
             yield _set_modes(steps, rows, zone=UTC)
             yield _update(steps, rows, f" AND {differs(rows, _updated_columns(rows))}")
@@ -104,7 +115,7 @@ def _writes(steps: StepChain, staged: Sequence[StagedRows]) -> Iterator[str]:
     """
     awaited = {rows.table.name for rows in staged if rows.group is None}
     unchecked = []
-    for rows in sorted(staged, key=_updates_foreign_key):
+    for rows in sorted(staged, key=_writing_order):
         if rows.group is not None:
             yield _set_modes(steps, rows, zone=_zone_for_writing(rows))
             yield _update(steps, rows)
@@ -113,12 +124,25 @@ def _writes(steps: StepChain, staged: Sequence[StagedRows]) -> Iterator[str]:
         if is_in_circle:
             unchecked.append(rows)
         yield _set_modes(steps, rows, zone=_zone_for_writing(rows), checks_keys=not is_in_circle)
-        yield from check_unique(steps, rows)
+        if rows.takes_back_keys:
+            yield from _take_back_keys(steps, rows)
+        elif not rows.filler_count:
+            yield from check_unique(steps, rows)
         yield _insert(steps, rows)
         awaited.remove(rows.table.name)
     yield steps.set(f"time_zone = {UTC}")
     for rows in unchecked:
         yield from check_parents(steps, rows)
+
+
+def _writing_order(rows: StagedRows) -> tuple[bool, int]:
+    """A trigger fails if its row exists. A table comes after its fillers, because it also counts theirs."""
+    return _updates_foreign_key(rows), rows.filler_count
+
+
+def _rewriting_order(staged: Sequence[StagedRows]) -> list[StagedRows]:
+    """Children first, because their triggers may change the parents; the tables that triggers fill, last."""
+    return sorted(staged[::-1], key=lambda rows: rows.filler_count)
 
 
 def _updates_foreign_key(rows: StagedRows) -> bool:
@@ -142,12 +166,25 @@ def _set_modes(steps: StepChain, rows: StagedRows, *, zone: str, checks_keys: bo
     return steps.set(f"foreign_key_checks = {int(checks_keys)}, time_zone = {zone}, sql_mode = '{mode}'")
 
 
+def _take_back_keys(steps: StepChain, rows: StagedRows) -> Iterator[str]:
+    assignments = ", ".join(f"live.{name} = staged.{name}" for name in map(identifier, rows.change.key))
+    for key in rows.other_keys:
+        statement = f"UPDATE {rows.joined(key=key)}\n  SET {assignments}\n  WHERE {steps.is_reached}"
+        yield steps.run(statement, f"table {rows.table.name}: a trigger's row could not get its old key")
+
+
 def _insert(steps: StepChain, rows: StagedRows) -> str:
+    """Rows that triggers have created are left out here, and get their values when all are written again."""
     columns = ", ".join(map(identifier, rows.columns))
+    values = ", ".join(f"staged.{identifier(name)}" for name in rows.columns)
+    source, condition = f"{rows.name} AS staged", rows.is_row
+    if rows.filler_count:
+        source = rows.joined("LEFT JOIN")
+        condition += f" AND {is_absent('live', rows.change.key)}"
     statement = (
         f"INSERT INTO {identifier(rows.table.name)} ({columns})\n"
-        f"  SELECT {columns} FROM {rows.name} AS staged\n"
-        f"  WHERE {steps.is_reached} AND {rows.is_row} ORDER BY hasteward_row"
+        f"  SELECT {values} FROM {source}\n"
+        f"  WHERE {steps.is_reached} AND {condition} ORDER BY hasteward_row"
     )
     return steps.run(statement, f"table {rows.table.name}: a row could not be inserted")
 

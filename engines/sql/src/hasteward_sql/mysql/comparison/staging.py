@@ -30,6 +30,8 @@ class StagedRows:
     change: TableScript
     table: DumpedTable
     group: UpdateGroup | None = None
+    #: the number of the script's other tables whose triggers may create these missing rows
+    filler_count: int = 0
     #: these two are known after `fill`
     statement_count: int = 0
     has_empty_enum: bool = False
@@ -50,6 +52,22 @@ class StagedRows:
     def is_row(self) -> str:
         """The condition that leaves out the rows of NULLs."""
         return f"staged.{identifier(self.change.key[0])} IS NOT NULL"
+
+    @property
+    def other_keys(self) -> list[tuple[str, ...]]:
+        """The other unique keys by which a live row can be found."""
+        unusable = [self.change.key, *self.table.hashed_keys]
+        return [
+            key for key in self.table.unique_keys if key not in unusable and set(key) <= set(self.columns)
+        ]
+
+    @property
+    def takes_back_keys(self) -> bool:
+        """Whether a row that a trigger creates under a new key gets its old key, by one of `other_keys`.
+
+        Not if its own triggers pass the new key on, or if an update may have to free the unique value first.
+        """
+        return bool(self.filler_count) and not self.table.fills and not self.change.updates
 
     def type_of(self, column: str) -> str:
         """The type of a live column, without its length."""

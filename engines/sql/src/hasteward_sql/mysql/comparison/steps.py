@@ -102,9 +102,16 @@ class StepChain:
             ]
         )
 
-    def begin(self) -> str:
+    def begin(self, *, locks_absent_keys: bool) -> str:
         """Without autocommit, no statement commits by itself after a deadlock."""
-        return self.set("autocommit = 0") + self.run("SAVEPOINT hasteward", "no transaction could begin")
+        isolation = ""
+        if locks_absent_keys:
+            isolation = self.set("TRANSACTION ISOLATION LEVEL REPEATABLE READ")
+        return (
+            isolation
+            + self.set("autocommit = 0")
+            + self.run("SAVEPOINT hasteward", "no transaction could begin")
+        )
 
     def commit(self) -> str:
         """The last steps. The commit is on the last line, so a file that lacks any lines changes nothing."""
