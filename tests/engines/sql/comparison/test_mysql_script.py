@@ -91,8 +91,9 @@ def test_each_obstacle_stops_everything_even_if_the_client_goes_on(shop: Shop, s
 def test_a_damaged_file_changes_nothing(shop: Shop, script: str) -> None:
     for mangled in ("'lost", "'lost', 1", "'far too long for it'", "lost"):
         assert errors_of(shop, script.replace("'lost'", mangled), "--force", DATABASE)
-    errors_of(shop, "\n".join(script.splitlines()[:-1]), "--force", DATABASE)
+    cut_short = shop.server.client("\n".join(script.splitlines()[:-1]).encode(), "--force", DATABASE)
 
+    assert b"the file is cut short" in cut_short.stdout.splitlines()[-1]
     assert shop.sql(CONTENT) == DAMAGED
 
 
@@ -115,7 +116,7 @@ def test_only_the_named_database_is_written_to(shop: Shop, script: str) -> None:
 
     done = shop.server.client(f"{script}SELECT DATABASE();".encode(), "-N", "--force", SPARE_DATABASE)
     assert b"STOPPED: the current database" in done.stderr
-    assert done.stdout == b"spare\n"
+    assert done.stdout.splitlines()[1:] == [b"spare"]
     assert shop.server.sql(CONTENT, SPARE_DATABASE) == DAMAGED
 
     for_copy = script.replace("SET @hasteward_database = 'store'", "SET @hasteward_database = 'spare'")
@@ -136,7 +137,7 @@ def test_a_session_can_try_again_with_other_settings_and_keeps_its_variables(sho
 
     done = shop.server.client(session.encode(), "-N", "--force", "--safe-updates", DATABASE)
 
-    before, summary, after = done.stdout.decode().splitlines()
+    before, summary, after = [line for line in done.stdout.decode().splitlines() if "cut short" not in line]
     assert before == after
     assert "notes: 1 updated, notes: 1 inserted" in summary
     assert shop.rows("notes") == ["1|RIGHT|y", "2|lost|x"]

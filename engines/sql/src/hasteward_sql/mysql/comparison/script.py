@@ -23,6 +23,11 @@ from hasteward_sql.mysql.quoting import identifier, qualified
 
 #: Unlike SET NAMES, this also tells the client, which must know where a string ends.
 _CHARSET = "/*!\\C utf8mb4 */;\nSET NAMES utf8mb4;\n"
+#: A client exits with status 0 at the end of a file that was cut between two statements.
+_ANNOUNCEMENT = (
+    "SELECT 'If neither a count of rows nor an error follows, the file is cut short, and nothing is"
+    " committed. In an open session, type ROLLBACK then.' AS started;\n"
+)
 _SETTINGS = """
 -- The file stops in any other database. To try it on a copy, put the name of the copy here.
 SET @hasteward_database = {database};
@@ -76,6 +81,7 @@ def _opening(steps: StepChain, script: Script, staged: Sequence[StagedRows]) -> 
     yield _SETTINGS.format(database=text_sql(script.database), checks_whole_rows=checks_whole_rows)
     yield comment('Prepare the session. The rows to review follow, each part under a line "-- Table".')
     yield steps.open_session(script.database)
+    yield _ANNOUNCEMENT
     for rows in staged:
         yield steps.run(rows.create(), f"table {rows.table.name}: its temporary table could not be created")
     yield steps.begin(locks_absent_keys=any(rows.filler_count for rows in staged))
