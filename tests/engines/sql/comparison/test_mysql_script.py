@@ -226,3 +226,17 @@ def test_triggers_fire_in_the_usual_time_zone_and_leave_the_reviewed_values(shop
 
     assert (shop.rows("posts"), shop.rows("zones")) == (before, ["SYSTEM"])
     assert "counted" in str(report.notes("replies"))
+
+
+@pytest.mark.long
+def test_a_table_may_be_wider_than_strict_mode_allows(shop: Shop) -> None:
+    columns = ", ".join(f"field_{number} varchar(50)" for number in range(70))
+    shop.sql(f"SET innodb_strict_mode = 0; CREATE TABLE forms (id int PRIMARY KEY, {columns})")
+    shop.sql("INSERT forms (id, field_9) VALUES (1, 'lost')")
+    shop.backup()
+    shop.sql("DELETE FROM forms")
+
+    shop.diff()
+    shop.apply()
+
+    assert shop.sql("SELECT field_9 FROM forms") == ["lost"]

@@ -82,7 +82,8 @@ class StagedRows:
     def create(self) -> str:
         """The statement that creates the temporary table.
 
-        The outer join makes all columns nullable. The primary key is for servers that demand one.
+        The outer join makes all columns nullable. The primary key is for servers that demand one. In
+        strict mode, MariaDB refuses a table whose longest possible row does not fit into a page.
         """
         selected = []
         for staged, live in self._sources().items():
@@ -95,6 +96,7 @@ class StagedRows:
                 value = f"REPEAT({value}, 1000)"
             selected.append(f"{value} AS {identifier(staged)}")
         return (
+            "/*M! SET STATEMENT innodb_strict_mode = 0 FOR */ "
             f"CREATE TEMPORARY TABLE IF NOT EXISTS {self.name}"
             " (hasteward_row BIGINT AUTO_INCREMENT PRIMARY KEY) ENGINE=InnoDB\n"
             f"  SELECT * FROM (SELECT {', '.join(selected)}\n"
