@@ -76,6 +76,7 @@ def test_it_is_in_the_help_the_suggestions_and_the_settings(weighing: Any) -> No
     assert "--last N" in weighing("get", "weights", "--help").out
     assert "Did you mean 'weights'?" in weighing("get", "weight").err
     assert "--last is an option of get weights, not of triage" in weighing("triage", "--last", "1").err
+    assert "'--last' requires an argument" in weighing("get", "weights", "--last").err
     assert "last" in {row["name"] for row in weighing("config", "show", "--output", "json").data["settings"]}
 
 

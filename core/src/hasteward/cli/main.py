@@ -108,7 +108,9 @@ def _bad_usage(error: Exception, plugins: Callable[[], Plugins]) -> HastewardErr
     context = getattr(error, "ctx", None)
     path = getattr(context, "command_path", "hasteward")
     message = str(getattr(error, "format_message", error.__str__)())
-    if option := getattr(error, "option_name", ""):
+    # the error about a missing value names its option too
+    option = getattr(error, "option_name", "") if hasattr(error, "possibilities") else ""
+    if option:
         message = unknown_option(option, path.removeprefix("hasteward "), plugins) or message
     causes = _not_loaded(plugins()) if option else ""
     return BadUsage(message.rstrip(".") + causes, hint="hasteward engines" if causes else f"{path} --help")
