@@ -64,3 +64,20 @@ def test_a_row_of_the_application_is_not_taken_for_that_of_a_trigger(shop: Shop,
     assert done.stderr.count(b"Lock wait timeout") == 2
     shop.sql("DELETE FROM ratings WHERE id = 50")
     assert shop.sql(CONTENT) == before
+
+
+def test_a_row_that_would_be_there_twice_stops_the_script(shop: Shop) -> None:
+    shop.sql("""CREATE TABLE users (id int PRIMARY KEY);
+        CREATE TABLE credits (id int AUTO_INCREMENT PRIMARY KEY, user int, reason varchar(9));
+        CREATE TRIGGER greeted AFTER INSERT ON users FOR EACH ROW
+          INSERT credits VALUES (NULL, NEW.id, 'welcome');
+        INSERT users VALUES (1), (2)""")
+    shop.backup()
+    shop.sql("DELETE FROM users WHERE id = 1; DELETE FROM credits WHERE user = 1")
+    shop.diff()
+
+    assert "credits: a trigger has added rows" in shop.apply_is_stopped()
+
+    shop.strike_out("'welcome'")
+    shop.apply()
+    assert shop.sql("SELECT user FROM credits ORDER BY user") == ["1", "2"]

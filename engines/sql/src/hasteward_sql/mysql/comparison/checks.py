@@ -27,6 +27,9 @@ def checks_before(steps: StepChain, rows: StagedRows) -> Iterator[str]:
         yield steps.stop_if(rows.is_row, reason, source=rows.joined(), lock=lock)
         if rows.takes_back_keys:
             yield from check_unique(steps, rows, lock)
+        if rows.filler_count:
+            query = f"SELECT COUNT(*) INTO {_earlier_count(rows)} FROM {identifier(table)}"
+            yield steps.run(query, f"table {table}: its rows could not be counted")
     else:
         yield from _check_current(steps, rows)
     # The transaction has read the table by now, so nobody can alter it any more.
@@ -110,6 +113,24 @@ def check_stored(steps: StepChain, rows: StagedRows) -> Iterator[str]:
         source=rows.joined(),
         lock="FOR UPDATE",
     )
+    if rows.filler_count:
+        yield _check_no_doubles(steps, rows)
+
+
+def _check_no_doubles(steps: StepChain, rows: StagedRows) -> str:
+    """Both counts are of the transaction's snapshot, so rows of other sessions are not among the added."""
+    added = f"(SELECT COUNT(*) FROM {identifier(rows.table.name)}) - {_earlier_count(rows)}"
+    reviewed = f"(SELECT NULLIF(COUNT(*), 0) FROM {rows.name} AS staged WHERE {rows.is_row})"
+    return steps.stop_if(
+        f"NOT @hasteward_accept_trigger_changes AND {added} > {reviewed}",
+        f"table {rows.table.name}: a trigger has added rows that may double the reviewed ones;"
+        " @hasteward_accept_trigger_changes = TRUE keeps both",
+    )
+
+
+def _earlier_count(rows: StagedRows) -> str:
+    """The variable with the number of live rows before the first write."""
+    return f"@{rows.name}"
 
 
 def differs(rows: StagedRows, columns: Mapping[str, str]) -> str:

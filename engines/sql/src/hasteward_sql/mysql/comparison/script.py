@@ -148,7 +148,8 @@ def _writing_order(rows: StagedRows) -> tuple[bool, int]:
 
 def _rewriting_order(staged: Sequence[StagedRows]) -> list[StagedRows]:
     """Children first, because their triggers may change the parents; the tables that triggers fill, last."""
-    return sorted(staged[::-1], key=lambda rows: rows.filler_count)
+    children_first = reversed(staged)
+    return sorted(children_first, key=lambda rows: rows.filler_count)
 
 
 def _updates_foreign_key(rows: StagedRows) -> bool:
