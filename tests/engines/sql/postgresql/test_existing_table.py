@@ -231,6 +231,17 @@ def test_a_row_that_is_committed_while_we_wait_for_the_lock_is_kept(shop: Shop) 
     assert shop.names() == "secret,,later"
 
 
+@long
+def test_a_writer_that_has_locked_a_parent_row_does_not_deadlock(shop: Shop) -> None:
+    shop.backup()
+    with ThreadPoolExecutor() as pool, shop.transaction("SELECT FROM lands FOR UPDATE;", NEW_CUSTOMER):
+        restoring = pool.submit(shop.restore)
+        shop.wait_until_blocked()
+
+    assert "public.customers: 3 rows replaced and kept" in restoring.result().checks
+    assert "on table public.lands" in " ".join(shop.steward.approval.plans[-1].notes)
+
+
 def test_a_foreign_key_that_is_added_after_the_plan_does_not_cascade(shop: Shop) -> None:
     shop.backup()
     migration = (

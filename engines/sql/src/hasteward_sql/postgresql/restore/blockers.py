@@ -17,6 +17,7 @@ from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.errors import sqlstate
 from hasteward_sql.postgresql.facts.table_links import Link
+from hasteward_sql.postgresql.facts.table_names import Name
 from hasteward_sql.postgresql.restore.sql import ENDABLE
 
 _LOCK_NOT_AVAILABLE = "55P03"
@@ -46,7 +47,8 @@ SELECT to_json(array(SELECT holder FROM ({DATABASE_LOCKS}
 _OF_TABLES = f"""
 SELECT to_json(array(SELECT DISTINCT {_HOLDER} || ' on table ' || l.relation::regclass FROM {_LASTING_LOCKS}
   AND l.database = (SELECT oid FROM pg_database WHERE datname = current_database())
-  AND l.relation IN ({{oids}}) AND ({{readers}} OR l.mode NOT IN ('AccessShareLock', 'RowShareLock'))
+  AND (l.relation IN ({{oids}}) AND ({{readers}} OR l.mode NOT IN ('AccessShareLock', 'RowShareLock'))
+    OR l.relation = ANY (ARRAY[{{parents}}]::oid[]) AND l.mode <> 'AccessShareLock')
   ORDER BY 1))
 """
 
@@ -80,23 +82,31 @@ def name_blockers(error: HastewardError, blockers: list[str]) -> None:
 
 
 class TableLocks:
-    """The locks of others on the tables that `links` join, and on the table with the oid `renamed`."""
+    """The locks of others on the tables that `links` join, the one with the oid `renamed`, and `parents`."""
 
     def __init__(
-        self, context: EngineContext, login: Login, database: str, links: Iterable[Link], renamed: int = 0
+        self,
+        context: EngineContext,
+        login: Login,
+        database: str,
+        links: Iterable[Link],
+        renamed: int = 0,
+        *,
+        parents: Iterable[Name] = (),
     ) -> None:
         self._context = context
         self._login = login
         self._database = database
         self._renamed = renamed
         self._oids = [str(renamed)] if renamed else []
+        self._parents = ", ".join(parent.oid for parent in parents)
         for link in links:
             self._oids += [link.table.oid, link.other.oid]
 
     def _holders(self, *, readers: bool) -> list[str]:
         if not self._oids:
             return []
-        sql = _OF_TABLES.format(oids=", ".join(self._oids), readers=readers)
+        sql = _OF_TABLES.format(oids=", ".join(self._oids), readers=readers, parents=self._parents)
         return _ask(self._context, self._login, self._database, sql)
 
     def notes(self) -> list[str]:

@@ -247,7 +247,9 @@ def _prepare(
             build=replacement.build(context, table),
             steps=[replacement.step("the loaded rows")],
             notes=list(replacement.notes()),
-            locks=TableLocks(context, login, database, existing.links, renamed=existing.oid),
+            locks=TableLocks(
+                context, login, database, existing.links, existing.oid, parents=existing.parents
+            ),
             # the backup's rows are written twice: beside the table, and into it
             size=2 * table.size + (replacement.rows.size if replacement.kept else 0),
             replacement=replacement,

@@ -32,6 +32,7 @@ _KEPT_ROWS = re.compile(r"<kept (\d+)>")
 #: next, and otherwise start again with the busy table. The first wait is long enough to cancel an autovacuum.
 _LOCK = """
 DECLARE names text[] := ARRAY[{names}]; name text; attempts int := 0;
+  readable text[] := ARRAY[{readable}]::text[];
   deadline timestamptz := clock_timestamp() + interval '{seconds} s';
 BEGIN
   LOOP
@@ -39,7 +40,7 @@ BEGIN
     BEGIN
       SET LOCAL lock_timeout = '3s';
       FOREACH name IN ARRAY names LOOP
-        EXECUTE 'LOCK TABLE ' || name;
+        EXECUTE concat('LOCK TABLE ', name, CASE WHEN name = ANY (readable) THEN ' IN EXCLUSIVE MODE' END);
         PERFORM set_config('lock_timeout', least(10 * attempts, 500)::text, true);
       END LOOP;
       EXIT;
@@ -202,8 +203,14 @@ class RowExchange:
         names = [self.table.name]
         for link in self.table.links:
             names += [link.table, link.other]
-        listed = ", ".join(literal(name.sql) for name in dict.fromkeys([*names, self.incoming]))
-        return f"DO {literal(_LOCK.format(names=listed, seconds=LOCK_SECONDS))};\n"
+        # A transaction that locks a parent's row and then waits for the table would deadlock with our INSERT.
+        parents = [parent for parent in self.table.parents if parent not in names]
+        code = _LOCK.format(
+            names=_literals([*parents, *names, self.incoming]),
+            readable=_literals(parents),
+            seconds=LOCK_SECONDS,
+        )
+        return f"DO {literal(code)};\n"
 
     def _hand_to_owner(self, holder: Name) -> str:
         owner = identifier(self.table.owner)
@@ -269,6 +276,10 @@ def kept_rows(output: str) -> int | None:
     """Return the number of rows that the script has kept, from its `output`."""
     report = _KEPT_ROWS.search(output)
     return int(report[1]) if report else None
+
+
+def _literals(names: list[Name]) -> str:
+    return ", ".join(literal(name.sql) for name in dict.fromkeys(names))
 
 
 def _stop_unless(condition: str, state: str, reason: str) -> str:

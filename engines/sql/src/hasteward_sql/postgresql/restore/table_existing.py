@@ -35,6 +35,10 @@ SELECT jsonb_build_object('oid', t.oid::bigint, 'owner', pg_get_userbyid(relowne
     pg_get_constraintdef(oid)) FROM keys ORDER BY oid),
  'comments', array(SELECT format(E'COMMENT ON CONSTRAINT %I ON %s IS %L;\\n', conname, conrelid::regclass,
     comment) FROM keys, obj_description(oid, 'pg_constraint') comment WHERE comment IS NOT NULL ORDER BY oid),
+ 'parents', array(SELECT DISTINCT ARRAY[nspname, p.relname] FROM pg_constraint
+   JOIN pg_class p ON p.oid = confrelid JOIN pg_namespace n ON n.oid = p.relnamespace
+   WHERE conrelid IN (TABLE family UNION TABLE above) AND conparentid = 0
+     AND has_schema_privilege(n.oid, 'USAGE') AND has_table_privilege(p.oid, 'UPDATE, DELETE') ORDER BY 1),
  'triggers', array(SELECT DISTINCT tgname FROM pg_trigger
    WHERE tgrelid IN (TABLE family) AND NOT tgisinternal AND tgenabled <> 'D' ORDER BY 1),
  'outside', array(SELECT oid::regclass::text FROM pg_class
@@ -114,6 +118,8 @@ class ExistingTable:
     #: the statements that create the foreign keys into the table, and their comments
     keys: Sequence[str]
     comments: Sequence[str]
+    #: the tables that it refers to, and that the login may lock
+    parents: Sequence[Name]
     triggers: Sequence[str]
     #: foreign partitions, and tables that inherit from the table
     outside: Sequence[str]
@@ -156,7 +162,8 @@ def read_existing(context: EngineContext, login: Login, database: str, name: Nam
     if facts is None:
         return None
     columns = [LiveColumn(**column) for column in facts.pop("columns")]
-    return ExistingTable(database=database, name=name, columns=columns, **facts)
+    parents = [Name(*parent) for parent in facts.pop("parents")]
+    return ExistingTable(database=database, name=name, columns=columns, parents=parents, **facts)
 
 
 def count_rows(context: EngineContext, login: Login, table: ExistingTable) -> LiveRows:

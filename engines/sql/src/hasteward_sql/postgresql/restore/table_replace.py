@@ -85,6 +85,9 @@ class RowReplacement:
         table = self.table
         locked = dict.fromkeys([table.name, *(link.table for link in table.links)])
         yield f"reads and writes wait while the rows are replaced: {some([str(name) for name in locked])}"
+        parents = [str(parent) for parent in table.parents if parent not in locked]
+        if parents:
+            yield f"writes that change its parents or refer to them wait too: {some(parents)}"
         if table.triggers:
             triggers = some(printable(table.triggers))
             yield f"triggers do not fire, so what they maintain in other tables stays as it is: {triggers}"
@@ -175,7 +178,7 @@ def undo_replacement(
     rows_at = f"they are in {kept}"
     table = _table_of(context, login, kept, rows_at)
     replacement = RowReplacement.planned(context, login, table, keep=True)
-    locks = TableLocks(context, login, table.database, table.links, renamed=table.oid)
+    locks = TableLocks(context, login, table.database, table.links, table.oid, parents=table.parents)
     plan = Plan(
         title=f"undo the restore of run {run} in {destination.texts.place.rstrip(',')}",
         steps=(
