@@ -272,6 +272,32 @@ def test_no_superuser_runs_the_functions_of_the_table(shop: Shop) -> None:
 
 
 @long
+@pytest.mark.parametrize("user", ["postgres", "admin"])
+def test_functions_have_the_search_path_of_the_application(shop: Shop, user: str) -> None:
+    if int(shop.sql("SHOW server_version_num")) >= 170000:
+        pytest.skip("since PostgreSQL 17, CREATE INDEX has a search path of its own")
+    shop.sql("""CREATE SCHEMA extensions AUTHORIZATION app; CREATE EXTENSION unaccent SCHEMA extensions;
+        SET ROLE app; CREATE SCHEMA lib; ALTER DATABASE shop SET search_path = lib, public;
+        CREATE FUNCTION lib.suffix() RETURNS text LANGUAGE sql AS $$SELECT 'right'$$;
+        CREATE FUNCTION public.suffix() RETURNS text LANGUAGE sql AS $$SELECT 'wrong'$$;
+        CREATE FUNCTION slug(text) RETURNS text IMMUTABLE LANGUAGE plpgsql
+          AS 'BEGIN RETURN unaccent($1) || suffix(); END';
+        CREATE TABLE pages (title text, slug text GENERATED ALWAYS AS (slug(title)) STORED,
+          id serial PRIMARY KEY, parent int REFERENCES pages);
+        SET search_path = lib, public, extensions; INSERT INTO pages VALUES ('é');
+        CREATE FUNCTION plain(text) RETURNS text IMMUTABLE LANGUAGE sql AS 'SELECT unaccent($1)';
+        CREATE INDEX ON pages (plain(title))""")
+    shop.backup()
+    shop.sql("SET search_path = public, extensions; TRUNCATE pages RESTART IDENTITY")
+    shop.steward.options["db_user"] = user
+
+    shop.restore("pages")
+
+    query = "SET search_path = public, extensions; SELECT slug || nextval('pages_id_seq') FROM pages"
+    assert shop.sql(query) == "eright2"
+
+
+@long
 def test_rows_that_a_newer_constraint_rejects_are_not_shown(shop: Shop) -> None:
     shop.sql("UPDATE customers SET name = 'secret'")
     shop.backup()

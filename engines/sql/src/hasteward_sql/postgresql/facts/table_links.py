@@ -39,6 +39,17 @@ EXECUTE (SELECT 'ALTER TABLE {schema}.linked OWNER TO ' || relowner::regrole FRO
 REFRESH MATERIALIZED VIEW {schema}.linked;
 DROP MATERIALIZED VIEW {schema}.linked; DROP FUNCTION {schema}.link(); DROP SCHEMA {schema};
 """
+#: what is set for the sessions of the table's owner, then the places where functions usually are
+_WIDEN_PATH = """
+PERFORM set_config('search_path', concat_ws(', ', 'pg_catalog', nullif(current_setting('search_path'), ''),
+  (SELECT nullif(substring(setting, '=(.*)'), '') FROM pg_db_role_setting, unnest(setconfig) setting
+    WHERE starts_with(setting, 'search_path=') AND setrole IN (0, c.relowner)
+      AND setdatabase IN (0, (SELECT d.oid FROM pg_database d WHERE datname = current_database()))
+    ORDER BY setrole = 0, setdatabase = 0 LIMIT 1),
+  c.relnamespace::regnamespace, 'public',
+  (SELECT string_agg(DISTINCT extnamespace::regnamespace::text, ', ') FROM pg_extension)), true)
+FROM pg_class c WHERE c.oid = {oid};
+"""
 #: forced row security would hide rows from the owner's check
 _MAKE = """
 DECLARE t regclass; forced regclass[] := array(SELECT oid FROM pg_class WHERE
@@ -70,6 +81,15 @@ def attempt(statements: str, otherwise: str = "") -> str:
 def execute(statement: str) -> str:
     """Any statement as one of PL/pgSQL."""
     return f"EXECUTE {literal(statement)};"
+
+
+def with_application_path(oid: str, code: str) -> str:
+    """Return PL/pgSQL that runs `code` with the search path that the functions of table `oid` may rely on.
+
+    Even planning a query reads the functions in a table's indexes. Other roles may create objects on that
+    path, so `code` must qualify its own functions and operators.
+    """
+    return f"{_WIDEN_PATH.format(oid=oid)}{code} SET LOCAL search_path = pg_catalog;"
 
 
 def as_owner(scratch: str, table: Name, code: str) -> str:
@@ -129,7 +149,7 @@ class Link:
         """SQL that makes as much of it as fits. A superuser gives a free name for a `scratch` schema."""
 
         def by_owner(statement: str) -> str:
-            return as_owner(scratch, self.table, execute(statement))
+            return as_owner(scratch, self.table, with_application_path(self.table.oid, execute(statement)))
 
         comment = execute(self.comment) if self.comment else ""
         if self._unchecked:

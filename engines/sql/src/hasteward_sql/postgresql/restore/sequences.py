@@ -16,7 +16,7 @@ import re
 from collections.abc import Iterable
 
 from hasteward_sql.postgresql.facts.quoting import literal
-from hasteward_sql.postgresql.facts.table_links import Link
+from hasteward_sql.postgresql.facts.table_links import Link, with_application_path
 
 _NOTES = "coalesce(current_setting('hasteward.sequences', true), '')"
 #: the reports of several databases have to fit into what a stream keeps of its output
@@ -64,7 +64,7 @@ GROUP BY sequence HAVING bool_or({is_restored}) ORDER BY sequence \\gexec
 #: Sets `number` to the answer to `question`. Planning a query calls the functions in the table's indexes, so
 #: a superuser asks as the table's owner, in a function that cannot switch back. The rollback takes back
 #: whatever such code has set or created, and releases the table's lock.
-_READ = """
+_READ = f"""
 BEGIN
   SET LOCAL row_security = off;
   IF holder.is_hidden THEN
@@ -77,7 +77,9 @@ BEGIN
       holder.owner);
     question := 'SELECT pg_temp.hasteward_held()';
   END IF;
-  EXECUTE question INTO number;
+  IF keys_only THEN EXECUTE question INTO number;
+  ELSE {with_application_path("holder.relation", "EXECUTE question INTO number;")}
+  END IF;
   RAISE SQLSTATE 'HW001';
 EXCEPTION WHEN SQLSTATE 'HW001' THEN NULL;
   WHEN OTHERS THEN line := format('%s was not compared with %s (SQLSTATE %s)', counter, holder.relation,
@@ -125,8 +127,10 @@ BEGIN
       far_end := greatest(least(bound, holder.capacity), -holder.capacity);
       CONTINUE WHEN (far_end - upcoming) * step < 0 OR pg_relation_size(holder.relation) = 0;
       far_end := trunc(far_end) - div(far_end - upcoming, 1000);
-      question := format('SELECT %1$s(%2$I) FROM ONLY %3$s WHERE %2$I BETWEEN %4$s AND %5$s'
-        ' AND mod(%2$I::numeric - %6$s, %7$s) = 0', CASE WHEN step > 0 THEN 'max' ELSE 'min' END,
+      question := format('SELECT pg_catalog.%1$s(%2$I) FROM ONLY %3$s'
+        ' WHERE %2$I OPERATOR(pg_catalog.>=) %4$s AND %2$I OPERATOR(pg_catalog.<=) %5$s'
+        ' AND pg_catalog.mod(%2$I::numeric OPERATOR(pg_catalog.-) %6$s, %7$s) OPERATOR(pg_catalog.=) 0',
+        CASE WHEN step > 0 THEN 'max' ELSE 'min' END,
         holder.attname, holder.relation, least(upcoming, far_end), greatest(upcoming, far_end),
         upcoming, step);
       {_KEYS_ONLY}

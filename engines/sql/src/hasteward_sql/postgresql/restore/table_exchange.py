@@ -17,7 +17,7 @@ from dataclasses import dataclass, replace
 from hasteward import HastewardError, Refused, outdated
 from hasteward_sql.postgresql.facts.errors import SERVER_TROUBLE, WITHOUT_VALUES, without_values
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
-from hasteward_sql.postgresql.facts.table_links import Link, as_owner, execute
+from hasteward_sql.postgresql.facts.table_links import Link, as_owner, execute, with_application_path
 from hasteward_sql.postgresql.facts.table_names import Name
 from hasteward_sql.postgresql.restore.sql import require
 from hasteward_sql.postgresql.restore.table_existing import FAMILY, ExistingTable
@@ -93,16 +93,11 @@ SELECT conrelid::regclass, format('DROP CONSTRAINT %I', conname),
 FROM pg_constraint WHERE conrelid = ANY (family) AND contype IN ('c', 'n') AND NOT convalidated
   AND coninhcount = 0
 """
-#: The functions in checks and indexes may rely on the application's search path. An error is raised anew,
-#: because its detail, and in some classes its message, has the values of a row.
+#: An error is raised anew, because its detail, and in some classes its message, has the values of a row.
 _REPLACE_ROWS = """
 DECLARE inserted bigint;
 BEGIN
-  SET LOCAL search_path = pg_catalog, {schema}, public;
-  {delete}
-  {insert}
-  GET DIAGNOSTICS inserted = ROW_COUNT;
-  SET LOCAL search_path = pg_catalog;
+  {moving}
   IF inserted <> {expected_rows} THEN
     RAISE data_corrupted USING MESSAGE = 'the loaded rows are incomplete, as after a crash of the server';
   END IF;
@@ -243,7 +238,7 @@ class RowExchange:
         for column in self.table.columns:
             name = identifier(column.name)
             # IS NULL would also be true of a composite value whose fields are all NULL
-            as_text = f"CASE num_nulls({name}) WHEN 0 THEN format('%s', {name}) END"
+            as_text = f"CASE pg_catalog.num_nulls({name}) WHEN 0 THEN pg_catalog.format('%s', {name}) END"
             kept_values.append(name if column.is_built_in else as_text)
             if not column.is_generated:
                 names.append(name)
@@ -253,10 +248,14 @@ class RowExchange:
             keeping = execute(f"INSERT INTO {self.kept.sql} SELECT {', '.join(kept_values)} FROM {live.sql}")
         target = f"{live.sql} ({', '.join(names)})" if names else live.sql
         new_rows = f"SELECT {', '.join(new_values)} FROM {self.incoming.sql}"
-        return keeping + _REPLACE_ROWS.format(
-            schema=identifier(live.schema),
-            delete=execute(f"DELETE FROM {live.sql}"),
-            insert=execute(f"INSERT INTO {target} OVERRIDING SYSTEM VALUE {new_rows}"),
+        statements = [
+            execute(f"DELETE FROM {live.sql}"),
+            execute(f"INSERT INTO {target} OVERRIDING SYSTEM VALUE {new_rows}"),
+            "GET DIAGNOSTICS inserted = ROW_COUNT;",
+        ]
+        # Rows that were kept in a subtransaction would look like later writes to `discard`.
+        return with_application_path(live.oid, keeping) + _REPLACE_ROWS.format(
+            moving=with_application_path(live.oid, "\n".join(statements)),
             expected_rows="NULL" if self.expected_rows is None else self.expected_rows,
             server_trouble=literal(SERVER_TROUBLE),
             without_values=literal(f"^({'|'.join(WITHOUT_VALUES)})"),
