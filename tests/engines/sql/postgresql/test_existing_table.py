@@ -298,6 +298,16 @@ def test_functions_have_the_search_path_of_the_application(shop: Shop, user: str
 
 
 @long
+def test_the_name_may_be_quoted_as_in_sql(shop: Shop) -> None:
+    shop.sql('CREATE TABLE "User" AS SELECT 1 AS id')
+    shop.backup()
+    for name in ('"User"', 'public."User"'):
+        shop.sql('DELETE FROM "User"')
+        shop.restore(name)
+        assert shop.sql('TABLE "User"') == "1"
+
+
+@long
 def test_rows_that_a_newer_constraint_rejects_are_not_shown(shop: Shop) -> None:
     shop.sql("UPDATE customers SET name = 'secret'")
     shop.backup()

@@ -283,6 +283,10 @@ def _choose(tables: dict[Key, list[str]], wanted: str, database: str) -> Key:
     spelled = {key: ".".join(map(identifier, name)) for key, name in tables.items()}
     found = [key for key, name in tables.items() if wanted in {".".join(name), spelled[key]}]
     found = found or [key for key, name in tables.items() if wanted == name[1]]
+    if not found:
+        for key, (schema, table) in tables.items():
+            if wanted in {identifier(table), f"{schema}.{identifier(table)}"}:
+                found.append(key)
     if len(found) == 1:
         return found[0]
     if found:

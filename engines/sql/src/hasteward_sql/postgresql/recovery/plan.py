@@ -10,7 +10,7 @@ from dataclasses import replace
 from hasteward import EngineContext, HastewardError, Plan, RecoveryOptions, RestoreOptions, Selection, some_of
 from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.collect.lock import require_free
-from hasteward_sql.postgresql.facts.quoting import literal
+from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.table_names import Name
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES
 from hasteward_sql.postgresql.recovery.recovered import unlogged_by_database
@@ -35,10 +35,11 @@ SELECT to_json(array(SELECT name FROM pg_class JOIN pg_namespace n ON n.oid = re
 #: the live tables that a --table may mean
 _NAMED = """
 SELECT to_json(array(SELECT json_build_array(nspname, relname)
- FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace
+ FROM pg_class JOIN pg_namespace n ON n.oid = relnamespace,
+  format('"%s"', replace(relname, '"', '""')) quoted
  WHERE relkind IN ('r', 'p') AND relpersistence <> 't'
- AND {}::text IN (relname::text, nspname || '.' || relname,
-  format('"%s"."%s"', replace(nspname, '"', '""'), replace(relname, '"', '""')))
+ AND {}::text IN (relname::text, nspname || '.' || relname, quoted, nspname || '.' || quoted,
+  format('"%s".%s', replace(nspname, '"', '""'), quoted))
  ORDER BY nspname <> 'public'))
 """
 
@@ -144,7 +145,7 @@ def _check_table(context: EngineContext, login: Login, options: RestoreOptions) 
     if namesakes and not options.rename:
         name = Name(*namesakes[0])
         # a bare name may mean a dropped table of another schema, which only the recovered data shows
-        is_certain = name.schema == "public" or name.name != options.table
+        is_certain = name.schema == "public" or options.table not in {name.name, identifier(name.name)}
         if is_certain or (options.may_replace_table and len(namesakes) == 1):
             return plan_replacement(context, login, name, options)
     schema, dot, table = options.table.rpartition(".")
