@@ -308,6 +308,16 @@ def test_the_name_may_be_quoted_as_in_sql(shop: Shop) -> None:
 
 
 @long
+def test_the_plan_names_a_column_of_large_objects(shop: Shop) -> None:
+    shop.sql("CREATE TABLE files AS SELECT lo_create(0) AS body")
+    shop.backup()
+
+    shop.restore("files")
+
+    assert "only their numbers in column body" in " ".join(shop.steward.approval.plans[-1].notes)
+
+
+@long
 def test_rows_that_a_newer_constraint_rejects_are_not_shown(shop: Shop) -> None:
     shop.sql("UPDATE customers SET name = 'secret'")
     shop.backup()

@@ -91,6 +91,9 @@ class RowReplacement:
         if table.triggers:
             triggers = some(printable(table.triggers))
             yield f"triggers do not fire, so what they maintain in other tables stays as it is: {triggers}"
+        for column in table.columns:
+            if column.type == "oid" or column.type.endswith(".lo"):
+                yield f"large objects are NOT restored, only their numbers in column {printable(column.name)}"
         for publication in printable(table.publications):
             yield f"subscribers of publication {publication} must get a DELETE and an INSERT of all rows"
         if table.publishes_new_tables and self.kept:
