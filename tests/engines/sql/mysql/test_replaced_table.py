@@ -24,7 +24,7 @@ from test_others_act import reading, watched
 from test_replicas import started
 from test_schema_copies import NO_SUPER, become, oracle  # noqa: F401 - oracle is a fixture
 
-from hasteward import InvalidInput, Refused, RunFailed
+from hasteward import MAY_SKIP, InvalidInput, Refused, RunFailed
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(900)]
 only_mariadb = pytest.mark.parametrize("server", ["mariadb"], indirect=True)
@@ -151,6 +151,7 @@ def test_only_its_rows_change_and_undo_keeps_those_written_since(server: Any, st
     assert steward.approval.plans[-1].gives_up == (
         f"table s.orders (3 live rows, with all later writes, out of service; kept in {kept})",
     )
+    assert MAY_SKIP not in steward.approval.plans[-1].notes
     assert (rows(server), rows(server, f"{kept}.orders"), all_else(server)) == (SAVED, SPOILT, before)
     server.sql("UPDATE s.orders SET note = 'later' WHERE n = 3")
 

@@ -92,7 +92,7 @@ def restore(
     doubts = check_doubts(doubted_tables, options)
     target = prepare(context, cluster, server, source, options, grouped=group is not None)
     differences += move.notes(target.accounts)
-    if options.may_skip:
+    if options.may_skip and not any(item.replaces_rows for item in target.items):
         differences.append(MAY_SKIP)
     if not context.approve(replace(target.plan, notes=(*doubts, *differences, *target.plan.notes))):
         return RestoreOutcome(planned_only=True)
