@@ -501,6 +501,21 @@ def test_the_command_for_an_unknown_primary_does_not_lead_to_the_local_server() 
     assert PostgresDialect("shop").client()[:3] == ("psql", "-h", "PRIMARY_HOST")
 
 
+@pytest.mark.long
+def test_a_named_table_includes_those_that_inherit_from_it(shop: Shop) -> None:
+    shop.create("""
+        CREATE TABLE log (id int PRIMARY KEY, v text); CREATE TABLE log_2025 () INHERITS (log);
+        CREATE TABLE log_may (PRIMARY KEY (id)) INHERITS (log_2025);
+        INSERT INTO log_may VALUES (1, 'a'), (2, 'b');
+    """)
+    accident = "DELETE FROM log WHERE id = 1; UPDATE log SET v = 'x'"
+    before = shop.lose(accident, tables=("log",), changed=("log.v",))
+
+    shop.apply()
+
+    assert shop.rows() == before
+
+
 def test_a_snapshot_without_tables_is_refused(keeper: Any) -> None:
     backup = stored(MemorySink(), DumpProof("", "", ()))
     backup.manifest = replace(backup.manifest, format="mongo-archive-1")

@@ -62,6 +62,9 @@ class Scope:
 def resolve(dialect: Dialect, tables: Mapping[TableName, Table], options: CompareOptions) -> Scope:
     """Look up the names in `options` among the snapshot's `tables`. Raises InvalidInput."""
     named = {_find_table(dialect, tables, "--table", typed) for typed in options.tables}
+    # DELETE and UPDATE also reach the tables that inherit from the named one.
+    heirs = {name: set(table.heirs) for name, table in tables.items()}
+    named = _reachable(named, heirs)
     trusted = {_find_table(dialect, tables, "--trust-key", typed) for typed in options.trusted_keys}
     changed: dict[TableName, set[str]] = {}
     for typed in options.changed:
@@ -72,7 +75,8 @@ def resolve(dialect: Dialect, tables: Mapping[TableName, Table], options: Compar
                 hint=f"add --table {dialect.shown(table)}",
                 code="setting.conflict",
             )
-        changed.setdefault(table, set()).add(column)
+        for name in _reachable([table], heirs):
+            changed.setdefault(name, set()).add(column)
     relations = Relations(tables.values())
     descendants = relations.with_descendants(named)
     return Scope(

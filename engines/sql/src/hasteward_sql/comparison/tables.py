@@ -57,6 +57,8 @@ class Table:
     update_triggers: tuple[str, ...] = ()
     #: at all levels, but not those that the server creates when a row needs them
     partitions: tuple[TableName, ...] = ()
+    #: the tables that inherit from it directly, and whose rows are compared apart
+    heirs: tuple[TableName, ...] = ()
     #: why the dump lacks the table's rows, or may have wrong ones
     unread: TableNote | None = None
     #: why no script may write to the table

@@ -191,6 +191,7 @@ class RowReader:
             insert_triggers=tuple(name for name, events in triggers.items() if b"INSERT" in events),
             update_triggers=tuple(name for name, events in triggers.items() if b"UPDATE" in events),
             partitions=partitions if root.is_partitioned else (),
+            heirs=tuple(name for name in root.heirs if not _is_internal(name)),
             unread=unread,
             unwritable=_OF_EXTENSION if root.name in self._of_extensions else None,
         )

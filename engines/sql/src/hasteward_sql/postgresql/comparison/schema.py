@@ -79,6 +79,7 @@ class Relation:
     columns: dict[str, DeclaredColumn] = field(default_factory=dict)
     partition_of: TableName | None = None
     partitions: list[Relation] = field(default_factory=list)
+    heirs: list[TableName] = field(default_factory=list)
     #: empty if the table is partitioned by an expression
     partition_columns: Key = ()
     keys: list[Key] = field(default_factory=list)
@@ -232,6 +233,8 @@ def _inherit(relation: Relation, parent: Relation) -> None:
         relation.columns.setdefault(name, replace(column))
     if _CHUNK.fullmatch(relation.name[1]):
         _attach(relation, parent)
+    elif relation.is_table:
+        parent.heirs.append(relation.name)
 
 
 def _attach(partition: Relation, parent: Relation) -> None:
