@@ -128,6 +128,8 @@ BEGIN
             SELECT * FROM pg_temp.hasteward_plan JOIN pg_temp.hasteward_matches USING (number)
             JOIN pg_temp.hasteward_growth USING (number) WHERE batch = step.batch AND added > 0 AND NOT was_taken
         LOOP
+            EXECUTE format('CREATE INDEX ON pg_temp.hasteward_step_%s (%s)', child.number, child.unique_fields);
+            EXECUTE format('ANALYZE pg_temp.hasteward_step_%s (%s)', child.number, child.unique_fields);
             -- A row that is visible while its transaction is in progress was written by this transaction.
             EXECUTE format('WITH created AS ('
                     'SELECT staged.id, live.xmin AS writer, %s AS has_key FROM %s JOIN %s ON %s'
@@ -140,8 +142,8 @@ BEGIN
                 RAISE 'another session has just taken a unique value of a missing row' USING HINT = 'Compare again.';
             END IF;
             IF has_other_key THEN
-                EXECUTE format('UPDATE %s SET %s FROM %s WHERE %s AND staged.id IN'
-                    ' (SELECT staged_row FROM pg_temp.hasteward_created WHERE number = $1)',
+                EXECUTE format('UPDATE %s SET %s FROM %s WHERE %s AND EXISTS'
+                    ' (SELECT FROM pg_temp.hasteward_created WHERE number = $1 AND staged_row = staged.id OFFSET 0)',
                     child.live, child.key_pairs, child.staged, child.condition) USING child.number;
             END IF;
         END LOOP;

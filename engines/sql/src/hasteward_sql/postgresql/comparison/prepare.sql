@@ -99,7 +99,8 @@ BEGIN
 
     -- The unique keys by which a row that a trigger creates is recognized as one of the missing rows.
     CREATE TEMPORARY TABLE hasteward_matches ON COMMIT DROP AS
-    SELECT number, string_agg(fields.live || ' = ' || fields.staged, ' AND ') AS condition, false AS was_taken
+    SELECT number, string_agg(fields.live || ' = ' || fields.staged, ' AND ') AS condition,
+        string_agg('c' || place, ', ') AS unique_fields, false AS was_taken
     FROM pg_temp.hasteward_plan
     JOIN pg_index ON indrelid = relation AND indisunique AND indisvalid AND indpred IS NULL
     JOIN pg_attribute ON attrelid = relation AND attnum = ANY (indkey)
