@@ -16,10 +16,12 @@ import pytest
 
 from hasteward.adapters.host.processes import HostProcesses
 from hasteward.kit.orphans import end_orphans
-from hasteward.kit.streaming import stream_mark
+from hasteward.kit.streaming import download, stream_mark
+from hasteward.pipelines.compare.context import comparison_context
 from hasteward.ports.context import EngineContext, Run
 from hasteward.ports.host import Host, HostRef, NoHost
 from hasteward.ports.kubernetes import PodRef
+from hasteward.streams.proof import Algorithm
 from hasteward.testing.clock import VirtualClock
 from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward.testing.reporter import Approval, RecordingReporter
@@ -113,3 +115,28 @@ def test_each_run_that_was_ended_is_named_once() -> None:
     assert end_orphans(context, PodRef("db", "box-1", "main")) == ["a", "b"]
     assert isinstance(context.reporter, RecordingReporter)
     assert context.reporter.warnings() == ["orphan.ended", "orphan.ended"]
+
+
+def test_a_comparison_ends_no_stream(
+    streams: dict[str, subprocess.Popen[bytes]], host: HostProcesses
+) -> None:
+    """It holds no lock, so the other run may be alive."""
+    context = comparison_context(context_of(FakeKubernetes(), host), "shop")
+
+    assert end_orphans(context, HERE) == []
+    assert streams["dead"].poll() is None
+
+
+def test_no_run_ends_the_stream_of_a_comparison(host: HostProcesses) -> None:
+    backup = context_of(FakeKubernetes(), host)
+    comparison = comparison_context(replace(backup, run=replace(backup.run, id="diff")), "shop")
+    searches: list[list[str]] = []
+
+    def search_once(_data: object) -> None:
+        if not searches:
+            searches.append(end_orphans(backup, HERE))
+
+    argv = ["head", "-c", "20000000", "/dev/zero"]
+    download(comparison, HERE, argv, search_once, what="rows", algorithm=Algorithm.SHA256)
+
+    assert searches == [[]]

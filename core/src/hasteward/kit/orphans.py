@@ -39,7 +39,7 @@ exit 0
 
 def end_orphans(context: EngineContext, pod: Place) -> list[str]:
     """Kill the streams of other runs in `pod`; returns the ids of those runs."""
-    if is_scratch(pod):
+    if is_scratch(pod) or context.is_unlocked:
         return []
     mark = stream_mark(pod, context.host, context.via)
     found = capture(context, pod, ["sh", "-c", _END, "sh", mark, context.run.id])

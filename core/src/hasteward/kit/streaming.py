@@ -292,7 +292,7 @@ def start_download(
     if is_scratch(pod):
         wrapped = local_argv(argv, "download", **asked, memory_limit=memory_limit)
     else:
-        mark = stream_mark(pod, context.host, context.via)
+        mark = READ_MARK if context.is_unlocked else stream_mark(pod, context.host, context.via)
         wrapped = download_argv(argv, **asked, mark=mark, memory_limit=memory_limit, held=True)
     with open_stream(context, pod, wrapped) as stream:
         send_feed(stream, feed)
@@ -456,7 +456,7 @@ def upload(
     if local:
         wrapped = local_argv(argv, "upload", **asked)
     else:
-        mark = stream_mark(pod, context.host, context.via)
+        mark = READ_MARK if context.is_unlocked else stream_mark(pod, context.host, context.via)
         wrapped = upload_argv(argv, **asked, mark=mark, short=short, length=len(script) if held else None)
     with open_stream(context, pod, wrapped) as stream:
         try:

@@ -114,6 +114,7 @@ class EngineContext:
     restore of files MUST NOT move or replace them. `databases` are those that a backup or a restore names: a
     login may be allowed into no other. `share` is the cluster's part of a server that it shares with others.
     In `memo`, an engine keeps what the hooks of one operation must agree on, such as the chosen member.
+    A run that `is_unlocked` reads beside other runs, so neither may take the other's streams for orphans.
     """
 
     kubernetes: Kubernetes
@@ -131,6 +132,7 @@ class EngineContext:
     databases: tuple[str, ...] = ()
     share: ServerShare = field(default_factory=ServerShare)
     memo: dict[object, object] = field(default_factory=dict, compare=False, repr=False)
+    is_unlocked: bool = False
 
 
 class DumpSink(Protocol):

@@ -37,7 +37,7 @@ from hasteward.streams.proof import Algorithm
 
 #: marks a stream in the process list, where later runs look for orphans
 STREAM_MARK = "hasteward-stream"
-#: marks a short read, which needs no Lease and is never treated as an orphan
+#: marks a short read, or a stream of a run without a Lease; it is never treated as an orphan
 READ_MARK = "hasteward-read"
 
 #: tee(1) copies every byte three times, 8 KiB at a time. This uses the system calls tee and splice, which

@@ -35,4 +35,6 @@ def _concerns_comparison(event: Event) -> bool:
 def comparison_context(context: EngineContext, database: str) -> EngineContext:
     """Return a context that approves the plan of a dump without showing it."""
     reporter = _ComparisonReporter(context.reporter)
-    return replace(context, approve=lambda _plan: True, reporter=reporter, databases=(database,))
+    return replace(
+        context, approve=lambda _plan: True, reporter=reporter, databases=(database,), is_unlocked=True
+    )

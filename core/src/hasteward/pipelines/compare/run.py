@@ -133,7 +133,8 @@ class ComparisonRun:
     def _dumps(self, chosen: Sequence[SnapshotEntry]) -> list[SnapshotEntry] | None:
         """Turn the moment and the captures into dumps. None in a dry run that would have to make one."""
         approve = partial(self._approve, is_live=self._is_live(chosen))
-        history = replace(self.history, context=replace(self.history.context, approve=approve))
+        context = replace(self.history.context, approve=approve, is_unlocked=True)
+        history = replace(self.history, context=context)
         dumps: list[SnapshotEntry | None] = []
         if self.asked.moment:
             dumps.append(self._recover(history, self.asked.moment))
