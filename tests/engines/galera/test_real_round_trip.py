@@ -160,9 +160,8 @@ def test_lost_rows_come_back_on_every_member_by_the_printed_command(site: Site, 
     site.hasteward("backup", "--database", "app")
     newest = "ORDER BY n DESC LIMIT 50"
     site.sql("db-1", f"USE app; DELETE FROM orders {newest}; DELETE FROM log {newest}")
-    site.sql(
-        "db-1", "USE app; UPDATE orders SET note = '' ORDER BY n LIMIT 1; ALTER SEQUENCE numbers RESTART"
-    )
+    site.sql("db-1", "USE app; UPDATE orders SET note = '' ORDER BY n LIMIT 1")
+    site.sql("db-1", "ALTER SEQUENCE app.numbers INCREMENT BY 0 RESTART")
 
     options = ("--database=app", "--table=orders", "--changed=orders.note", "-o", str(script))
     (database,) = site.hasteward("diff", "--rows", *options)["data"]["databases"]
