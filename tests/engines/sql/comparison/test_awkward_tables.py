@@ -18,7 +18,7 @@ def test_a_changed_type_is_named_and_a_wider_one_changes_nothing(shop: Shop) -> 
         INSERT INTO prices VALUES (1, 1.5), (2, 2.5)""")
     shop.backup()
     retype = "ALTER TABLE {} ALTER {} TYPE {}" if shop.is_postgresql else "ALTER TABLE {} MODIFY {} {}"
-    shop.sql(retype.format("prices", "amount", "decimal(8, 3)"))
+    shop.sql(retype.format("prices", "amount", "int"))
     shop.sql(retype.format("items", "id", "bigint"))
     shop.sql("DELETE FROM items WHERE id = 100")
 
@@ -29,6 +29,31 @@ def test_a_changed_type_is_named_and_a_wider_one_changes_nothing(shop: Shop) -> 
     assert not report.counts("prices")
     assert report.counts("items") == {"missing": 1, "inserts": 1}
     assert shop.rows("items") == ALL_ITEMS
+
+
+def test_more_digits_after_the_point_change_no_row(shop: Shop) -> None:
+    moment = "timestamp" if shop.is_postgresql else "datetime"
+    shop.sql(f"""
+        CREATE TABLE prices (id decimal(4) PRIMARY KEY, amount decimal(6, 1), seen {moment}(0));
+        INSERT INTO prices VALUES (1, 1.5, '2026-01-02'), (2, -2, '2026-01-03'), (3, NULL, NULL)""")
+    shop.backup()
+    retype = (
+        "ALTER TABLE prices ALTER {} TYPE {}" if shop.is_postgresql else "ALTER TABLE prices MODIFY {} {}"
+    )
+    for column, new_type in {
+        "id": "decimal(6, 2)",
+        "amount": "decimal(8, 3)",
+        "seen": f"{moment}(6)",
+    }.items():
+        shop.sql(retype.format(column, new_type))
+    migrated = shop.rows("prices")
+    shop.sql("DELETE FROM prices WHERE id = 1")
+
+    report = shop.diff()
+    shop.apply()
+
+    assert report.counts("prices") == {"missing": 1, "inserts": 1}
+    assert shop.rows("prices") == migrated
 
 
 def test_another_time_zone_changes_no_row(shop: Shop) -> None:

@@ -66,7 +66,7 @@ class Differences:
         self._kept = older if keep_equal_rows else None
         parts = unmatched(
             self._storage,
-            self._compared_columns(older.blocks(keep=keep_equal_rows), self.pair.older),
+            self._older_rows(older.blocks(keep=keep_equal_rows)),
             self._compared_columns(newer.blocks(), self.pair.newer),
             parts=parts_needed(older, newer),
         )
@@ -93,7 +93,7 @@ class Differences:
         """Make `State.EQUAL` available, if these rows were kept."""
         if self._kept is None or not self.is_matched:
             return
-        for lines in self._compared_columns(self._kept.blocks(), self.pair.older):
+        for lines in self._older_rows(self._kept.blocks()):
             records = [(self.id, self._key(line), line, line) for line in lines]
             self.equal += self._storage.write(_INSERT + "ON CONFLICT DO NOTHING", records)
 
@@ -115,6 +115,20 @@ class Differences:
         query = f"SELECT id, older, newer FROM differences WHERE table_id = ? AND {state.value} ORDER BY key"  # noqa: S608 - our own words
         for row_id, older, newer in self._storage.sql.execute(query, (self.id,)):
             yield Row(row_id, _values(older), _values(newer))
+
+    def _older_rows(self, blocks: Blocks) -> Blocks:
+        blocks = self._compared_columns(blocks, self.pair.older)
+        if not self.pair.zeros:
+            return blocks
+        return (list(map(self._with_zeros, lines)) for lines in blocks)
+
+    def _with_zeros(self, line: bytes) -> bytes:
+        values = line.split(SEPARATOR)
+        for name, zeros in self.pair.zeros.items():
+            position = self.pair.positions[name]
+            if values[position][-1:].isdigit():  # neither NULL nor NaN
+                values[position] += zeros
+        return SEPARATOR.join(values)
 
     def _compared_columns(self, blocks: Blocks, table: Table) -> Blocks:
         if table.column_names == self.pair.names:

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from functools import cached_property
 
 from hasteward import TableNote
+from hasteward_sql.comparison.fractions import added_zeros
 from hasteward_sql.comparison.tables import NULL, SEPARATOR, Column, ForeignKey, Table
 
 _BY_HAND = "get a copy with `restore --table --as`, and merge by hand"
@@ -31,11 +32,20 @@ class TablePair:
         return tuple(name for name in self.newer.column_names if name not in self.older.column_names)
 
     @cached_property
+    def zeros(self) -> dict[str, bytes]:
+        """By column, what has to be appended to the older values to spell them like the newer values."""
+        zeros = {}
+        for old in self.older.columns:
+            if old.name not in self.lost and (suffix := added_zeros(old, self.newer.column(old.name))):
+                zeros[old.name] = suffix
+        return zeros
+
+    @cached_property
     def retyped(self) -> tuple[str, ...]:
         """The columns whose new type would make every row differ."""
         names = []
         for old in self.older.columns:
-            if old.name in self.lost:
+            if old.name in self.lost or old.name in self.zeros:
                 continue
             new = self.newer.column(old.name)
             if old.type != new.type and not self.keeps_values(old, new):

@@ -80,7 +80,7 @@ def compared_table(dialect: Dialect, repair: TableRepair, *, is_branch: bool) ->
 
 def dropped_table(name: str, rows: int) -> ComparedTable:
     """The result for a table that only the snapshot has."""
-    text = "the table was dropped or renamed, so no rows are put back; `restore --table` brings it back"
+    text = "no table has this name now, so no rows are put back; `restore --table` restores a dropped table"
     return ComparedTable(name, RowCounts(missing=rows), (TableNote("rows.dropped_table", text),))
 
 
