@@ -202,7 +202,7 @@ class VerbCommand(TyperCommand):
             settings = self._plain_settings(ctx, verb.plain, given)
             verb, engines = verb.plain.command, {}
         # a key of the file may be for another command, whose setting has the name of one of ours
-        own = [one for one in settings if one.in_file or one.engine]
+        own = [setting for setting in settings if setting.in_file or setting.engine]
         known = KnownSettings((*own, *SHARED.values()), self._options_of_engines, self._catalog.file_settings)
         return Invocation(self.command, verb, given, arguments, engines, known, settings, ignored)
 

@@ -213,7 +213,8 @@ def _plan(history: ClusterHistory, plan: Plan, options: RecoveryOptions, expires
         if not wanted.databases:
             notes.append("a database that was created after this moment stays as it is")
             notes.append("a database that was dropped after this moment comes back")
-        if wanted.may_skip and MAY_SKIP not in plan.notes:
+        replaces_only_rows = wanted.may_replace_table and plan.gives_up
+        if wanted.may_skip and not replaces_only_rows and MAY_SKIP not in plan.notes:
             notes.append(MAY_SKIP)
         plan = replace(plan, about=(*plan.about, *skip_marker(wanted)))
     moment = f"at {shown(time)}" if time else f"just before {before}"
