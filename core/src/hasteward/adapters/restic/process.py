@@ -281,6 +281,9 @@ class Launcher:
         environment = child_environment(self.environment, self.location, value)
         if arguments[0] == "backup":
             environment["TMPDIR"] = temporary_directory(environment)
+        if arguments[0] == "dump":
+            # restic caches 64 MiB of blobs, and by default Go lets as much garbage pile up beside them
+            environment.setdefault("GOGC", "30")
         if deleting := arguments[0] in _DELETING:
             environment["RESTIC_PROGRESS_FPS"] = f"{max(0.1, 4 / self.patience):.2f}"
         if self.source:
