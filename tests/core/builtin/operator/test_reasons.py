@@ -171,6 +171,7 @@ def test_a_failure_has_its_hint_and_its_retry_and_is_told_after_that(notify: Pat
 def test_health_is_in_the_verdict_but_breaks_no_promise() -> None:
     site = FastOperator(triages=1, triageSchedule="1 * * * *")
     site.toy.harm("torn", "box-3")
+    site.restart()  # an operator triages as it starts, so the first one may have seen no harm yet
     site.wait_for_triage()
     assert codes(site) == ["health.unhealthy"]
 
