@@ -36,6 +36,7 @@ BESIDE_CAPABILITIES = {
     "discard",
     "export",
     "contents",
+    "compare_rows",
     "recovery_window",
     "changes",
     "plan_stop",

@@ -194,6 +194,8 @@ def test_a_machine_without_kubernetes_is_never_sent_there(host: Run, config: Pat
         if {"engine", "cluster"} <= {setting.name for setting in command.settings} and not command.engine:
             verb = {"export": "export -o out", "mount": "mount missing"}.get(name, name)
             lines += [verb, f"{verb} -c wwx"]
+            if name == "diff":
+                verb = "diff --rows"  # only this form takes the options of an engine
             lines += [f"{verb} -c db -e standalone --db-type postgres"] * command.about_cluster
 
     answers = {line: host(*line.split()) for line in lines}
