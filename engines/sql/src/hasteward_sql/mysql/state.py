@@ -12,7 +12,7 @@ A schema that was missing or empty holds the same table until it is complete, wi
 restore ``made`` the schema.
 
 A restore of a missing table replaces nothing. For its undo it leaves an "old" schema without tables, which
-says that it ``made`` that ``table``; earlier versions did the same for a whole copy. An "old" schema without
+says that it ``made`` that ``table``; older releases did the same for a whole copy. An "old" schema without
 a stage cannot be put back.
 """
 
