@@ -2,7 +2,10 @@
 
 from __future__ import annotations
 
+import base64
 import contextlib
+import hashlib
+import hmac
 import io
 import os
 import pwd
@@ -68,6 +71,16 @@ def programs_of(major: str) -> Path:
         pytest.skip(str(missing))
 
 
+def cheap_verifier(password: str) -> str:
+    """Return a SCRAM verifier with one iteration. The usual 4096 take most of a short psql's time."""
+    salt = os.urandom(16)
+    salted_password = hashlib.pbkdf2_hmac("sha256", password.encode(), salt, iterations=1)
+    stored_key = hashlib.sha256(hmac.digest(salted_password, b"Client Key", "sha256")).digest()
+    server_key = hmac.digest(salted_password, b"Server Key", "sha256")
+    fields = [base64.b64encode(field).decode() for field in (salt, stored_key, server_key)]
+    return "SCRAM-SHA-256$1:{}${}:{}".format(*fields)
+
+
 @dataclass
 class Postgres:
     """A real server, run by an unprivileged user; its superuser connects by socket with a password.
@@ -91,7 +104,7 @@ class Postgres:
         self.user = "postgres" if os.getuid() == 0 else pwd.getpwuid(os.getuid()).pw_name
         self.port = free_port()
         word = self.folder / "word"
-        word.write_text(standalone_kit.PASSWORD + "\n")
+        word.write_text(cheap_verifier(standalone_kit.PASSWORD) + "\n")
         if os.getuid() == 0:
             for path in (self.folder, word):
                 shutil.chown(path, self.user)

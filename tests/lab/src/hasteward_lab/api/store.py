@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import asyncio
-import copy
 import datetime as dt
+import pickle
 import secrets
 import uuid
 from collections import deque
@@ -53,6 +53,12 @@ def generated() -> str:
     return "".join(secrets.choice(_ALPHABET) for _ in range(5))
 
 
+def copied(item: Object) -> Object:
+    """Return a deep copy. `copy.deepcopy` is several times slower, and controllers copy on every pass."""
+    duplicate: Object = pickle.loads(pickle.dumps(item))  # noqa: S301  the bytes never leave this line
+    return duplicate
+
+
 class Store:
     """All objects of one lab. Objects that go in or come out are copies."""
 
@@ -71,17 +77,17 @@ class Store:
 
     def get(self, resource: Resource, namespace: str, name: str) -> Object:
         """One object; 404 when it is not there."""
-        return copy.deepcopy(self._find(resource, namespace, name))
+        return copied(self._find(resource, namespace, name))
 
     def find(self, resource: Resource, namespace: str, name: str) -> Object | None:
         """One object, or None."""
         found = self._objects.get(resource, {}).get((namespace, name))
-        return copy.deepcopy(found)
+        return None if found is None else copied(found)
 
     def listing(self, resource: Resource, namespace: str | None = None) -> list[Object]:
         """All objects of a kind, of one namespace or of all, by name."""
         rows = sorted(self._objects.get(resource, {}).items())
-        return [copy.deepcopy(item) for (ns, _), item in rows if namespace in {None, ns}]
+        return [copied(item) for (ns, _), item in rows if namespace in {None, ns}]
 
     def everything(self) -> list[tuple[Resource, Object]]:
         """Every object with its resource. The objects are not copies: do not modify them."""
@@ -113,7 +119,7 @@ class Store:
 
     def create(self, resource: Resource, body: Object, *, status: bool = False, dry: bool = False) -> Object:
         """Add an object. Its status is kept only with `status`, which the lab's own code passes."""
-        item = copy.deepcopy(body)
+        item = copied(body)
         meta = item.setdefault("metadata", {})
         if not meta.get("name") and meta.get("generateName"):
             meta["name"] = meta["generateName"] + generated()
@@ -141,7 +147,7 @@ class Store:
             item = _encode_secret(item)
         if not dry:
             self._commit(resource, key, None, item)
-        return copy.deepcopy(item)
+        return copied(item)
 
     def update(self, resource: Resource, body: Object, *, status: bool = False, dry: bool = False) -> Object:
         """Replace an object; 409 if its resourceVersion is stale.
@@ -154,25 +160,25 @@ class Store:
         based_on = meta.get("resourceVersion")
         if based_on and based_on != old["metadata"]["resourceVersion"]:
             raise conflict(resource.plural, resource.group, key[1])
-        new = copy.deepcopy(old if status else body)
+        new = copied(old if status else body)
         if status:
-            new["status"] = copy.deepcopy(body.get("status", {}))
+            new["status"] = copied(body.get("status", {}))
             if "managedFields" in meta:
-                new["metadata"]["managedFields"] = copy.deepcopy(meta["managedFields"])
+                new["metadata"]["managedFields"] = copied(meta["managedFields"])
         elif resource.has_status:
             new.pop("status", None)
             if "status" in old:
-                new["status"] = copy.deepcopy(old["status"])
+                new["status"] = copied(old["status"])
         if resource.plural == "secrets" and "stringData" in new:
             new = _encode_secret(new)
         self._keep_identity(resource, old, new)
         if dry or _same(new, old):
-            return new if dry else copy.deepcopy(old)
+            return new if dry else copied(old)
         if self._removable(resource, new):
             self._commit(resource, key, old, None)
             return new
         self._commit(resource, key, old, new)
-        return copy.deepcopy(new)
+        return copied(new)
 
     def modify(
         self, resource: Resource, namespace: str, name: str, change: Callable[[Object], None]
@@ -181,12 +187,12 @@ class Store:
         old = self._objects.get(resource, {}).get((namespace, name))
         if old is None:
             return None
-        new = copy.deepcopy(old)
+        new = copied(old)
         change(new)
         self._keep_identity(resource, old, new)
         if new != old:
             self._commit(resource, (namespace, name), old, None if self._removable(resource, new) else new)
-        return copy.deepcopy(new)
+        return copied(new)
 
     def delete(
         self,
@@ -200,7 +206,7 @@ class Store:
     ) -> Object:
         """Delete an object, or mark it as terminating if it has finalizers or a grace period."""
         old = self._find(resource, namespace, name)
-        new = copy.deepcopy(old)
+        new = copied(old)
         meta = new["metadata"]
         finalizer = _PROPAGATION.get(propagation)
         if finalizer and finalizer not in meta.get("finalizers", []):
@@ -217,7 +223,7 @@ class Store:
         meta["deletionGracePeriodSeconds"] = min(seconds, meta.get("deletionGracePeriodSeconds", seconds))
         if new != old:
             self._commit(resource, (namespace, name), old, new)
-        return copy.deepcopy(new)
+        return copied(new)
 
     @staticmethod
     def _grace(resource: Resource, item: Object, asked: int | None) -> int:
@@ -299,7 +305,7 @@ class Store:
         self._version += 1
         table = self._objects.setdefault(resource, {})
         if new is None:
-            before = copy.deepcopy(old) if old else None
+            before = copied(old) if old else None
             if before:
                 before["metadata"]["resourceVersion"] = str(self._version)
             old = before

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from hasteward_lab.api.errors import ApiError
 from hasteward_lab.api.resources import CLUSTERS, EVENTS
-from hasteward_lab.api.store import now
+from hasteward_lab.api.store import copied, now
 from hasteward_lab.postgres.operator.status import set_phase
 from hasteward_lab.postgres.operator.view import View
 
@@ -35,7 +35,7 @@ class Desk:
 
     def write_status(self, view: View, change: Callable[[Object], None]) -> View:
         """Change the status; ApiError 409 if the view is stale. Returns the updated view."""
-        cluster = {**view.cluster, "status": _copied(view.status)}
+        cluster = {**view.cluster, "status": copied(view.status)}
         change(cluster["status"])
         if cluster["status"] == view.status:
             return view
@@ -48,7 +48,7 @@ class Desk:
 
     def change(self, resource: Resource, item: Object, change: Callable[[Object], None]) -> None:
         """Change an object's metadata or spec, unless it is gone."""
-        new = _copied(item)
+        new = copied(item)
         change(new)
         if new == item:
             return
@@ -106,9 +106,3 @@ class Desk:
                 "reportingInstance": "cloudnative-pg",
             },
         )
-
-
-def _copied(item: Object) -> Object:
-    import copy
-
-    return copy.deepcopy(item)
