@@ -22,7 +22,7 @@ RECORDS = {
     for release in ("c8f2157f", "4866807c", "985aa077")
 }
 SCHEMAS = Path(__file__).parents[2] / "docs" / "reference" / "schema"
-pytestmark = pytest.mark.usefixtures("no_settings")
+pytestmark = [pytest.mark.usefixtures("no_settings"), pytest.mark.no_cover]
 
 
 def of_all_releases(section: str) -> dict[str, list[str]]:

@@ -25,6 +25,8 @@ from hasteward.plugins import Engine
 from hasteward.testing import EngineConformance, Picture, World
 from hasteward_vault.plugin import plugin as vault
 
+pytestmark = pytest.mark.no_cover
+
 #: whom nobody may overwrite, or begin with, without being asked to by name
 FORCED = {
     "diverged": RepairRequest(instance=3, force=True),

@@ -17,6 +17,8 @@ from hasteward import plugins
 from hasteward.cli import parser
 from hasteward.ports.context import Tuning
 
+pytestmark = pytest.mark.no_cover
+
 ROOT = Path(__file__).parents[2]
 SPOKEN = re.compile(r"`(hasteward [a-z][^`]*)`")
 

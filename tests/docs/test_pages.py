@@ -15,6 +15,8 @@ from hasteward.cli import parser
 from hasteward.cli.catalog import installed
 from hasteward_lab import cli as lab
 
+pytestmark = pytest.mark.no_cover
+
 ROOT = Path(__file__).parents[2]
 PAGES = sorted(
     path

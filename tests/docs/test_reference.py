@@ -13,6 +13,8 @@ from hasteward.cli.catalog import Catalog
 from hasteward.cli.main import main
 from hasteward.cli.render.schema import with_schema
 
+pytestmark = pytest.mark.no_cover
+
 ROOT = Path(__file__).parents[2]
 
 

@@ -17,6 +17,8 @@ from hasteward.cli.run import failed
 from hasteward.domain.errors import Refused
 from hasteward.pipelines.repair.decision import Rule
 
+pytestmark = pytest.mark.no_cover
+
 ROOT = Path(__file__).parents[2]
 LIST = """
 import dataclasses, gc, json, sys

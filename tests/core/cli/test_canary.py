@@ -16,6 +16,8 @@ from command_lines import COMMANDS, typed
 from hasteward.domain.errors import WrongPassword
 from hasteward_lab.canaries import in_files, in_text
 
+pytestmark = pytest.mark.no_cover
+
 FORMS = (
     ("--verbose",),
     ("--output", "json"),

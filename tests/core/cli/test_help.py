@@ -13,6 +13,8 @@ from hasteward.cli import parser
 from hasteward.cli.catalog import installed
 from hasteward.plugins import built_in
 
+pytestmark = pytest.mark.no_cover
+
 #: the README's table of global flags: flag, short form, variable
 README = {
     "--engine": ("-e", "HASTEWARD_ENGINE"),

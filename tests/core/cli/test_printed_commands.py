@@ -23,6 +23,8 @@ from hasteward.config.resolve import resolve
 from hasteward.domain.errors import DependencyError
 from hasteward.testing import Killed
 
+pytestmark = pytest.mark.no_cover
+
 ROOT = Path(__file__).resolve().parents[3]
 GIVEN = {"context": "two words", "kubeconfig": "/k", "backups_path": "/r", "restic_password_file": "/p"}
 installed = functools.cache(lambda: plugins.load(plugins.installed_entry_points()))

@@ -25,6 +25,8 @@ from hasteward.domain.errors import RunFailed
 from hasteward.domain.events import Progress
 from hasteward.testing.clock import VirtualClock
 
+pytestmark = pytest.mark.no_cover
+
 STAMP = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(\.\d{3})?Z")
 HEAD = ("schemaVersion", "command", "runId", "success", "exitCode", "timestamp", "durationMs")
 

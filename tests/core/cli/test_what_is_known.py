@@ -185,6 +185,7 @@ def test_a_job_of_the_operator_names_no_other_cluster(
 
 @pytest.mark.servers
 @pytest.mark.parametrize("machine", ["nothing", "repository", "file"])
+@pytest.mark.no_cover
 def test_a_machine_without_kubernetes_is_never_sent_there(host: Run, config: Path, machine: str) -> None:
     if machine != "nothing":
         clusters = f'namespace = "db1"\n{directory()}' if machine == "file" else ""

@@ -21,6 +21,8 @@ from hasteward.testing.reporter import Approval
 from hasteward.testing.toy import engine as toy
 from hasteward.testing.toy.triage import pod
 
+pytestmark = pytest.mark.no_cover
+
 Patch = pytest.MonkeyPatch
 
 

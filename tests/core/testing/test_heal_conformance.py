@@ -19,6 +19,8 @@ from hasteward.testing import HEALTHY, ToyEngine, ToyWorld
 from hasteward.testing.conformance import Conformance, HealConformance, StopConformance
 from hasteward.testing.toy import heal, triage
 
+pytestmark = pytest.mark.no_cover
+
 Patch = pytest.MonkeyPatch
 Defects = list[tuple[Callable[[Patch], None], str, str]]
 

@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from typing import ClassVar
 
+import pytest
+
 from hasteward.domain.repair import RepairRequest
 from hasteward.testing import HEALTHY, EngineConformance, ToyEngine, ToyWorld
 from hasteward.testing.conformance import (
@@ -14,6 +16,8 @@ from hasteward.testing.conformance import (
     StopConformance,
     ViaConformance,
 )
+
+pytestmark = pytest.mark.no_cover
 
 
 class TestToy(

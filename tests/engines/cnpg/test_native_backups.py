@@ -405,6 +405,7 @@ def _interrupt() -> None:
     raise KeyboardInterrupt
 
 
+@pytest.mark.no_cover
 class TestNative(NativeConformance):
     """A Backup is requested only once, whatever fails."""
 

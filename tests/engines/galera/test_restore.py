@@ -14,6 +14,8 @@ from hasteward.pipelines.restore import RestoreParameters, restore
 from hasteward.pipelines.undo import undo
 from hasteward.testing.faults import away
 
+pytestmark = pytest.mark.no_cover
+
 
 class Site(testing.World):
     """Three members with a shop, and a backup of it; the shop was damaged since."""

@@ -34,6 +34,8 @@ from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward.testing.world import World
 from hasteward_standalone.plugin import plugin
 
+pytestmark = pytest.mark.no_cover
+
 DATA = "/data"
 
 

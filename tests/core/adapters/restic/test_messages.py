@@ -12,6 +12,8 @@ from hypothesis import strategies as st
 
 from hasteward.adapters.restic.messages import parse_snapshots
 
+pytestmark = pytest.mark.no_cover
+
 TIME = "2026-03-04T05:06:07.123456789+01:00"
 
 

@@ -16,6 +16,8 @@ from hasteward import Gap, Warned
 from hasteward.app.state import StateFile
 from hasteward.builtin.hosts.jobs.history import JobHistory
 
+pytestmark = pytest.mark.no_cover
+
 BOX = "[clusters.box]\n[jobs.backup]\n"
 MONTHLY = 'schedule = "0 0 1 * *"\n'
 

@@ -19,6 +19,8 @@ from hasteward.scheduling.evidence import Gaps
 from hasteward.scheduling.verdict import verdict
 from hasteward.testing import VirtualClock
 
+pytestmark = pytest.mark.no_cover
+
 HOURLY = "5 * * * *"
 BROKEN = Fate(status=ExitCode.FAILED, error="toy.key", message="the key broke")
 

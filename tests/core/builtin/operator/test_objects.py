@@ -35,6 +35,8 @@ from hasteward.testing.faults import Killed
 from hasteward.testing.toy.engine import BOXES
 from hasteward.testing.toy.servers import END
 
+pytestmark = pytest.mark.no_cover
+
 GOOD, BAD, THEIRS, LOGGED = (b"orders %d\n" % number + END for number in range(4))
 #: after the commit of `LOGGED`, and before that of `BAD`
 MOMENT = "2026-03-01T13:05:30+01:00"

@@ -45,6 +45,8 @@ from hasteward.testing.toy import ToyWorld
 from hasteward.testing.toy.engine import BOXES
 from hasteward.testing.toy.world import CLUSTER
 
+pytestmark = pytest.mark.no_cover
+
 START = datetime(2026, 3, 1, 12, tzinfo=UTC)
 SPEC = {
     "backupSchedule": "*/10 * * * *",
