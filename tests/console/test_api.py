@@ -152,6 +152,7 @@ def test_the_locks_of_a_repository_are_shown(console: Console, machine: Machine)
     assert f"A shared lock of process {restic.pid}" in page
 
 
+@pytest.mark.long
 def test_every_answer_is_within_the_openapi_document(
     console: Console, machine: Machine, tmp_path: Path
 ) -> None:

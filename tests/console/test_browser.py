@@ -118,6 +118,7 @@ def test_the_picture_of_the_readme(tmp_path: Path) -> None:
     assert picture.stat().st_size < 120_000
 
 
+@pytest.mark.long
 def test_the_drawing_of_a_split_brain_says_what_triage_says(page: Page, fleet: demo.Fleet) -> None:
     def triage() -> Any:
         argv = ["hasteward", "triage", "-c", "billing", "--output", "json"]
@@ -195,6 +196,7 @@ def restore_by_clicks(page: Page, name: str) -> None:
     page.get_by_role("button", name="Show the plan").click()
 
 
+@pytest.mark.long
 def test_a_deleted_file_comes_back_from_an_earlier_backup(page: Page, fleet: demo.Fleet) -> None:
     wiki = Path(fleet.environment["HASTEWARD_CONFIG"]).with_name("wiki")
     before = (file := wiki / "page-3.md").read_text()

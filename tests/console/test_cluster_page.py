@@ -50,6 +50,7 @@ def held(machine: Machine, *words: str) -> Iterator[subprocess.Popen[bytes]]:
             process.terminate()
 
 
+@pytest.mark.long
 @pytest.mark.skipif(not shutil.which("chromium"), reason="needs Chromium, which tools/setup installs")
 def test_clicks_cancel_a_scheduled_run_accept_a_gap_and_discard_kept_data(machine: Machine) -> None:
     (large := machine.data(0) / "large").write_bytes(os.urandom(4_000_000))

@@ -100,6 +100,7 @@ def test_a_relative_time_stays_that_of_the_plan(console: Console, wiki: LoggedSi
     assert in_utc["at"] == plan["at"]
 
 
+@pytest.mark.long
 def test_a_restore_can_go_on_without_a_constraint_that_fails(console: Console, wiki: LoggedSite) -> None:
     # the dump rounds both numbers to the same six digits
     wiki.sql(

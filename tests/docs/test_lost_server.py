@@ -59,7 +59,7 @@ def lose(folder: Path, **variables: str) -> Path:
     ("release", "name"),
     [
         ("today", "web2"),
-        ("4866807c", "web1"),
+        pytest.param("4866807c", "web1", marks=pytest.mark.long),
         ("985aa077", "web2"),
         pytest.param("today", "web1", marks=pytest.mark.long),
         pytest.param("4866807c", "web2", marks=pytest.mark.long),

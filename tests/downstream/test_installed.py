@@ -96,6 +96,7 @@ def test_what_it_does_not_do_is_refused_in_its_own_words(run: Run) -> None:
     assert "keyval has no operator that could back it up" in done.stdout
 
 
+@pytest.mark.long
 @pytest.mark.timeout(900)  # a whole suite, which shares the cores with the servers of other tests
 def test_it_is_conformant_where_it_is_installed(run: Run, toy: Path, tmp_path: Path) -> None:
     shutil.copy(toy / "tests" / "test_conformance.py", tmp_path)

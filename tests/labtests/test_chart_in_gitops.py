@@ -120,6 +120,7 @@ def lose_the_volume(there: Callable[..., str]) -> None:
     there("kubectl", "delete", "jobs,pods,pvc", "--all")
 
 
+@pytest.mark.long
 @pytest.mark.servers
 def test_its_output_can_be_applied_twice_and_replaces_no_lost_repository(
     chart: Path, bare: Lab, there: Callable[..., str]

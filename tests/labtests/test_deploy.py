@@ -40,6 +40,7 @@ def kubectl(lab: Lab, *argv: str) -> str:
     return done.stdout
 
 
+@pytest.mark.long
 @pytest.mark.parametrize("folder", FOLDERS, ids=lambda path: str(path.relative_to(DEPLOY)))
 def test_every_kustomization_can_be_applied_twice(folder: Path, bare: Lab) -> None:
     here = ["-n", bare.namespace] if folder.name in FOR_A_NAMESPACE else []

@@ -88,6 +88,7 @@ def test_misleading_reports_are_recognized(code: int, data: dict[str, Any] | Non
     assert "healthy" not in " ".join(faults(look, Writes(succeeded=(11.5,), failed=(11.0,))))
 
 
+@pytest.mark.long
 @pytest.mark.timeout(600)
 def test_no_run_at_a_random_moment_of_a_change_misleads(tmp_path: Path, template: Path) -> None:
     wrong, seen = watched(1, 3, tmp_path / "one", template)

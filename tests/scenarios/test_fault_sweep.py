@@ -1,9 +1,8 @@
-"""The fault table on real servers: always the same 16 points in `make test-wide`, others in a long run."""
+"""The fault table on real servers: always the same few points in `make test-wide`, others in a long run."""
 
 from __future__ import annotations
 
 import os
-import random
 from collections.abc import Iterator
 from typing import Any
 
@@ -18,7 +17,15 @@ from hasteward_lab.repository import write_repository
 
 pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(300)]
 
-SAMPLE = {point.id for point in random.Random(20261125).sample(table.POINTS, 16)}  # noqa: S311 - a sample
+SAMPLE = {
+    "backup/frame/dump/stdout/false/first",
+    "backup/dies/130/false",
+    "backup/gone/api/dump",
+    "restore/frame/load/stdout/cut/middle",
+    "restore/signal/restic/sigkill/load",
+    "restore/signal/hasteward/sigkill/swap",
+}
+assert SAMPLE.issubset(point.id for point in table.POINTS)
 
 
 @pytest.fixture(scope="module")

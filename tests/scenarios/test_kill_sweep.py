@@ -89,6 +89,7 @@ def drop_ours(lab: Any) -> None:
         lab.psql(lab.primary, f'DROP DATABASE "{name}" WITH (FORCE)')
 
 
+@pytest.mark.long
 def test_a_restore_killed_at_random_moments_leaves_old_or_new(
     lab: Any, hasteward: Any, where: tuple[str, ...], nothing_left: Callable[[Any], None]
 ) -> None:

@@ -65,6 +65,7 @@ def declared(lab: Lab, hasteward: Any) -> Iterator[Any]:
     kubectl("delete", "-k", str(CRDS))
 
 
+@pytest.mark.long
 def test_objects_in_the_cluster_decide_where_backups_go_and_how_many_stay(declared: Any) -> None:
     _, missing = declared.told("backup", *ON_PG, status=10)
     assert "next: hasteward init --backups-path kubernetes:main\n" in missing

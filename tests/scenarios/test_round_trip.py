@@ -205,6 +205,7 @@ def test_everything_comes_back(filled: Any, hasteward: Any, where: tuple[str, ..
     round_trip(filled, hasteward, where)
 
 
+@pytest.mark.long
 @pytest.mark.timeout(600)
 def test_everything_and_a_dropped_table_come_back_in_the_version_that_the_operator_ships(
     template: Path, tmp_path: Path, where: tuple[str, ...]

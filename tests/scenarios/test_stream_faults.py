@@ -52,7 +52,7 @@ STREAM_FAULTS: dict[str, tuple[dict[str, Any], int]] = {
 
 
 #: The full sweep runs on fakes. On real servers these run by default, the rest in long runs.
-QUICK = ("cut at the first byte", "stall in the middle", "false Success with truncated data", "no Status")
+QUICK = ("stall in the middle", "no Status")
 
 
 @pytest.mark.parametrize(
@@ -103,6 +103,7 @@ def dumping_member(lab: Any, *, timeout: float = 120) -> str:
     raise AssertionError("no pg_dump was seen")
 
 
+@pytest.mark.long
 def test_a_pod_deleted_in_mid_dump_makes_no_backup(lab: Any, hasteward: Any, where: tuple[str, ...]) -> None:
     lab.add_fault(kind="stall", **DUMP, after=1_000_000)
     process = hasteward.start("backup", *where, "--stall-timeout", "6")
@@ -150,6 +151,7 @@ def test_a_dump_that_exits_with_1_makes_no_backup(lab: Any, hasteward: Any, wher
     assert "exited with 1" in message
 
 
+@pytest.mark.long
 def test_restic_killed_in_mid_dump_makes_no_backup_and_no_hang(
     lab: Any, hasteward: Any, where: tuple[str, ...], nothing_left: Callable[[Any], None]
 ) -> None:
@@ -213,6 +215,7 @@ def test_a_wrong_password_touches_nothing(
     assert [call for call in lab.audit() if call["subresource"] == "exec"] == []
 
 
+@pytest.mark.long
 def test_a_helper_with_two_hundred_descriptors_open_still_commits(
     lab: Any, hasteward: Any, where: tuple[str, ...]
 ) -> None:

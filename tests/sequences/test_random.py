@@ -25,7 +25,7 @@ KINDS = ("postgres", "mariadb", "files")
 #: of the long test, for all kinds together
 MINUTES = float(os.environ.get("SEQUENCE_MINUTES", "9"))
 TURNS, NIGHTS = 20, 14
-#: of the fixed seeds, which CI plays
+#: of the fixed seeds
 SEEDED_TURNS = 16
 #: Hypothesis mixes larger numbers with constants from the source, and a seed would not outlast a commit
 PERCENT = st.sampled_from(range(100))
@@ -94,7 +94,14 @@ def walk_by_night(target: Target, folder: Path, seed: int) -> list[int]:
 
 
 @pytest.mark.timeout(1800)
-@pytest.mark.parametrize(("kind", "seed"), [("postgres", 106), ("mariadb", 105), ("files", 105)])
+@pytest.mark.parametrize(
+    ("kind", "seed"),
+    [
+        ("postgres", 106),
+        pytest.param("mariadb", 105, marks=pytest.mark.long),
+        pytest.param("files", 105, marks=pytest.mark.long),
+    ],
+)
 def test_a_seeded_sequence_does_no_harm(target: Target, seed: int, folder: Path) -> None:
     """With their endings, they play every command. Other weights need other seeds: see `pytest -s`."""
     walk(target, folder, seed, SEEDED_TURNS)

@@ -39,6 +39,7 @@ def test_a_backup_of_a_replica_comes_back_in_a_pod_that_is_gone_afterwards(clust
     cluster.lab.wait(lambda: cluster.left() == [])
 
 
+@pytest.mark.long
 def test_the_pod_has_its_policy_as_owner_and_the_pull_secret_that_was_named(cluster: Drills) -> None:
     pods = POLICIES.replace("/apis/networking.k8s.io/", "/api/").replace("networkpolicies", "pods")
     with ThreadPoolExecutor() as pool:

@@ -143,7 +143,7 @@ def test_two_members_in_one_run_are_ended_by_one_command_wherever_it_is_killed()
     assert waited > 1
 
 
-@pytest.mark.wide
+@pytest.mark.long
 def test_two_members_in_one_run_are_not_changed_in_silence_wherever_a_call_fails() -> None:
     """The operator creates no pod while another member is down; the run names the member and the command."""
     engine = TestCnpg().addressed()

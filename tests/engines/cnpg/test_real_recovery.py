@@ -211,7 +211,8 @@ def test_what_can_be_known_is_refused_in_the_plan(lab: Lab, hasteward: Tool, tmp
     assert fails(hasteward, *argv)["code"] == "recovery.not_isolated"
 
 
-@pytest.mark.parametrize("level", ["1.31", pytest.param("1.30", marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("level", ["1.31", "1.30"])
 def test_the_plugins_pod_outlives_the_dump_and_its_failure_is_read(level: str, tmp_path: Path) -> None:
     with archived_lab(plugin=True, level=level, spec=SPEC, volume_size="1Gi") as lab:
         hasteward = tool(lab, tmp_path)

@@ -233,11 +233,12 @@ def test_a_stopped_member_tells_position_and_view_from_a_copy(shop: Node, stop: 
     assert list(scratch.iterdir()) == []
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     "layout",
     [
         ("--innodb-page-size=32k", "--innodb-undo-tablespaces=3"),
-        pytest.param(("--innodb-page-size=8k", "--innodb-checksum-algorithm=crc32"), marks=pytest.mark.long),
+        ("--innodb-page-size=8k", "--innodb-checksum-algorithm=crc32"),
         ("--innodb-data-file-path=ibdata1:12M;ibdata2:4M:autoextend",),
     ],
     ids=["large-pages", "small-pages-old-format", "two-files"],

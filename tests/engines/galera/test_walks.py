@@ -42,7 +42,6 @@ NAMES = sorted({one.name.removeprefix("galera-") for one in load.all_scenarios("
 CHOICES = {"zero-uuid": 3, "lineage-split": 2, "same-uuid-split": 2}
 #: the operator would start the cluster from db-2, which lacks rows
 WRONG_FLAG = ("stale-safe-flag", "empty-volume-with-flag")
-QUICK = "damaged-after-clean-stop"
 
 
 @contextlib.contextmanager
@@ -107,9 +106,8 @@ def patient(name: str, folder: Path, *changes: Change) -> Iterator[Patient]:
             yield replace(sick, patience=180)
 
 
-@pytest.mark.parametrize(
-    "name", [name if name == QUICK else pytest.param(name, marks=pytest.mark.long) for name in NAMES]
-)
+@pytest.mark.long
+@pytest.mark.parametrize("name", NAMES)
 def test_the_advice_leads_to_health(name: str, tmp_path: Path) -> None:
     walks = every_choice(lambda: patient(name, tmp_path))
 

@@ -59,6 +59,7 @@ restic_option = ["local.connections=1"]
     return run
 
 
+@pytest.mark.long
 def test_trees_are_compared_copied_pruned_and_checked(tool: Callable[..., Any], site: Path) -> None:
     write(site, {"changed": "1", "removed": "", "same": "", "a.log": "1"})
     tool("backup", "-c", "site")

@@ -676,6 +676,7 @@ def save_as_0_1_0(keeper: Steward, archive: bytes) -> str:
     return save(context, keeper.repository, "here/shop-db/mongodump.archive", tags, produce).snapshot
 
 
+@pytest.mark.long
 def test_a_server_without_an_oplog_and_a_backup_of_an_earlier_version(tmp_path: Path, programs: str) -> None:
     with mongod(tmp_path) as port, connected(port) as client:
         server = Mongo(port, client)
@@ -780,6 +781,7 @@ def test_a_member_whose_oplog_has_ended_hours_ago_is_stale(keeper: Steward) -> N
     assert list(keeper.gaps()) == [("dump.stale", "lag")]
 
 
+@pytest.mark.long
 def test_the_owner_of_one_database_restores_and_undoes_by_copies(server: Mongo, keeper: Steward) -> None:
     app = application(server, keeper)
     server.client.shop.command("collMod", "totals", validator={"absent": {"$exists": True}})
@@ -951,6 +953,7 @@ def test_an_owner_and_the_administrator_leave_each_others_restore_alone(
     assert (server.content(), codes) == (saved, ["restore.other_login", "lock.held"])
 
 
+@pytest.mark.long
 def test_members_are_tried_in_turn_and_a_certificate_logs_in(
     server: Mongo, keeper: Steward, folder: Path
 ) -> None:

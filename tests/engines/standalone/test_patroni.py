@@ -40,7 +40,7 @@ def data_of(node: Node, *argv: str) -> Any:
     return json.loads(done.stdout)["data"]
 
 
-@pytest.mark.wide
+@pytest.mark.long
 def test_jobs_restore_and_undo_follow_a_switchover(nodes: list[Node]) -> None:
     first, second = by_role(nodes)
     skips = [job["skipped"] for job in data_of(second, "run", "--due")["jobs"]]

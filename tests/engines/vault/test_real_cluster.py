@@ -67,6 +67,7 @@ def test_triage_backup_and_restore_by_content_with_the_shipped_roles_and_policie
         assert rights.granted(DEPLOY / "vault", "role") <= used
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("key", "words"),
     [("backup", "permits backups; a restore needs"), ("repair", "permits backups and restores")],
@@ -154,6 +155,7 @@ def test_a_standby_is_not_dumped(bao: Bao) -> None:
         bao.backup(FakeRepository(), instance=standby)
 
 
+@pytest.mark.long
 def test_a_sealed_member_is_told_and_the_cluster_may_lose_no_more(bao: Bao) -> None:
     leader = bao.triage().details["leader"]
     victim = next(f"bao-{number}" for number in range(3) if f"bao-{number}" != leader)

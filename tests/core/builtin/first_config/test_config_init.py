@@ -129,7 +129,7 @@ def test_a_dry_run_prints_a_file_in_which_odd_names_stay_text(tmp_path: Path) ->
     assert not (tmp_path / "backups").exists()
 
 
-@pytest.mark.wide
+@pytest.mark.long
 @pytest.mark.servers
 def test_running_servers_are_found_once_each_and_tried(tmp_path: Path) -> None:
     machine = Machine(tmp_path, NOBODY)

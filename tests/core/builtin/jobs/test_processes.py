@@ -85,6 +85,7 @@ def metrics(port: int) -> str:
         return str(answer.read().decode())
 
 
+@pytest.mark.long
 def test_serve_counts_a_native_verify_apart(office: Office) -> None:
     """It fails, because a directory has no logs."""
     port = free_port()

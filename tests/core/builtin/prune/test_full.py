@@ -106,7 +106,8 @@ def host(template: Path, tmp_path: Path) -> Iterator[Host]:
             yield Host(tool)
 
 
-@pytest.mark.parametrize("what", ["bytes", pytest.param("inodes", marks=pytest.mark.long)])
+@pytest.mark.long
+@pytest.mark.parametrize("what", ["bytes", "inodes"])
 def test_without_a_reserve_the_printed_commands_lead_to_the_next_backup(host: Host, what: str) -> None:
     host.back_up()
     if what == "inodes":
@@ -127,6 +128,7 @@ def test_without_a_reserve_the_printed_commands_lead_to_the_next_backup(host: Ho
     host.check()
 
 
+@pytest.mark.long
 def test_a_full_repository_offers_to_release_the_pinned_backups(host: Host) -> None:
     (host.papers / "draft").write_bytes(os.urandom(500_000))
     host.back_up()
@@ -198,6 +200,7 @@ def test_nothing_is_removed_without_a_lock_while_another_restic_has_one(location
     assert (done, sorted(location.rglob("*"))) == ((False, False, ["ab"]), before)
 
 
+@pytest.mark.long
 def test_the_summaries_of_jobs_tell_the_operator_of_the_space(host: Host, tmp_path: Path) -> None:
     summary = tmp_path / "summary"
     host.tool.environment["HASTEWARD_SUMMARY"] = str(summary)

@@ -64,6 +64,7 @@ def test_each_guard_names_what_it_lacks(
     assert hasteward("init", "--if-missing", bucket)["data"]["accepted"]
 
 
+@pytest.mark.long
 def test_backup_restore_and_a_local_prune_need_none_of_it(
     bucket: str, monkeypatch: pytest.MonkeyPatch, tmp_path: Path
 ) -> None:

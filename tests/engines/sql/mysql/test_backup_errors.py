@@ -20,6 +20,7 @@ def warned(steward: Any, code: str) -> list[str]:
     return [one.text for one in steward.reporter.events if isinstance(one, Warned) and one.code == code]
 
 
+@pytest.mark.long
 def test_a_locked_table_is_named_with_the_session(shop: Any, steward: Any) -> None:
     shop.sql("CREATE TABLE held (n INT); SET GLOBAL lock_wait_timeout = 1", "shop")
     try:

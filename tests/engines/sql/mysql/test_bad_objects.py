@@ -94,6 +94,7 @@ class TestOnMariadb:
         assert result.result is VerdictResult.DIFFERS
         assert "constraint m.by_f of schema lab" in result.differences[0]
 
+    @pytest.mark.long
     def test_tables_that_sessions_share_keep_rows_and_other_indexes(self, mariadb: Any, steward: Any) -> None:
         mariadb.sql(LARGE)
         steward.backup()
@@ -107,6 +108,7 @@ class TestOnMariadb:
         joined = "SELECT COUNT(*) FROM lab.a FORCE INDEX (n) JOIN lab.b FORCE INDEX (n) USING (n)"
         assert mariadb.sql(joined) == "5000\n"
 
+    @pytest.mark.long
     def test_a_view_is_named_and_then_skipped(self, mariadb: Any, steward: Any) -> None:
         mariadb.sql(VIEWS)
         steward.backup()

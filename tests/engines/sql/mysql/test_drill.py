@@ -83,6 +83,7 @@ def special(tmp_path_factory: pytest.TempPathFactory) -> Any:
     return steward
 
 
+@pytest.mark.long
 def test_the_scratch_server_is_set_up_like_the_source_and_meaning_is_compared(special: Any) -> None:
     result = special.verify()
 

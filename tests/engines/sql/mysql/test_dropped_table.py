@@ -118,6 +118,7 @@ def test_what_no_longer_fits_is_named(server: Any, steward: Any) -> None:
     assert (server.sql(used), server.schemas()) == ("-51\tascii\n", ["far", "s"])
 
 
+@pytest.mark.long
 def test_keys_that_others_have_lost_or_that_have_followed_a_rename_are_named(
     server: Any, steward: Any
 ) -> None:

@@ -19,7 +19,7 @@ from inventory import accounts, differences, objects
 
 from hasteward_sql.mysql import spans
 
-pytestmark = [pytest.mark.servers, pytest.mark.wide, pytest.mark.timeout(900)]
+pytestmark = [pytest.mark.servers, pytest.mark.long, pytest.mark.timeout(900)]
 ORDINARY = Path(__file__).with_name("ordinary")
 INPUTS = sorted(path.stem for path in ORDINARY.glob("*.sql"))
 #: objects that no tool can recreate

@@ -192,7 +192,8 @@ def test_the_schema_and_accounts_of_a_killed_restore_are_the_users(server: Any, 
     )
 
 
-@pytest.mark.parametrize("keep_old", [pytest.param(True, marks=pytest.mark.long), False])
+@pytest.mark.long
+@pytest.mark.parametrize("keep_old", [True, False])
 def test_the_listed_run_sets_an_incomplete_schema_aside_between_other_restores(
     server: Any, steward: Any, keep_old: bool
 ) -> None:

@@ -115,6 +115,7 @@ def test_a_moment_is_exact_within_its_second(site: LoggedSite) -> None:
     assert site.sql(ROWS) == rows
 
 
+@pytest.mark.long
 def test_a_transaction_without_a_gtid_is_named_by_its_place(site: LoggedSite) -> None:
     back_up(site)
     site.sql("INSERT INTO a.t VALUES (2, '')")

@@ -79,6 +79,7 @@ def test_a_schema_that_is_gone_is_made_again_and_leaves_nothing_behind(shop: Any
     assert shop.schemas() == list(BOTH)
 
 
+@pytest.mark.long
 def test_a_view_whose_table_was_dropped_stops_neither_the_restore_nor_the_next_backup(
     shop: Any, steward: Any
 ) -> None:

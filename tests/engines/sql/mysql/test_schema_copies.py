@@ -268,6 +268,7 @@ def test_another_cluster_keeps_its_passwords_and_runs_no_event(server: Any, stew
     assert server.content("s") == before
 
 
+@pytest.mark.long
 def test_a_takeover_after_a_copy_has_the_events_and_accounts(server: Any, steward: Any) -> None:
     usual, account = server.sql("SELECT @@event_scheduler"), f"app@{CLUSTER.namespace}"
     server.sql(f"CREATE USER {account}; SET GLOBAL event_scheduler = ON")
@@ -321,6 +322,7 @@ def test_a_selection_is_warned_of_verified_and_restored(server: Any, steward: An
     assert server.sql(left) == "2\n7\n"
 
 
+@pytest.mark.long
 def test_the_owner_of_a_schema_is_told_what_it_lacks_and_does_the_rest(server: Any, steward: Any) -> None:
     server.sql(
         "CREATE DATABASE own; USE own; CREATE TABLE t (n INT); INSERT INTO t VALUES (1);"

@@ -234,6 +234,7 @@ def test_an_older_snapshot_that_drops_and_selects_its_schema_leaves_the_live_one
     assert shop.sql("SHOW TABLES LIKE 'later'", kept) == "later\n"
 
 
+@pytest.mark.long
 def test_a_storage_engine_that_the_server_lacks_is_named(mariadb: Any, steward: Any, tmp_path: Path) -> None:
     """The test packages have no removable engine, so the dump is rewritten to name an unknown one."""
     try:

@@ -166,7 +166,7 @@ def test_a_piece_that_fails_ends_the_others_and_nothing_goes_live(many: Any, ste
 
 
 @pytest.mark.servers
-@pytest.mark.wide
+@pytest.mark.long
 def test_small_schemas_share_a_session_and_an_error_names_its_schema(many: Any, steward: Any) -> None:
     many.sql("CREATE DATABASE z; CREATE TABLE z.t (n INT)")
     steward.backup()

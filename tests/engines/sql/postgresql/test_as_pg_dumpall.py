@@ -39,8 +39,9 @@ def script(folder: Path) -> str:
     return text
 
 
+@pytest.mark.long
 @pytest.mark.timeout(900)
-@pytest.mark.parametrize("parallel", [4, pytest.param(1, marks=pytest.mark.long)])
+@pytest.mark.parametrize("parallel", [4, 1])
 def test_a_restore_matches_pg_dumpall(oracle: Any, parallel: int) -> None:
     oracle.parallel = parallel
     with postgres_kit.finely_cut():

@@ -79,6 +79,7 @@ def test_rows_and_objects_are_what_they_were(clean: Postgres, keeper: Any, as_su
     assert set(keeper.reporter.warnings()) <= {"restore.as_superuser"}
 
 
+@pytest.mark.long
 def test_any_number_of_tables_fits_into_the_locks_of_a_server(clean: Postgres, keep: Any) -> None:
     """psql commits after each statement; a single transaction would fail with "out of shared memory"."""
     # The lock table is sized by the number of possible processes, and can also use spare shared memory.
@@ -144,6 +145,7 @@ def test_options_that_only_a_superuser_may_give_are_named_at_backup(clean: Postg
     ]
 
 
+@pytest.mark.long
 def test_a_table_keeps_its_tablespace(clean: Postgres, keeper: Any) -> None:
     """Also if it is in pg_default while its database has another default tablespace."""
     clean.psql(

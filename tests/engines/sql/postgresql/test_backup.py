@@ -110,6 +110,7 @@ def test_settings_for_everybody_come_back_where_there_are_none(app: Postgres, ke
         app.psql("ALTER ROLE ALL RESET ALL")
 
 
+@pytest.mark.long
 def test_the_superuser_may_have_another_name_and_there_may_be_no_database_postgres(
     clean: Postgres, keep: Any
 ) -> None:

@@ -126,12 +126,14 @@ def test_force_gets_the_rows_and_the_listed_sql_gets_the_rest(shop: Postgres, ke
     assert shop.content("shop")["shop"] == healthy
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("way", "force"),
     [
         ("role", True),
         ("in place", False),
-        *(pytest.param("owner", force, marks=LONG) for force in (False, True)),
+        ("owner", False),
+        ("owner", True),
     ],
 )
 def test_a_healthy_database_comes_back_exactly(shop: Postgres, keeper: Any, way: str, force: bool) -> None:
@@ -175,6 +177,7 @@ def test_a_backup_that_fails_verify_is_restored_as_latest_and_undone(shop: Postg
     assert shop.psql("SELECT to_regclass('search')", "shop") == "search"
 
 
+@pytest.mark.long
 def test_a_view_that_stays_empty_is_named_without_values(app: Postgres, keeper: Any) -> None:
     app.psql(
         """CREATE TABLE words (w text); CREATE MATERIALIZED VIEW once AS TABLE words;

@@ -69,6 +69,7 @@ CREATE EXTENSION postgres_fdw; CREATE SERVER far FOREIGN DATA WRAPPER postgres_f
 """
 
 
+@pytest.mark.long
 def test_what_extensions_bring_loads_without_a_superuser_and_is_verified(app: Any, keeper: Any) -> None:
     app.psql(OF_EXTENSIONS, "app")
     keeper.backup()
@@ -171,6 +172,7 @@ def test_no_drill_of_a_database_that_is_written_to_finds_a_difference(app: Any, 
     assert {one.result for one in found} == {VerdictResult.VERIFIED}
 
 
+@pytest.mark.long
 def test_tables_of_file_fdw_are_verified_without_a_superuser(clean: Any, keeper: Any) -> None:
     """Spilo shows the server's log in such tables."""
     clean.psql(

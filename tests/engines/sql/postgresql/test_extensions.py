@@ -74,6 +74,7 @@ def server() -> Iterator[Postgres]:
     shutil.rmtree(root)
 
 
+@pytest.mark.long
 @pytest.mark.parametrize(
     ("live", "as_superuser"),
     [(True, False), (False, True)],

@@ -40,6 +40,7 @@ def oracle() -> Iterator[Oracle]:
     oracle.stop()
 
 
+@pytest.mark.long
 def test_databases_that_are_created_together_are_as_they_were(
     oracle: Oracle, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -129,7 +129,8 @@ def test_a_confirmed_plan_brings_back_the_moment_and_undo_the_present(site: Site
     assert site.orders() == "9"
 
 
-@pytest.mark.parametrize("count", [0, pytest.param(20, marks=long)])
+@pytest.mark.long
+@pytest.mark.parametrize("count", [0, 20])
 def test_each_moment_has_its_data_across_a_failover_a_restore_and_a_drop(bare: Site, count: int) -> None:
     site, db, dice = bare, bare.db, sweeps.dice("pgbackrest")
     site.configure(track_commit_timestamp="on")

@@ -118,6 +118,7 @@ def test_no_table_goes_live_without_its_policy(rented: Postgres, keeper: Any) ->
     assert rented.names() == ["shop"]
 
 
+@pytest.mark.long
 def test_an_extension_of_the_template_and_a_publication_of_the_owner_need_no_force(
     rented: Postgres, keeper: Any
 ) -> None:
@@ -252,6 +253,7 @@ def test_a_login_that_can_enter_only_its_own_database_swaps_undoes_and_fills(
     assert (counts, keeper.approval.plans[-1].verb) == (["2", "0", "2", "2"], "fills")
 
 
+@pytest.mark.long
 def test_publications_of_everything_need_no_load_as_superuser(app: Postgres, keeper: Any) -> None:
     app.psql(
         """CREATE PUBLICATION "all 'ö""s" FOR ALL TABLES WITH (publish = 'insert');
@@ -265,6 +267,7 @@ def test_publications_of_everything_need_no_load_as_superuser(app: Postgres, kee
     assert keeper.verify(programs=str(app.programs)).result == "verified"
 
 
+@pytest.mark.long
 def test_a_small_database_costs_a_restore_two_streams(app: Postgres, keeper: Any) -> None:
     app.psql("".join(f"CREATE DATABASE {name} TEMPLATE app STRATEGY file_copy;" for name in "bc"))
     keeper.backup()

@@ -214,7 +214,7 @@ exec "$real" "$@" """
 
 
 @pytest.mark.servers
-@pytest.mark.wide
+@pytest.mark.long
 def test_a_dump_that_sets_a_timeout_which_the_server_lacks_loads(app: Any, keeper: Any) -> None:
     """As a dump of PostgreSQL 16 made by pg_dump 17 does."""
     script = """"$real" "$@" | sed 's/^SET lock_timeout = 0;$/&\\nSET later_timeout = 0;/'"""
@@ -245,7 +245,7 @@ def session(server: Postgres, name: str, sql: str) -> Iterator[str]:
 
 
 @pytest.mark.servers
-@pytest.mark.wide
+@pytest.mark.long
 @pytest.mark.parametrize(
     "tuning", [Tuning(lock_seconds=0.2), Tuning(stall_seconds=8)], ids=["timeout", "stall"]
 )
@@ -284,7 +284,7 @@ def test_a_backup_waits_for_a_lock_again_after_it_has_named_the_session(app: Any
 
 
 @pytest.mark.servers
-@pytest.mark.wide
+@pytest.mark.long
 def test_a_synchronous_standby_that_is_gone_is_named_before_and_during_a_restore(
     app: Any, keeper: Any
 ) -> None:

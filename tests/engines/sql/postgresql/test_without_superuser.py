@@ -87,6 +87,7 @@ def test_a_database_that_can_no_longer_be_read_stays_a_gap_until_its_hint_is_fol
     assert customer.gaps() == {}
 
 
+@pytest.mark.long
 def test_a_reader_of_all_data_lacks_every_closed_database_but_the_providers(
     rented: Postgres, customer: Any
 ) -> None:
@@ -98,6 +99,7 @@ def test_a_reader_of_all_data_lacks_every_closed_database_but_the_providers(
     assert customer.gaps(exclude_table_data=("public.secret",)) == {}
 
 
+@pytest.mark.long
 def test_the_owner_brings_back_lost_roles(rented: Postgres, customer: Any) -> None:
     before = rented.content("shop")["shop"]
     rented.psql("ALTER ROLE reader REPLICATION; ALTER ROLE reader SET log_statement = 'all'")
