@@ -11,7 +11,7 @@ from pathlib import Path
 
 import pytest
 
-pytestmark = [pytest.mark.no_cover, pytest.mark.no_cover]
+pytestmark = pytest.mark.no_cover  # tracing doubles the time of walks over all sources
 
 Sources = list[tuple[str, str, ast.Module]]
 

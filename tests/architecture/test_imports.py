@@ -15,7 +15,7 @@ import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
-pytestmark = [pytest.mark.no_cover, pytest.mark.no_cover]
+pytestmark = pytest.mark.no_cover  # tracing doubles the time of walks over all sources
 
 Sources = list[tuple[str, str, ast.Module]]
 #: The libraries have no public name that does the same. Their ranges of versions are closed for that reason.

@@ -22,7 +22,6 @@ def named(text: str) -> set[str]:
     return set(re.findall(r"table (\S+) may differ", text))
 
 
-@pytest.mark.long
 @pytest.mark.parametrize(("mysql", "log_format"), SERVERS)
 def test_only_the_table_without_rows_is_in_doubt(mysql: bool, log_format: str) -> None:
     with logged_site(f"--binlog-format={log_format}", mysql=mysql) as site:
