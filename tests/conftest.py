@@ -11,6 +11,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
+import coverage
 import pytest
 import slices
 import sweeps
@@ -37,6 +38,18 @@ def pytest_addoption(parser: pytest.Parser) -> None:
 def pytest_configure() -> None:
     """Put the programs that `tools/setup` has fetched on the PATH, however pytest was started."""
     os.environ["PATH"] = f"{ROOT / '.tools' / 'bin'}{os.pathsep}{os.environ['PATH']}"
+
+
+@pytest.hookimpl(tryfirst=True)  # before pytest-cov starts the worker's own measurement
+def pytest_sessionstart(session: pytest.Session) -> None:
+    """Stop the extra measurement that pytest-cov starts before it knows that it runs in a worker.
+
+    That measurement is never saved. It would resume in every test marked `no_cover`, and defeat the mark.
+    """
+    extra_measurement = coverage.Coverage.current()
+    is_worker = hasattr(session.config, "workerinput")
+    if is_worker and extra_measurement is not None:
+        extra_measurement.stop()
 
 
 def pytest_report_header() -> str:

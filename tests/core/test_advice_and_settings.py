@@ -85,7 +85,6 @@ def problem(line: str) -> str:
     return ""
 
 
-@pytest.mark.no_cover
 def test_every_command_that_a_message_advises_exists() -> None:
     found = {
         f"{path.name}: {line}": problem(line)

@@ -18,8 +18,6 @@ from hasteward.domain.errors import ExitCode, Refused, RunFailed
 from hasteward.domain.run import RunInfo, RunOutcome
 from hasteward.hookspecs import PLUGIN_GROUP
 
-pytestmark = pytest.mark.no_cover
-
 Env = pytest.MonkeyPatch
 
 

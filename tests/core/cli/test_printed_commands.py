@@ -63,7 +63,6 @@ def printed() -> set[str]:
     return {complete(line) for text in found for mark, line in hint_lines(text) if mark == "next"}
 
 
-@pytest.mark.no_cover
 def test_our_commands_are_understood_and_reach_the_same_kubernetes() -> None:
     ours = sorted(line for line in printed() if line.startswith("hasteward "))
     wrong = []

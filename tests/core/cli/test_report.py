@@ -14,8 +14,6 @@ from hasteward.cli.render.schema import events_schema, report_schema
 from hasteward.domain.errors import RunFailed
 from hasteward.testing.repository import FakeRepository
 
-pytestmark = pytest.mark.no_cover
-
 Env = pytest.MonkeyPatch
 
 
