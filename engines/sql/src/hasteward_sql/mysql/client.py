@@ -99,10 +99,11 @@ _HOST = re.compile(rb"^host +(?!\(No default value\))(\S+)", re.MULTILINE)
 #: prints a line: a long silent statement then counts as progress, and a server that hangs still hits the
 #: stall timeout. The option file arrives once and is needed many times, so it is kept in $f, and given on
 #: descriptors 0 and 7. Each process is waited for by its own parent, so none is left as a zombie.
-_HEARTBEAT = r"""trap : TERM
-shift 2
+#: A new child of a shell that traps TERM can lose that signal, and would then never end. So the trap is set
+#: after the heartbeat has started, and the heartbeat ends its own child with KILL.
+_HEARTBEAT = r"""shift 2
 {
-  trap 'kill "$!"; wait; exit' TERM
+  trap 'kill -KILL "$!"; wait; exit' TERM
   while :; do
     sleep "$t" &
     wait "$!"
@@ -111,10 +112,10 @@ shift 2
   done
 } 3>&2 >/dev/null 2>&1 &
 k=$!
+trap : TERM
 { printf '%s\n' "$f" | work "$@"; } 4<&0
 r=$?
-kill "$k"
-wait "$k"
+{ kill "$k"; wait "$k"; } 2>/dev/null
 exit "$r"
 """
 #: for the query $2, with the option file on standard input

@@ -57,12 +57,12 @@ exit "$status"
 """
 #: Arguments: seconds, a database that the login can read, the program, its options in quotes, those of the
 #: connection. An index is built in silence, so a line is printed whenever the server answers another client;
-#: one that hangs is still a stall.
-_LOAD = r"""trap : TERM
-t=$1 d=$2 p=$3 o=$4 f=$(cat <&7); shift 4
+#: one that hangs is still a stall. A new child of a shell that traps TERM can lose that signal, so the trap
+#: is set after the heartbeat has started, and the heartbeat ends its own child with KILL.
+_LOAD = r"""t=$1 d=$2 p=$3 o=$4 f=$(cat <&7); shift 4
 command -v "$p" >/dev/null || { echo "$p is not installed" >&2; exit 127; }
 {
-  trap 'kill "$!"; wait; exit' TERM
+  trap 'kill -KILL "$!"; wait; exit' TERM
   while :; do
     sleep "$t" &
     wait "$!"
@@ -71,12 +71,12 @@ command -v "$p" >/dev/null || { echo "$p is not installed" >&2; exit 127; }
   done
 } 3>&2 >/dev/null 2>&1 </dev/null &
 k=$!
+trap : TERM
 exec 9<&0
 eval "set -- \"\$@\" $o"
 said=$(trap : TERM; printf '%s\n' "$f" | "$p" --config=/dev/fd/7 "$@" 7<&0 <&9 2>&1)
 status=$?
-kill "$k"
-wait "$k"
+{ kill "$k"; wait "$k"; } 2>/dev/null
 [ "$status" = 0 ] || printf '%s\n' "$said" | tail -n 5 | cut -c 1-1500 >&2
 exit "$status"
 """
