@@ -30,6 +30,17 @@ def test_the_classes_of_4866807c_are_read_and_sent_under_their_names() -> None:
     assert {name: now for name, now in sent.items() if name != now} == {}
 
 
+@pytest.mark.parametrize(
+    ("name", "more"), [("promise:Breach", {}), ("verdict:Reason", {"summary": "", "next": ""})]
+)
+def test_a_reason_still_has_the_fields_promise_and_obstacle(name: str, more: dict[str, str]) -> None:
+    create = resolve_name(f"hasteward.scheduling.{name}")
+
+    reason = create(promise="backup", repository="", since=None, obstacle="task.slow", text="", **more)
+
+    assert (reason.promise, reason.obstacle) == (reason.about, reason.code) == ("backup", "task.slow")
+
+
 def test_a_package_that_has_moved_has_its_names_and_the_same_modules() -> None:
     old, new = "hasteward.builtin.jobs", "hasteward.builtin.hosts.jobs"
 

@@ -38,7 +38,7 @@ class Message:
 
 def reason_part(subject: ClusterRef | str, reason: Reason) -> RunPart:
     """A reason of the verdict about a cluster, or about what has this name. Its key ends with its `item`."""
-    about = "backup" if reason.promise in {GAP, "native"} else reason.promise
+    about = "backup" if reason.about in {GAP, "native"} else reason.about
     title = titled(subject, reason.summary)
     # there is one command, and its output has the further ones
     hints = (line for line in reason.hint.splitlines() if not re.search(r"(^|: )hasteward \w", line))
@@ -48,9 +48,9 @@ def reason_part(subject: ClusterRef | str, reason: Reason) -> RunPart:
     if reason.last_good:
         text.append(f"Last good {about}: {reason.last_good.astimezone(UTC):%Y-%m-%d %H:%M} UTC")
     elif about == "backup":
-        text.append(f"Last good backup: {'none' if reason.obstacle == 'backup.missing' else 'unknown'}")
-    key = f"{subject} {reason.promise} {reason.repository} {reason.item}"
-    return RunPart(key, title, reason.obstacle, (*text, _NEXT + reason.next), titled(subject, about))
+        text.append(f"Last good backup: {'none' if reason.code == 'backup.missing' else 'unknown'}")
+    key = f"{subject} {reason.about} {reason.repository} {reason.item}"
+    return RunPart(key, title, reason.code, (*text, _NEXT + reason.next), titled(subject, about))
 
 
 def notice_part(subject: ClusterRef | str, code: str, summary: str, text: str, command: str) -> RunPart:

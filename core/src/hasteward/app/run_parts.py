@@ -78,13 +78,13 @@ def parts_of(work: Assignment, answer: Envelope) -> list[RunPart]:
     found = [RunPart(gap_key(gap.id), topic, kind="accepted") for gap in gaps_of(answer) if gap.accepted]
     is_check = answer.command == "check"
     for reason in verdict(facts, answer.timestamp):
-        if reason.promise == GAP:
+        if reason.about == GAP:
             part = reason_part(work.subject, replace(reason, next=work.completed(reason.next)))
             found.append(replace(part, key=gap_key(reason.item), scope=series, job=job))
-        elif reason.obstacle == DAMAGED:
+        elif reason.code == DAMAGED:
             part = _of_repository(work, reason)
             found.append(replace(part, key=damage, scope=damage, job=job if is_check else ""))
-        elif reason.promise == SPACE:
+        elif reason.about == SPACE:
             # it is never "well again": after a small backup, the lack of a warning proves nothing
             found.append(_of_repository(work, reason))
         else:

@@ -151,9 +151,9 @@ class Metrics:
         about = ("", "", "") if isinstance(subject, str) else _subject(subject)
         values: _Values = {}
         for breach in breaches:
-            promise, repository, code = promise_of(breach), breach.repository, breach.obstacle
+            promise, repository, code = promise_of(breach), breach.repository, breach.code
             if isinstance(breach, Reason):
-                values[ATTENTION.name, *about, repository, breach.promise, code] = 1
+                values[ATTENTION.name, *about, repository, breach.about, code] = 1
             if breaks_promise(breach):
                 values["promise_broken_seconds", *about, promise, repository, code] = breach.since.timestamp()
         with self._lock:

@@ -9,9 +9,11 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from enum import StrEnum
+from typing import NamedTuple
 
 from hasteward.domain.gaps import BackupGap
 from hasteward.domain.units import duration
+from hasteward.scheduling.renamed_fields import keep_old_field_names
 
 #: how late a run may be; the first retry of a failed one comes after ten minutes
 GRACE = timedelta(minutes=12)
@@ -117,42 +119,77 @@ class PromiseRecord:
 
 @dataclass(frozen=True, slots=True)
 class Breach:
-    """A broken promise. `promise` is a kind of task, `POLICY` or `STATUS`. `obstacle` is a code; `text` says
-    it in words that do not change while time passes.
-    """
+    """A broken promise."""
 
-    promise: str
+    #: a kind of task, `POLICY` or `STATUS`
+    about: str
     repository: str
     since: datetime
-    obstacle: str
+    #: the cause, such as ``task.slow`` or the error code of the last run
+    code: str
+    #: the cause in words, which do not change as time passes
+    text: str
+
+
+keep_old_field_names(Breach, promise="about", obstacle="code")
+
+
+@dataclass(frozen=True, slots=True)
+class Deadline:
+    """The time that a run is allowed, counted from when it was due, was queued or has begun.
+
+    This is the one rule for lateness. The operator's tasks, the jobs of a host and the backups of a fleet
+    differ only in how much time they are allowed.
+    """
+
+    start: datetime
+    allowed: timedelta
+
+    def has_passed(self, now: datetime) -> bool:
+        """Return whether a run that has not succeeded by `now` is late."""
+        return now >= self.start + self.allowed
+
+
+class _Delay(NamedTuple):
+    """Why a due run has not succeeded yet, and until when that is tolerated."""
+
+    deadline: Deadline
+    code: str
     text: str
 
 
 def judge(promise: Promise, record: PromiseRecord, now: datetime) -> Breach | None:
-    """None if the promise is kept, or a run still has time."""
+    """Return the breach if a run was due and has missed its deadline, otherwise None."""
     if record.due is None:
         return None
-    deadline, code, why = _deadline(record, record.due)
-    if now < deadline:
+    delay = _delay_of(record, record.due)
+    if not delay.deadline.has_passed(now):
         return None
-    text = f"no {promise} has succeeded since one was due at {utc_minute(record.due)}: {why}"
-    return Breach(promise.kind.value, promise.target or promise.repository, record.due, code, text)
+    return Breach(
+        about=promise.kind.value,
+        repository=promise.target or promise.repository,
+        since=record.due,
+        code=delay.code,
+        text=f"no {promise} has succeeded since one was due at {utc_minute(record.due)}: {delay.text}",
+    )
 
 
-def _deadline(record: PromiseRecord, due: datetime) -> tuple[datetime, str, str]:
-    """When the promise is broken, and the code and the text of what is then the obstacle."""
+def _delay_of(record: PromiseRecord, due: datetime) -> _Delay:
+    """Return what holds up the due run: it has failed, is still running, is queued, or has left no trace."""
     if record.error:
-        return due + GRACE, record.error, record.obstacle
+        return _Delay(Deadline(due, GRACE), record.error, record.obstacle)
     if record.begun is not None:
         text = f"it has been running since {utc_minute(record.begun)}"
         if record.seconds is None:
-            return record.begun + PATIENCE, "task.slow", f"{text}, for the first time"
+            return _Delay(Deadline(record.begun, PATIENCE), "task.slow", f"{text}, for the first time")
         usual = timedelta(seconds=record.seconds)
+        allowed = usual + max(GRACE, usual / 2)
         text = f"{text}, and usually takes {duration(record.seconds)}"
-        return record.begun + usual + max(GRACE, usual / 2), "task.slow", text
+        return _Delay(Deadline(record.begun, allowed), "task.slow", text)
     if record.queued is not None:
-        return record.queued + PATIENCE, "task.waiting", "it waits for other runs to end"
-    return due + GRACE, "task.unrecorded", "no run is recorded; is hasteward's operator running?"
+        return _Delay(Deadline(record.queued, PATIENCE), "task.waiting", "it waits for other runs to end")
+    text = "no run is recorded; is hasteward's operator running?"
+    return _Delay(Deadline(due, GRACE), "task.unrecorded", text)
 
 
 def utc_minute(moment: datetime) -> str:

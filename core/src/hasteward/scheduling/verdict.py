@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime
+from datetime import datetime
 
 from hasteward.domain.gaps import SAVED_WITH_GAP, SHRUNK
 from hasteward.scheduling.census import VANISHED
@@ -26,7 +26,8 @@ from hasteward.scheduling.evidence import (
     Triaged,
     Uncovered,
 )
-from hasteward.scheduling.promise import GRACE, Breach, TaskKind, judge
+from hasteward.scheduling.promise import GRACE, Breach, Deadline, TaskKind, judge, utc_minute
+from hasteward.scheduling.renamed_fields import keep_old_field_names
 
 #: what a reason is about, besides the kinds of tasks
 HEALTH, GAP, SPACE = "health", "gap", "space"
@@ -59,6 +60,9 @@ class Reason(Breach):
     retrying: bool = False
 
 
+keep_old_field_names(Reason, promise="about", obstacle="code")
+
+
 def verdict(facts: Iterable[Fact], now: datetime) -> list[Reason]:
     """The reasons for one cluster or repository, the worst first; none if all is well."""
     facts = list(facts)
@@ -66,29 +70,29 @@ def verdict(facts: Iterable[Fact], now: datetime) -> list[Reason]:
     reasons: dict[tuple[str, ...], Reason] = {}
     for fact, reason in found:
         if not _is_outdated(reason, facts) and not _follows(fact, found) and not _repeats_job(fact, facts):
-            reasons.setdefault((reason.promise, reason.repository, reason.obstacle, reason.item), reason)
+            reasons.setdefault((reason.about, reason.repository, reason.code, reason.item), reason)
     return sorted(reasons.values(), key=rank)
 
 
 def rank(reason: Reason) -> tuple[bool, int]:
     """Sorts the worst first."""
-    return reason.unread, (*_WORST_FIRST, reason.promise).index(reason.promise)
+    return reason.unread, (*_WORST_FIRST, reason.about).index(reason.about)
 
 
 def breaks_promise(reason: Breach) -> bool:
     """Whether something that was promised is not done. Nobody promises health or free space."""
     undecided = isinstance(reason, Reason) and (reason.retrying or reason.unread)
-    return not undecided and reason.promise not in {HEALTH, SPACE, REPAIR, SCRATCH}
+    return not undecided and reason.about not in {HEALTH, SPACE, REPAIR, SCRATCH}
 
 
 def promise_of(reason: Breach) -> str:
     """The promise that it breaks. Alerts know a backup that has shrunk or is incomplete as `backup`."""
-    return TaskKind.BACKUP.value if reason.obstacle in SAVED_WITH_GAP else reason.promise
+    return TaskKind.BACKUP.value if reason.code in SAVED_WITH_GAP else reason.about
 
 
 def _is_outdated(reason: Reason, facts: Sequence[Fact]) -> bool:
     """A backup that ended with 5 is saved. Its gaps say more, and may have been accepted since."""
-    saved = reason.promise == TaskKind.BACKUP and reason.obstacle in SAVED_WITH_GAP
+    saved = reason.about == TaskKind.BACKUP and reason.code in SAVED_WITH_GAP
     return saved and any(isinstance(fact, Gaps) and fact.repository == reason.repository for fact in facts)
 
 
@@ -106,9 +110,9 @@ def _follows(fact: Fact, found: Sequence[tuple[Fact, Reason]]) -> bool:
         return False
     for other, reason in found:
         failed = isinstance(other, FailedRun) and other.code not in SAVED_WITH_GAP
-        if failed and (reason.promise, reason.repository) == (fact.command, fact.repository):
+        if failed and (reason.about, reason.repository) == (fact.command, fact.repository):
             return True
-        if reason.obstacle == "backup.missing" and fact.command != TaskKind.BACKUP and fact.last is None:
+        if reason.code == "backup.missing" and fact.command != TaskKind.BACKUP and fact.last is None:
             return True
     return False
 
@@ -175,7 +179,7 @@ def _unkept(fact: Promised, now: datetime) -> Iterator[Reason]:
     if breach:
         what = "native backup" if promise.kind is TaskKind.NATIVE else promise.kind.value
         summary = _failed(what, record.error) if record.error else f"{what} is late"
-        said = breach.promise, breach.repository, breach.since, breach.obstacle, breach.text
+        said = breach.about, breach.repository, breach.since, breach.code, breach.text
         yield Reason(*said, summary, fact.next, record.hint, record.succeeded, retrying=broken is None)
     elif fact.missing:
         yield _missing(fact, now)
@@ -189,10 +193,10 @@ def _missing(fact: Promised, now: datetime) -> Reason:
     else:
         summary, text = f"no {promise} yet", f"no {promise} is known yet"
     return Reason(
-        promise=promise.kind.value,
+        about=promise.kind.value,
         repository=promise.target or promise.repository,
         since=now,
-        obstacle=f"{promise.kind}.missing",
+        code=f"{promise.kind}.missing",
         text=f"{text}; the operator makes one without waiting for the schedule",
         summary=summary,
         next=fact.next,
@@ -202,9 +206,9 @@ def _missing(fact: Promised, now: datetime) -> Reason:
 
 def _late(fact: Scheduled, now: datetime) -> Iterator[Reason]:
     what, due = fact.command, fact.due
-    if due is not None and now >= due + fact.patience:
+    if due is not None and Deadline(due, fact.patience).has_passed(now):
         state, summary = "late", f"{what} is late"
-        text = f"a {what} was due at {due.astimezone(UTC):%Y-%m-%d %H:%M} UTC"
+        text = f"a {what} was due at {utc_minute(due)}"
     elif due is None and fact.last is None:
         state, summary = "missing", f"no {what} yet"
         text = f"a {what} is scheduled, but none was found"

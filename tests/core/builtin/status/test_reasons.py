@@ -110,7 +110,7 @@ def test_a_run_that_never_happened_is_missing() -> None:
 def test_a_missing_backup_does_not_explain_a_late_copy_of_earlier_backups() -> None:
     reasons = verdict([replace(LATE, command="copy"), MISSING], NOW)
 
-    assert [reason.obstacle for reason in reasons] == ["backup.missing", "copy.late"]
+    assert [reason.code for reason in reasons] == ["backup.missing", "copy.late"]
 
 
 def test_damage_leads_to_the_command_that_has_found_it() -> None:

@@ -64,14 +64,14 @@ UNWELL: list[tuple[Fact, str, str]] = [
 
 
 def codes(*facts: Fact) -> list[str]:
-    return [reason.obstacle for reason in verdict(facts, NOW)]
+    return [reason.code for reason in verdict(facts, NOW)]
 
 
 @pytest.mark.parametrize(("fact", "code", "summary"), UNWELL)
 def test_an_obstacle_is_one_reason_whatever_else_is_well(fact: Fact, code: str, summary: str) -> None:
     (reason,) = verdict([*WELL, fact, fact], NOW)
 
-    assert (reason.obstacle, reason.summary, reason.next.split()[0]) == (code, summary, "hasteward")
+    assert (reason.code, reason.summary, reason.next.split()[0]) == (code, summary, "hasteward")
 
 
 def test_obstacles_never_cancel_each_other_in_any_order() -> None:
@@ -115,10 +115,10 @@ def test_what_is_missing_is_a_reason_before_it_is_late(was_made: bool, summary: 
 
     (reason,) = verdict([fact], NOW)
 
-    assert (reason.obstacle, reason.repository, reason.summary) == ("copy.missing", "far", summary)
+    assert (reason.code, reason.repository, reason.summary) == ("copy.missing", "far", summary)
     assert reason.text == f"{text}; the operator makes one without waiting for the schedule"
-    assert (reason.promise, reason.since, reason.next, breaks_promise(reason)) == ("copy", NOW, RUN, False)
-    assert [late.obstacle for late in verdict([fact], NOW + GRACE)] == ["task.unrecorded"]
+    assert (reason.about, reason.since, reason.next, breaks_promise(reason)) == ("copy", NOW, RUN, False)
+    assert [late.code for late in verdict([fact], NOW + GRACE)] == ["task.unrecorded"]
 
 
 def test_a_broken_archive_that_a_job_has_found_is_one_reason() -> None:

@@ -192,7 +192,7 @@ def soundness(series: Series, naming: Naming, gaps: Iterable[BackupGap]) -> Iter
 
 def _concluded(judged: Judgement, more: Iterable[Fact], now: datetime) -> Judgement:
     facts = (*judged.facts, *more)
-    found = [(_STATES.get(reason.obstacle, judged.state), reason.text) for reason in verdict(facts, now)]
+    found = [(_STATES.get(reason.code, judged.state), reason.text) for reason in verdict(facts, now)]
     state, why = min(
         found, key=lambda row: list(BackupState).index(row[0]), default=(judged.state, judged.reason)
     )

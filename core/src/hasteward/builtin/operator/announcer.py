@@ -80,16 +80,16 @@ _DEAD_RUN_EVENTS = {
 
 
 def _event(reason: Reason) -> EventText:
-    if reason.obstacle in _DEAD_RUN_EVENTS:
-        return EventText(_DEAD_RUN_EVENTS[reason.obstacle], f"{reason.text}   [{reason.next}]", warning=True)
-    name = _EVENTS.get(reason.promise, f"{camel_case(reason.promise)}Overdue")
-    command = f"   [{reason.next}]" if reason.promise == SPACE else ""
+    if reason.code in _DEAD_RUN_EVENTS:
+        return EventText(_DEAD_RUN_EVENTS[reason.code], f"{reason.text}   [{reason.next}]", warning=True)
+    name = _EVENTS.get(reason.about, f"{camel_case(reason.about)}Overdue")
+    command = f"   [{reason.next}]" if reason.about == SPACE else ""
     return EventText(name, with_hint(reason.text, reason.hint) + command, warning=True)
 
 
 def _may_pass(reason: Reason, now: datetime) -> bool:
     """Whether it is too early for a message: a retry is to come, or evidence has only just gone missing."""
-    missing = reason.unread or reason.obstacle == "health.unknown"
+    missing = reason.unread or reason.code == "health.unknown"
     return reason.retrying or (missing and now < reason.since + PATIENCE)
 
 
@@ -353,12 +353,10 @@ class Announcer:
         for reason in reasons:
             # what cannot be read is the same reason, whatever the last error says
             item = reason.summary if reason.unread else reason.item
-            key: tuple[str, ...] = reason.promise, reason.repository, reason.obstacle, item
+            key: tuple[str, ...] = reason.about, reason.repository, reason.code, item
             old, told = before.get(key, (reason, now - _REPEAT))
             # `triaged` writes the Events about health
-            has_event = (
-                breaks_promise(reason) or reason.promise == SPACE or reason.obstacle in _DEAD_RUN_EVENTS
-            )
+            has_event = breaks_promise(reason) or reason.about == SPACE or reason.code in _DEAD_RUN_EVENTS
             if abs(now - told) >= _REPEAT and has_event:
                 told = now
                 self._outbox.put((str(key), subject), partial(self.event, subject, about, _event(reason)))
@@ -374,11 +372,11 @@ class Announcer:
     def _tell(self, messenger: Messenger, subject: Subject, reasons: list[Reason], now: datetime) -> None:
         managed = None if isinstance(subject, str) else self._managed.get(subject)
         policies, accepted = self.policies_of(subject), managed.policy.accepted if managed else ()
-        health = [reason for reason in reasons if reason.promise == HEALTH]
+        health = [reason for reason in reasons if reason.about == HEALTH]
         # a cluster whose health has become unknown is not well again
         if not any(_may_pass(reason, now) for reason in health):
             messenger.update(subject, HEALTH, [reason_part(subject, reason) for reason in health], policies)
-        others = (reason for reason in reasons if reason.promise != HEALTH and not _may_pass(reason, now))
+        others = (reason for reason in reasons if reason.about != HEALTH and not _may_pass(reason, now))
         parts = [reason_part(subject, reason) for reason in others]
         messenger.update(subject, "promises", parts, policies, (*accepted, *self._accepted.get(subject, ())))
 

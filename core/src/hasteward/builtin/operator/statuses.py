@@ -30,14 +30,14 @@ def policy_status(
     """
     status = {"clusters": clusters, **_common(body, problem, now)}
     # the clusters that cannot be listed may have any policy
-    unkept = [(name, why) for name, why in reasons if breaks_promise(why) or why.obstacle == UNLISTED]
+    unkept = [(name, why) for name, why in reasons if breaks_promise(why) or why.code == UNLISTED]
     texts = "; ".join(_named(name, reason.text) for name, reason in unkept[:_MAX_NAMED])
     if problem:
         # its last valid values apply only until the operator restarts
         (invalid,) = verdict([not_carried_out("policy.gone", problem, SHOW_POLICIES)], now)
         reasons = [("", invalid), *reasons]
     status["conditions"] += _condition(body, "Kept", "Broken", texts, now), _attention(body, reasons, now)
-    unwritten = [{"name": name, "message": why.text} for name, why in reasons if why.promise == STATUS]
+    unwritten = [{"name": name, "message": why.text} for name, why in reasons if why.about == STATUS]
     if unwritten or "unwritten" in (body.get("status") or {}):
         status["unwritten"] = unwritten[:_MAX_NAMED]
     return status
@@ -47,12 +47,12 @@ def _attention(body: Json, reasons: Sequence[tuple[str, Reason]], now: datetime)
     """The whole verdict, a line for each reason. The worst comes first, and its code names the condition."""
     ranked = sorted(reasons, key=lambda row: rank(row[1]))
     lines = [
-        _named(name, f"{why.summary} ({why.obstacle}): {with_hint(why.text, why.hint)}; next: {why.next}")
+        _named(name, f"{why.summary} ({why.code}): {with_hint(why.text, why.hint)}; next: {why.next}")
         for name, why in ranked[:_MAX_EXPLAINED]
     ]
     if rest := ranked[_MAX_EXPLAINED:]:
         lines.append(f"and {len(rest)} more: hasteward get status -A")
-    word = re.sub("[^A-Za-z]", "", ranked[0][1].obstacle.title())[:_MAX_ERROR] if ranked else "None"
+    word = re.sub("[^A-Za-z]", "", ranked[0][1].code.title())[:_MAX_ERROR] if ranked else "None"
     return condition(body, "NeedsAttention", word, "\n".join(lines)[:_MAX_MESSAGE], now, true=bool(ranked))
 
 

@@ -59,15 +59,15 @@ def reasons_of(found: Iterable[Evidence], now: datetime) -> tuple[ReasonData, ..
         ReasonData(
             ClusterData.of(subject) if isinstance(subject, ClusterRef) else None,
             reason.repository,
-            reason.promise,
-            reason.obstacle,
+            reason.about,
+            reason.code,
             reason.summary,
             reason.text,
             reason.hint,
             reason.next,
             reason.last_good,
             reason.unread,
-            reason.item if reason.promise == GAP else "",
+            reason.item if reason.about == GAP else "",
         )
         for subject, reason in sorted(judged, key=lambda row: rank(row[1]))
     )

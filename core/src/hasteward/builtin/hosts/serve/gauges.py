@@ -119,7 +119,7 @@ class Gauges:
                 self._metrics.forget(subject)
             elif isinstance(subject, ClusterRef):
                 unkept = filter(breaks_promise, broken[subject])
-                late = (reason.since for reason in unkept if reason.promise == TaskKind.BACKUP)
+                late = (reason.since for reason in unkept if reason.about == TaskKind.BACKUP)
                 self._metrics.backup_due(subject, min(late, default=None))
         self._subjects = set(broken)
         self._metrics.stepped()

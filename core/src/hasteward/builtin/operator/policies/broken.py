@@ -121,7 +121,7 @@ def _broken(found: Sequence[Evidence], now: datetime) -> Iterator[BrokenData]:
     for evidence in found:
         cluster = None if isinstance(evidence.subject, str) else ClusterData.of(evidence.subject)
         for reason in filter(breaks_promise, verdict(evidence.facts, now)):
-            yield BrokenData(cluster, reason.repository, promise_of(reason), reason.obstacle, reason.text)
+            yield BrokenData(cluster, reason.repository, promise_of(reason), reason.code, reason.text)
 
 
 def _statuses(api: Kubernetes) -> Reading[Mapping[str, Json]]:

@@ -31,8 +31,8 @@ def policy_facts(
 ) -> Iterator[Fact]:
     """Why runs are not even attempted. `repositories` are those that exist, None if they are not known."""
     for gap in gaps(policy, repositories, now):
-        command = "kubectl get backuprepositories" if gap.obstacle == "repository.gone" else SHOW_POLICIES
-        yield not_carried_out(gap.obstacle, gap.text, command)
+        command = "kubectl get backuprepositories" if gap.code == "repository.gone" else SHOW_POLICIES
+        yield not_carried_out(gap.code, gap.text, command)
 
 
 def not_carried_out(code: str, text: str, command: str) -> Obstacle:
