@@ -11,13 +11,13 @@ import hasteward
 from hasteward.deprecated import RENAMED
 
 ROOT = Path(__file__).parents[2]
-SOURCE = Path(hasteward.__file__).read_text(encoding="utf-8")
+SOURCE = Path(hasteward.__file__).with_suffix(".pyi").read_text(encoding="utf-8")
 
 
 def test_a_type_checker_and_a_program_find_the_same_under_each_name() -> None:
-    pairs = {name: home for home, name in re.findall(r"from hasteward\.(\S+) import \w+ as (\w+)", SOURCE)}
+    pairs = {name: home for home, name in re.findall(r"from \.(\S+) import \w+ as (\w+)", SOURCE)}
 
-    assert set(pairs) == set(hasteward.HOMES)
+    assert set(pairs) == set(hasteward._public_names)
     for name, home in pairs.items():
         module = __import__(f"hasteward.{home}", fromlist=[name])
         assert getattr(hasteward, name) is getattr(module, name)

@@ -1,15 +1,217 @@
-"""The modules and names that have moved since a release. Each can still be imported under its old name."""
+"""The table of modules and names that have moved since a release, and the import hooks that follow it.
+
+Core's rows stand at the end of this file. Core knows no engine, so each engine adds its own rows with
+`register_moves`. A row may lead to another row, so an existing row need not change when its target moves.
+"""
 
 from __future__ import annotations
 
 import importlib
 import sys
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from functools import partial
 from importlib.machinery import ModuleSpec, PathFinder
 from types import ModuleType
 
-#: old name of a class -> the name that it has now; both in full
+#: old module -> the modules that have its names now
+_new_modules: dict[str, list[str]] = {}
+#: module -> a name that it has lost -> the full path of the new name
+_new_names: dict[str, dict[str, str]] = {}
+#: the way back, for `released_name`: the full path of a module or name -> its path before its last move
+_previous_modules: dict[str, str] = {}
+_previous_names: dict[str, str] = {}
+
+
+def register_moves(
+    package: str,
+    modules: Mapping[str, str],
+    names: Mapping[str, Mapping[str, str]],
+    merged: Mapping[str, str] | None = None,
+) -> None:
+    """Keep old imports from `package` working. Call it in the package's ``__init__.py``.
+
+    `modules` maps each moved module to its new place; ``*`` stands for any module without a row of its own.
+    `merged` maps a module to the modules that have absorbed it, separated by spaces. `names` has the names
+    that each of today's modules has lost. Paths are relative to `package`, unless a new name begins with
+    ``hasteward.``:
+
+    ```python
+    register_moves(
+        __name__,
+        modules={"loader": "restore.loader"},
+        names={"restore.loader": {"Target": "RestoreTarget", "quoted": "syntax.quoted"}},
+    )
+    ```
+    """
+    for old_module, new_module in modules.items():
+        _new_modules[f"{package}.{old_module}"] = [f"{package}.{new_module}"]
+        _previous_modules[f"{package}.{new_module}"] = f"{package}.{old_module}"
+    for old_module, homes in (merged or {}).items():
+        _new_modules[f"{package}.{old_module}"] = [f"{package}.{home}" for home in homes.split()]
+    for relative_module, lost_names in names.items():
+        module = f"{package}.{relative_module}".removesuffix(".__init__")
+        for old_name, new_name in lost_names.items():
+            new_path = _full_path(new_name, package, module)
+            _new_names.setdefault(module, {})[old_name] = new_path
+            _previous_names.setdefault(new_path, f"{module}.{old_name}")
+
+
+def _full_path(new_name: str, package: str, module: str) -> str:
+    """Return the full path of a new name that stands in the row of `module`."""
+    if "." not in new_name:
+        return f"{module}.{new_name}"
+    if new_name.startswith("hasteward."):
+        return new_name
+    return f"{package}.{new_name}"
+
+
+def install_finders() -> None:
+    """Make Python's import system follow the table."""
+    sys.meta_path.insert(0, NameFinder())
+    sys.meta_path.append(Finder())
+
+
+def former_names(module: str) -> list[str]:
+    """Return the names that `module` has lost, and that still work."""
+    return list(_new_names.get(module, ()))
+
+
+def moved_name(module: str, name: str) -> object:
+    """Return what `name` used to mean in `module`. This is the ``__getattr__`` of modules in the table."""
+    new_path = _new_names.get(module, {}).get(name)
+    if new_path is not None:
+        home, _, attribute = new_path.rpartition(".")
+        return getattr(importlib.import_module(home), attribute)
+    if not name.startswith("__") and not _is_submodule(module, name):
+        # The module has become a package, or was divided.
+        for home in _new_modules.get(module, ()):
+            new_module = importlib.import_module(home)
+            if hasattr(new_module, name):
+                return getattr(new_module, name)
+    raise AttributeError(f"module {module!r} has no attribute {name!r}")
+
+
+def _is_submodule(package: str, name: str) -> bool:
+    """Whether `name` is a module in `package`. Python asks ``__getattr__`` before it imports one."""
+    folders = vars(sys.modules[package]).get("__path__", [])
+    return PathFinder.find_spec(f"{package}.{name}", folders) is not None
+
+
+def homes_of(old: str) -> list[str]:
+    """Return the modules that now have the names of the module `old`; an empty list if it has not moved."""
+    if old in _new_modules:
+        return _new_modules[old]
+    package, _, module = old.rpartition(".")
+    return [home.replace("*", module) for home in _new_modules.get(f"{package}.*", ())]
+
+
+def released_name(kind: type) -> str:
+    """Return ``module:name`` of a class, with all its moves since release 4866807c undone."""
+    module = kind.__module__
+    name = kind.__qualname__
+    while previous_path := _previous_names.get(f"{module}.{name}"):
+        module, _, name = previous_path.rpartition(".")
+    while previous_module := _previous_module(module):
+        module = previous_module
+    return f"{module}:{name}"
+
+
+def _previous_module(module: str) -> str | None:
+    """Return the name that a module had before its last move, or None if it has not moved."""
+    if module in _previous_modules:
+        return _previous_modules[module]
+    package, _, last_part = module.rpartition(".")
+    if f"{package}.*" in _previous_modules:
+        return _previous_modules[f"{package}.*"].replace("*", last_part)
+    return None
+
+
+class NameFinder:
+    """Gives a ``__getattr__`` to existing modules that have lost names. It is the first of the finders."""
+
+    def find_spec(self, name: str, path: Sequence[str] | None, *_: object) -> ModuleSpec | None:
+        """Return the ordinary spec of such a module, with a loader that adds the ``__getattr__``."""
+        if name not in _new_names and name not in _new_modules:
+            return None
+        spec = PathFinder.find_spec(name, path)
+        # Without a loader it is a folder that a move has left behind, with nothing but `__pycache__`.
+        if spec is None or spec.loader is None:
+            return None
+        spec.loader.create_module = _module_with_old_names  # type: ignore[method-assign]  # one loader per module
+        return spec
+
+
+def _module_with_old_names(spec: ModuleSpec) -> ModuleType:
+    """Create an empty module that looks up missing names in the table."""
+    module = ModuleType(spec.name)
+    vars(module)["__getattr__"] = partial(moved_name, spec.name)
+    return module
+
+
+class Finder:
+    """Imports old modules. As the last of the finders, it is asked only for modules that are gone."""
+
+    def find_spec(self, name: str, *_: object) -> ModuleSpec | None:
+        """Return the spec of an old module or package, with its new modules as the loader's state."""
+        is_package = any(old_module.startswith(f"{name}.") for old_module in _new_modules)
+        if is_package:
+            homes = _homes_of_package(name)
+        else:
+            homes = homes_of(name)
+            if not homes or not all(_exists(home) for home in homes):
+                return None
+        return ModuleSpec(name, self, loader_state=homes, is_package=is_package)  # type: ignore[arg-type]  # no load_module
+
+    def create_module(self, spec: ModuleSpec) -> ModuleType:
+        """Create the empty module that `exec_module` replaces or fills."""
+        return _module_with_old_names(spec)
+
+    def exec_module(self, module: ModuleType) -> None:
+        """Replace the old module by its new one, or fill it with the names of its new modules.
+
+        A package is never replaced: its modules would be loaded a second time, under their old names. Nor is
+        a module with rows of its own for lost names, since it needs its own ``__getattr__``.
+        """
+        homes = [importlib.import_module(home) for home in getattr(module.__spec__, "loader_state", ())]
+        is_package = hasattr(module, "__path__")
+        if len(homes) == 1 and not is_package and module.__name__ not in _new_names:
+            sys.modules[module.__name__] = homes[0]
+            return
+        lost_names = former_names(module.__name__)
+        for home in reversed(homes):
+            for name, value in vars(home).items():
+                if not name.startswith("__") and name not in lost_names:
+                    setattr(module, name, value)
+
+
+def _homes_of_package(package: str) -> list[str]:
+    """Return the new place of a package that has moved as a whole; an empty list if it was dissolved."""
+    if package in _new_modules:
+        return _new_modules[package]
+    patterns = _new_modules.get(f"{package}.*", ())
+    return [pattern.removesuffix(".*") for pattern in patterns if pattern.endswith(".*")]
+
+
+def _exists(module: str) -> bool:
+    """Whether a module can be imported. A row with ``*`` also matches names that never existed."""
+    from importlib.util import find_spec
+
+    try:
+        return find_spec(module) is not None
+    except ModuleNotFoundError:  # its package is missing
+        return False
+
+
+def _register_core() -> None:
+    """Put core's own rows into the table."""
+    register_moves("hasteward", modules=MOVED, names=MOVED_NAMES, merged=MERGED)
+    for old_path, new_path in RENAMED.items():
+        module, _, old_name = old_path.rpartition(".")
+        todays_module = _new_modules.get(module, [module])[0]
+        _new_names.setdefault(todays_module, {})[old_name] = new_path
+
+
+#: Renamed classes that ``hasteward engines`` points out to the author of an engine: old and new full name.
 RENAMED = {
     "hasteward.Order": "hasteward.HealRequest",
     "hasteward.Quarters": "hasteward.ScratchLocation",
@@ -26,9 +228,9 @@ RENAMED = {
     "hasteward.kit.steps.Deeds": "hasteward.kit.steps.StepHandlers",
     "hasteward.ports.context.Order": "hasteward.HealRequest",
 }
-#: old name -> the module that it is now, or the modules that have its names now; all below ``hasteward``.
-#: ``*`` stands for any module of the package that has no row of its own
-_MOVED_BEFORE = {
+#: Modules that were merged into others. Moves before release 4866807c are here too, so that `released_name`
+#: does not undo them.
+MERGED = {
     "adapters.notices.http": "builtin.notices.http",
     "adapters.notices.programs": "app.hook_programs",
     "adapters.restic.affected": "builtin.check.affected",
@@ -102,7 +304,7 @@ _MOVED_BEFORE = {
     "operator.*": "builtin.operator.*",
     "repair.*": "pipelines.repair.*",
 }
-#: the same since 4866807c
+#: Modules that have moved since release 4866807c.
 MOVED = {
     "builtin.claims.*": "builtin.operator.claims.*",
     "builtin.containers.*": "builtin.hosts.containers.*",
@@ -133,153 +335,84 @@ MOVED = {
     "pipelines.repair.member": "pipelines.member",
     "pipelines.repair.undo": "pipelines.undo",
 }
-#: a name that its module has lost since 4866807c -> what it is called now; both below ``hasteward``, and with
-#: the names that the modules have today
+#: Names that their module has lost since release 4866807c.
 MOVED_NAMES = {
-    "adapters.kubernetes.answers.Request": "adapters.kubernetes.answers.ApiRequest",
-    "adapters.kubernetes.configuration.Access": "adapters.kubernetes.configuration.ClientAccess",
-    "adapters.kubernetes.frames.Ping": "adapters.kubernetes.frames.PingFrame",
-    "adapters.kubernetes.identity.Plugin": "adapters.kubernetes.identity.CredentialPlugin",
-    "adapters.kubernetes.kubeconfig.Entry": "adapters.kubernetes.kubeconfig.KubeconfigEntry",
-    "adapters.programs.Finished": "adapters.programs.ProgramExit",
-    "adapters.restic.environment.SHORTEST_SECRET": "adapters.secrets.SHORTEST",
-    "adapters.restic.environment.credentials_for": "adapters.stores.variables.credentials_for",
-    "adapters.restic.environment.secrets_in": "adapters.stores.variables.secrets_in",
-    "adapters.restic.environment.without_credentials": "adapters.stores.variables.without_credentials",
-    "adapters.restic.failures.Outcome": "adapters.restic.failures.ResticExit",
-    "adapters.restic.program.Program": "adapters.restic.program.ResticProgram",
-    "adapters.stores.credentials.Container": "adapters.stores.credentials.ContainerAgent",
-    "app.lines.Record": "app.lines.RecentLines",
-    "builtin.backup.closing.Program": "builtin.backup.closing.HookProgram",
-    "builtin.fleet.rules.State": "builtin.fleet.rules.BackupState",
-    "builtin.hosts.jobs.history.Attempt": "builtin.hosts.jobs.history.JobAttempt",
-    "builtin.hosts.jobs.history.History": "builtin.hosts.jobs.history.JobHistory",
-    "builtin.hosts.jobs.tables.Planned": "builtin.hosts.jobs.tables.PlannedJob",
-    "builtin.hosts.jobs.text.Entry": "builtin.hosts.jobs.text.JobView",
-    "builtin.hosts.timer.schedulers.Scheduler": "builtin.hosts.timer.schedulers.SystemScheduler",
-    "builtin.operator.auto_repair.Decision": "builtin.operator.auto_repair.AutoRepairDecision",
-    "builtin.operator.claims.messages.Question": "builtin.operator.claims.messages.PlanQuestion",
-    "builtin.operator.objects.phases.State": "builtin.operator.objects.phases.ObjectState",
-    "builtin.operator.objects.reach.Known": "builtin.operator.objects.reach.KnownClusters",
-    "builtin.operator.objects.reach.Obstacle": "builtin.operator.objects.reach.ObjectObstacle",
-    "builtin.operator.policies.broken.BrokenData": "builtin.status.promises.BrokenData",
-    "builtin.operator.policies.cluster_policy.ClusterPolicyData": "builtin.status.promises.ClusterPolicyData",
-    "builtin.operator.policies.rules.Gap": "builtin.operator.policies.rules.PolicyGap",
-    "builtin.prune.rules.Decision": "builtin.prune.rules.PruneDecision",
-    "builtin.triage.verdict.State": "builtin.triage.verdict.TriageState",
-    "cli.render.console.Mode": "cli.render.console.OutputMode",
-    "cli.render.console.Paint": "cli.paint.Paint",
-    "builtin.fleet.retire.RetireContainer": "builtin.fleet.retire.RetireAndForget",
-    "builtin.notices.http.checked_url": "adapters.ping.checked_url",
-    "builtin.notices.http.ping_url": "adapters.ping.ping_url",
-    "builtin.notices.services.checked_urls": "app.news.checked_urls",
-    "builtin.operator.claims.messages.Detail": "app.relay.Detail",
-    "builtin.operator.claims.messages.Hidden": "app.relay.Hidden",
-    "builtin.operator.serve.ServeData": "app.results.ServeData",
-    "builtin.prune.configured.ConfiguredRetention": "domain.retention_policy.ConfiguredRetention",
-    "builtin.restore.owned.TAKEN": "builtin.operator.objects.once.TAKEN",
-    "cli.render.journal.Journal": "cli.render.journal.EventPrinter",
-    "cli.shared.OBSERVING": "cli.legacy.OBSERVING",
-    "config.setting.Known": "config.setting.KnownSettings",
-    "domain.retention.Decision": "builtin.prune.rules.PruneDecision",
-    "domain.verdict.Verdict": "domain.verdict.DrillVerdict",
-    "pipelines.catalog.encode": "pipelines.manifests.encode",
-    "pipelines.catalog.manifest_of": "pipelines.manifests.manifest_of",
-    "pipelines.catalog.require_proven": "pipelines.manifests.require_proven",
-    "pipelines.export.Output": "pipelines.export.ExportFile",
-    "pipelines.repair.stopped.Stopped": "pipelines.repair.stopped.StoppedMembers",
-    "pipelines.restore.RestoreRequest": "pipelines.restore.RestoreParameters",
-    "pipelines.verify.VerifyRequest": "pipelines.verify.VerifyParameters",
-    "scheduling.http.probes": "builtin.operator.probes.probes",
-    "scheduling.promise.Kind": "scheduling.promise.TaskKind",
-    "scheduling.promise.Record": "scheduling.promise.PromiseRecord",
-    "scheduling.promise.gaps": "builtin.operator.policies.promised.gaps",
-    "scheduling.promise.promises": "builtin.operator.policies.promised.promises",
-    "scheduling.tasks.Kind": "scheduling.promise.TaskKind",
-    "scheduling.tasks.Runner": "builtin.operator.runner.Runner",
-    "testing.toy.heal.Program": "testing.toy.heal.ProgramStep",
+    "adapters.kubernetes.answers": {"Request": "ApiRequest"},
+    "adapters.kubernetes.configuration": {"Access": "ClientAccess"},
+    "adapters.kubernetes.frames": {"Ping": "PingFrame"},
+    "adapters.kubernetes.identity": {"Plugin": "CredentialPlugin"},
+    "adapters.kubernetes.kubeconfig": {"Entry": "KubeconfigEntry"},
+    "adapters.programs": {"Finished": "ProgramExit"},
+    "adapters.restic.environment": {
+        "SHORTEST_SECRET": "adapters.secrets.SHORTEST",
+        "credentials_for": "adapters.stores.variables.credentials_for",
+        "secrets_in": "adapters.stores.variables.secrets_in",
+        "without_credentials": "adapters.stores.variables.without_credentials",
+    },
+    "adapters.restic.failures": {"Outcome": "ResticExit"},
+    "adapters.restic.program": {"Program": "ResticProgram"},
+    "adapters.stores.credentials": {"Container": "ContainerAgent"},
+    "app.lines": {"Record": "RecentLines"},
+    "builtin.backup.closing": {"Program": "HookProgram"},
+    "builtin.fleet.retire": {"RetireContainer": "RetireAndForget"},
+    "builtin.fleet.rules": {"State": "BackupState"},
+    "builtin.hosts.jobs.history": {"Attempt": "JobAttempt", "History": "JobHistory"},
+    "builtin.hosts.jobs.tables": {"Planned": "PlannedJob"},
+    "builtin.hosts.jobs.text": {"Entry": "JobView"},
+    "builtin.hosts.timer.schedulers": {"Scheduler": "SystemScheduler"},
+    "builtin.notices.http": {
+        "checked_url": "adapters.ping.checked_url",
+        "ping_url": "adapters.ping.ping_url",
+    },
+    "builtin.notices.services": {"checked_urls": "app.news.checked_urls"},
+    "builtin.operator.auto_repair": {"Decision": "AutoRepairDecision"},
+    "builtin.operator.claims.messages": {
+        "Question": "PlanQuestion",
+        "Detail": "app.relay.Detail",
+        "Hidden": "app.relay.Hidden",
+    },
+    "builtin.operator.objects.phases": {"State": "ObjectState"},
+    "builtin.operator.objects.reach": {"Known": "KnownClusters", "Obstacle": "ObjectObstacle"},
+    "builtin.operator.policies.broken": {"BrokenData": "builtin.status.promises.BrokenData"},
+    "builtin.operator.policies.cluster_policy": {
+        "ClusterPolicyData": "builtin.status.promises.ClusterPolicyData"
+    },
+    "builtin.operator.policies.rules": {"Gap": "PolicyGap"},
+    "builtin.operator.serve": {"ServeData": "app.results.ServeData"},
+    "builtin.prune.configured": {"ConfiguredRetention": "domain.retention_policy.ConfiguredRetention"},
+    "builtin.prune.rules": {"Decision": "PruneDecision"},
+    "builtin.restore.owned": {"TAKEN": "builtin.operator.objects.once.TAKEN"},
+    "builtin.triage.verdict": {"State": "TriageState"},
+    "cli.render.console": {"Mode": "OutputMode", "Paint": "cli.paint.Paint"},
+    "cli.render.journal": {"Journal": "EventPrinter"},
+    "cli.shared": {"OBSERVING": "cli.legacy.OBSERVING"},
+    "config.setting": {"Known": "KnownSettings"},
+    "domain.retention": {"Decision": "builtin.prune.rules.PruneDecision"},
+    "domain.verdict": {"Verdict": "DrillVerdict"},
+    "hookspecs": {
+        "CommandSpec": "hookspecs.plugin.CommandSpec",
+        "EngineSpec": "hookspecs.engine.EngineSpec",
+        "ObserverSpec": "hookspecs.plugin.ObserverSpec",
+        "PluginSpec": "hookspecs.plugin.PluginSpec",
+    },
+    "pipelines.catalog": {
+        "encode": "pipelines.manifests.encode",
+        "manifest_of": "pipelines.manifests.manifest_of",
+        "require_proven": "pipelines.manifests.require_proven",
+    },
+    "pipelines.export": {"Output": "ExportFile"},
+    "pipelines.repair.stopped": {"Stopped": "StoppedMembers"},
+    "pipelines.restore": {"RestoreRequest": "RestoreParameters"},
+    "pipelines.verify": {"VerifyRequest": "VerifyParameters"},
+    "scheduling.http": {"probes": "builtin.operator.probes.probes"},
+    "scheduling.promise": {
+        "Kind": "TaskKind",
+        "Record": "PromiseRecord",
+        "gaps": "builtin.operator.policies.promised.gaps",
+        "promises": "builtin.operator.policies.promised.promises",
+    },
+    "scheduling.tasks": {"Kind": "scheduling.promise.TaskKind", "Runner": "builtin.operator.runner.Runner"},
+    "testing.toy.heal": {"Program": "ProgramStep"},
 }
-_MODULES = _MOVED_BEFORE | MOVED
-_NAMES = RENAMED | {f"hasteward.{old}": f"hasteward.{new}" for old, new in MOVED_NAMES.items()}
-_WITH_OLD_NAMES = {old.rpartition(".")[0] for old in _NAMES} - {"hasteward"}
 
-
-def moved_name(module: str, name: str) -> object:
-    """The ``__getattr__`` of a module that has lost names."""
-    if (now := _NAMES.get(f"{module}.{name}")) is None:
-        raise AttributeError(f"module {module!r} has no attribute {name!r}")
-    home, _, name = now.rpartition(".")
-    return getattr(importlib.import_module(home), name)
-
-
-def homes_of(old: str) -> list[str]:
-    """The modules that have the names of the module `old` now; none if it has not moved."""
-    package, _, module = old.rpartition(".")
-    homes = _MODULES.get(old) or _MODULES.get(f"{package}.*", "")
-    return [f"hasteward.{home.replace('*', module)}" for home in homes.split()]
-
-
-def released_name(kind: type) -> str:
-    """``module:name`` of a class as 4866807c knows it, which may be at the other end of a claim's Job."""
-    top, _, path = f"{kind.__module__}.{kind.__qualname__}".partition(".")
-    if top != "hasteward":
-        return f"{kind.__module__}:{kind.__qualname__}"
-    module, _, name = next((old for old, new in MOVED_NAMES.items() if new == path), path).rpartition(".")
-    package, _, last = module.rpartition(".")
-    before = {new: old for old, new in MOVED.items()}
-    return f"hasteward.{before.get(module) or before.get(f'{package}.*', module).replace('*', last)}:{name}"
-
-
-class NameFinder:
-    """Gives the modules that have lost names their ``__getattr__``. It is the first of the finders."""
-
-    def find_spec(self, name: str, path: Sequence[str] | None, *_: object) -> ModuleSpec | None:
-        """The ordinary spec of such a module."""
-        spec = PathFinder.find_spec(name, path) if name in _WITH_OLD_NAMES else None
-        if spec is not None:
-            vars(spec.loader)["create_module"] = _with_old_names
-        return spec
-
-
-def _with_old_names(spec: ModuleSpec) -> ModuleType:
-    module = ModuleType(spec.name)
-    vars(module)["__getattr__"] = partial(moved_name, spec.name)
-    return module
-
-
-class Finder:
-    """Imports old modules. As the last of the finders, it is asked only for those that are gone."""
-
-    def find_spec(self, name: str, *_: object) -> ModuleSpec | None:
-        """The spec of an old module or package."""
-        top, _dot, old = name.partition(".")
-        if top != "hasteward":
-            return None
-        if is_package := any(key.startswith(f"{old}.") for key in _MODULES):
-            whole = _MODULES.get(f"{old}.*", "")
-            homes = [f"hasteward.{whole.removesuffix('.*')}"] if whole.endswith(".*") else []
-        elif not ((homes := homes_of(old)) and all(map(_exists, homes))):
-            return None
-        return ModuleSpec(name, self, loader_state=homes, is_package=is_package)  # type: ignore[arg-type]  # no load_module
-
-    def create_module(self, spec: ModuleSpec) -> ModuleType:
-        """An empty module."""
-        return _with_old_names(spec)
-
-    def exec_module(self, module: ModuleType) -> None:
-        """Replace it by the new module, or fill it with the names of several. A package is never replaced:
-        its modules would be loaded a second time, under their old names.
-        """
-        homes = [importlib.import_module(home) for home in getattr(module.__spec__, "loader_state", ())]
-        if len(homes) == 1 and not hasattr(module, "__path__"):
-            sys.modules[module.__name__] = homes[0]
-            return
-        for home in reversed(homes):
-            vars(module).update({key: value for key, value in vars(home).items() if not key.startswith("__")})
-
-
-def _exists(module: str) -> bool:
-    from importlib.util import find_spec
-
-    # find_spec raises if the package is missing
-    return all(find_spec(name) for name in (module.rpartition(".")[0], module))
+_register_core()

@@ -47,12 +47,10 @@ def world() -> World:
 
 
 def test_every_name_of_the_kit_can_be_had_by_a_program_and_by_a_type_checker() -> None:
-    source = Path(testing.__file__).read_text(encoding="utf-8")
+    source = Path(testing.__file__).with_suffix(".pyi").read_text(encoding="utf-8")
 
     assert [name for name in testing.__all__ if not hasattr(testing, name)] == []
-    assert sorted(re.findall(r"^    from \S+ import (\w+) as", source, re.MULTILINE)) == sorted(
-        testing.__all__
-    )
+    assert sorted(re.findall(r"^from \S+ import (\w+) as", source, re.MULTILINE)) == sorted(testing.__all__)
     with pytest.raises(AttributeError, match="FakeUniverse"):
         _ = testing.FakeUniverse  # type: ignore[attr-defined]
 

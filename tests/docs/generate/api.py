@@ -70,7 +70,7 @@ def public(module: str) -> dict[str, Definition]:
 def _groups(module: str) -> dict[str, list[Definition]]:
     names = public(module)
     if module not in GROUPS:
-        listed = re.findall(r"^    # (.*)\n((?:    from .*\n)+)", source(module), re.MULTILINE)
+        listed = re.findall(r"^# (.*)\n((?:from .*\n)+)", source(module), re.MULTILINE)
         groups = {title: [*map(names.pop, re.findall(r" as (\w+)", lines))] for title, lines in listed}
         return {**groups, "About the package": list(names.values())} if names else groups
     groups = {title: [] for title in GROUPS[module]}

@@ -58,7 +58,10 @@ class Definition:
 
 @functools.cache
 def source(module: str) -> str:
-    return Path(importlib.util.find_spec(module).origin).read_text(encoding="utf-8")
+    """Return the text of a module, or of its stub if it lists its public names there."""
+    file = Path(importlib.util.find_spec(module).origin)
+    stub = file.with_suffix(".pyi")
+    return (stub if stub.exists() else file).read_text(encoding="utf-8")
 
 
 @functools.cache
@@ -81,8 +84,9 @@ def find(module: str, name: str) -> Definition | None:
     for node in _statements(module):
         if _name_of(node) == name:
             return Definition(module, name, node)
-        if isinstance(node, ast.ImportFrom) and node.module.startswith("hasteward"):
+        if isinstance(node, ast.ImportFrom):
+            origin = f"{module}.{node.module}" if node.level else node.module
             for alias in node.names:
-                if name == (alias.asname or alias.name):
-                    return find(node.module, alias.name)
+                if origin.startswith("hasteward") and name == (alias.asname or alias.name):
+                    return find(origin, alias.name)
     return None

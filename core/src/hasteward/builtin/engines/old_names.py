@@ -11,6 +11,7 @@ import re
 import sys
 from collections.abc import Iterator
 from pathlib import Path
+from pkgutil import resolve_name
 
 import hasteward
 from hasteward.deprecated import RENAMED
@@ -22,11 +23,29 @@ _SUSPECT = re.compile(
 
 
 def old_names(module: str) -> dict[str, str]:
-    """The old names in the package of `module`, with their new names."""
-    now = {f"hasteward.{home}.{name}": f"hasteward.{name}" for name, home in hasteward.HOMES.items()}
-    now |= RENAMED
-    used = {name for path in _files(module) for name in _used(path.read_text(encoding="utf-8"))}
-    return {name: now[name] for name in sorted(used & now.keys())}
+    """Return the old names that the package of `module` uses, each with its new name."""
+    used_names: set[str] = set()
+    for path in _files(module):
+        used_names.update(_used(path.read_text(encoding="utf-8")))
+    new_names = {}
+    for name in sorted(used_names):
+        new_name = RENAMED.get(name) or _public_name(name)
+        if new_name:
+            new_names[name] = new_name
+    return new_names
+
+
+def _public_name(full_name: str) -> str | None:
+    """Return ``hasteward.NAME`` if `full_name` reaches that public name through a private module of core."""
+    module, _, name = full_name.rpartition(".")
+    is_private_module = module.startswith("hasteward.") and module != "hasteward.app.front"
+    if not is_private_module or name not in hasteward.__all__:
+        return None
+    try:
+        value = resolve_name(f"{module}:{name}")
+    except (ImportError, AttributeError, ValueError):
+        return None
+    return f"hasteward.{name}" if value is getattr(hasteward, name) else None
 
 
 def _files(module: str) -> Iterator[Path]:

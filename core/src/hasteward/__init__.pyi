@@ -1,0 +1,306 @@
+# The one list of public names. Type checkers read it, and lazy_loader imports each name on its first use.
+# The API reference has its order and its headings.
+# isort: skip_file
+
+# Hooks
+from .hookspecs import hookimpl as hookimpl
+from .hookspecs import PluginSpec as PluginSpec
+from .hookspecs import ObserverSpec as ObserverSpec
+from .hookspecs import EngineSpec as EngineSpec
+
+# Describing an engine
+from .domain.capability import EngineInfo as EngineInfo
+from .domain.capability import Capability as Capability
+from .domain.capability import Supported as Supported
+from .domain.capability import Unsupported as Unsupported
+from .domain.capability import Right as Right
+from .domain.capability import DumpLayout as DumpLayout
+from .domain.capability import Feature as Feature
+
+# Options
+from .domain.option import OptionSpec as OptionSpec
+from .domain.option import Kind as Kind
+from .domain.option import Value as Value
+
+# What every hook works with
+from .ports.context import EngineContext as EngineContext
+from .domain.cluster import ClusterRef as ClusterRef
+from .domain.plan import Plan as Plan
+from .domain.plan import Step as Step
+from .domain.plan import Reversal as Reversal
+from .kit.notes import noted as noted
+from .domain.plan import outdated as outdated
+
+# The Kubernetes API
+from .ports.kubernetes import Resource as Resource
+from .ports.kubernetes import PODS as PODS
+from .ports.kubernetes import SECRETS as SECRETS
+from .ports.kubernetes import PERSISTENT_VOLUME_CLAIMS as PERSISTENT_VOLUME_CLAIMS
+from .ports.kubernetes import Json as Json
+from .ports.kubernetes import ApiNotFound as ApiNotFound
+from .ports.kubernetes import ApiForbidden as ApiForbidden
+from .ports.kubernetes import ApiConflict as ApiConflict
+
+# Running programs next to the database
+from .ports.host import Place as Place
+from .ports.kubernetes import PodRef as PodRef
+from .ports.host import HostRef as HostRef
+from .kit.streaming import capture as capture
+from .kit.streaming import Captured as Captured
+from .kit.streaming import capture_each as capture_each
+from .kit.streaming import Question as Question
+from .kit.answers import split_answers as split_answers
+from .kit.answers import Answer as Answer
+from .kit.reading import short as short
+from .kit.streaming import download as download
+from .kit.streaming import start_download as start_download
+from .kit.streaming import Download as Download
+from .kit.streaming import upload as upload
+from .streams.wrapper import FED_DESCRIPTOR as FED_DESCRIPTOR
+from .streams.proof import StreamProof as StreamProof
+from .streams.proof import Algorithm as Algorithm
+from .kit.coprocess import coprocess as coprocess
+from .kit.coprocess import Coprocess as Coprocess
+from .kit.orphans import end_orphans as end_orphans
+
+# Facts that may be unknown
+from .domain.reading import Reading as Reading
+from .domain.reading import Known as Known
+from .domain.reading import Absent as Absent
+from .domain.reading import Unread as Unread
+from .domain.reading import Forbidden as Forbidden
+from .kit.reading import attempt as attempt
+from .domain.reading import why_not as why_not
+
+# Triage
+from .domain.report import TriageReport as TriageReport
+from .domain.report import Authority as Authority
+from .domain.report import Assessment as Assessment
+from .domain.report import Health as Health
+from .domain.report import Remediation as Remediation
+from .domain.report import Branch as Branch
+from .domain.report import Diagnosis as Diagnosis
+from .domain.report import Severity as Severity
+from .domain.report import ForcedRelief as ForcedRelief
+from .ports.context import Depth as Depth
+
+# Backup
+from .ports.context import DumpOptions as DumpOptions
+from .domain.selection import Selection as Selection
+from .ports.context import DumpSink as DumpSink
+from .kit.sections import SectionWriter as SectionWriter
+from .kit.sections import require_end as require_end
+from .streams.proof import TAIL_BYTES as TAIL_BYTES
+from .ports.context import DumpProof as DumpProof
+from .domain.manifest import Section as Section
+from .domain.manifest import Manifest as Manifest
+from .domain.identity import Identity as Identity
+from .ports.context import TreeSink as TreeSink
+from .ports.context import NativeOutcome as NativeOutcome
+
+# Restore and export
+from .ports.context import RestoreOptions as RestoreOptions
+from .ports.context import RestoreSource as RestoreSource
+from .ports.context import SectionBytes as SectionBytes
+from .ports.tree import TreeSource as TreeSource
+from .domain.skipped import MAY_SKIP as MAY_SKIP
+from .domain.skipped import OBJECT_FAILED as OBJECT_FAILED
+from .domain.skipped import SkippedObject as SkippedObject
+from .ports.context import RestoreOutcome as RestoreOutcome
+from .kit.workers import Workers as Workers
+from .kit.workers import Piece as Piece
+from .kit.workers import Feed as Feed
+from .ports.context import ExportOptions as ExportOptions
+from .domain.contents import Contents as Contents
+from .domain.contents import Item as Item
+from .ports.tree import TreeNode as TreeNode
+
+# Undoing a restore
+from .ports.context import PutBack as PutBack
+from .domain.restores import Restores as Restores
+from .domain.restores import KeptBy as KeptBy
+from .domain.restores import last_restore as last_restore
+from .domain.share import ServerShare as ServerShare
+from .domain.share import RunSubject as RunSubject
+from .kit.lease import restores_on_lease as restores_on_lease
+from .kit.lease import record_on_lease as record_on_lease
+from .kit.lease import temporary_lease as temporary_lease
+from .domain.kept import KeptData as KeptData
+from .domain.kept import KeptKind as KeptKind
+from .domain.kept import require_listed as require_listed
+
+# Repair
+from .domain.repair import RepairRequest as RepairRequest
+from .domain.repair import Target as Target
+from .domain.repair import RepairPlan as RepairPlan
+from .domain.repair import Treatment as Treatment
+from .domain.repair import Act as Act
+from .domain.repair import CAPTURE as CAPTURE
+from .domain.repair import HOLD as HOLD
+from .domain.repair import RELEASE as RELEASE
+from .domain.repair import MANIFEST as MANIFEST
+from .ports.context import HealRequest as HealRequest
+from .ports.context import Direction as Direction
+from .ports.context import Captures as Captures
+from .kit.steps import walk as walk
+from .kit.steps import StepHandler as StepHandler
+from .kit.steps import Memo as Memo
+from .domain.repair import Record as Record
+from .domain.repair import Entry as Entry
+from .domain.repair import ActState as ActState
+
+# Helper pods
+from .kit.helperpod import helper_pod as helper_pod
+from .kit.helperpod import helper_pods as helper_pods
+from .kit.helperpod import Helper as Helper
+from .kit.helperpod import Mount as Mount
+from .kit.helperpod import SecretMount as SecretMount
+from .kit.helperpod import Scratch as Scratch
+from .kit.admission import Provisions as Provisions
+from .kit.quota import small_quotas as small_quotas
+from .kit.quota import SmallQuota as SmallQuota
+from .kit.helperpod import manifest as manifest
+from .kit.helperpod import start_helper as start_helper
+from .kit.helperpod import end_helper as end_helper
+from .kit.helperpod import is_helper as is_helper
+from .kit.capture_pod import capture_pod as capture_pod
+
+# Verifying a backup
+from .ports.drill import DrillOptions as DrillOptions
+from .ports.drill import ScratchServer as ScratchServer
+from .ports.drill import Rewording as Rewording
+from .ports.drill import Inventory as Inventory
+from .domain.inventory import DumpObject as DumpObject
+from .kit.drill import ServerKind as ServerKind
+from .kit.drill import on_this_machine as on_this_machine
+from .kit.drill import in_a_pod as in_a_pod
+from .kit.drill import helper_like as helper_like
+from .kit.scratch import ScratchLocation as ScratchLocation
+from .kit.scratch import scratch_folder as scratch_folder
+from .kit.scratch import like_scratch as like_scratch
+from .kit.scratch import require_scratch_space as require_scratch_space
+from .kit.kept_scratch import keep_scratch as keep_scratch
+from .kit.kept_scratch import scratch_command as scratch_command
+from .kit.kept_scratch import kept_scratch as kept_scratch
+from .kit.kept_scratch import discard_scratch as discard_scratch
+
+# Finding and checking clusters
+from .kit.clusters import list_clusters as list_clusters
+from .ports.discovery import FoundCluster as FoundCluster
+from .ports.discovery import ClusterObject as ClusterObject
+from .ports.discovery import LocalCluster as LocalCluster
+from .ports.discovery import NamedCluster as NamedCluster
+from .domain.container import Container as Container
+from .domain.container import ContainerUse as ContainerUse
+from .domain.check import Check as Check
+from .domain.check import Verdict as Verdict
+from .kit.programs import check_programs as check_programs
+
+# Commands
+from .hookspecs import CommandSpec as CommandSpec
+from .cli.command import Command as Command
+from .cli.command import Argument as Argument
+from .cli.shared import CLUSTER as CLUSTER
+from .cli.shared import REPOSITORY as REPOSITORY
+from .cli.shared import DRY_RUN as DRY_RUN
+from .cli.shared import YES as YES
+from .cli.inputs import Inputs as Inputs
+from .ports.request import ClusterRequest as ClusterRequest
+from .ports.request import RepositoryRequest as RepositoryRequest
+from .ports.request import Access as Access
+from .cli.clusters import named_clusters as named_clusters
+from .cli.command import Work as Work
+from .app.execution import Execution as Execution
+from .app.document import Result as Result
+from .app.results import PlanData as PlanData
+
+# Events and observers
+from .domain.events import PhaseStarted as PhaseStarted
+from .domain.events import StepDone as StepDone
+from .domain.events import Progress as Progress
+from .domain.events import Warned as Warned
+from .domain.events import Gap as Gap
+from .domain.run import RunInfo as RunInfo
+from .domain.run import RunOutcome as RunOutcome
+from .domain.run import RunPart as RunPart
+from .app.news import Message as Message
+from .builtin.runs.records import Runs as Runs
+from .builtin.runs.records import RunRecord as RunRecord
+from .builtin.hosts.jobs.listing import scheduled_jobs as scheduled_jobs
+from .builtin.hosts.jobs.listing import ScheduledJob as ScheduledJob
+
+# Retention, repositories and status
+from .app.results import ClusterData as ClusterData
+from .domain.retention_policy import ConfiguredRetention as ConfiguredRetention
+from .domain.retention_policy import Policy as Policy
+from .ports.protection import StoreProtection as StoreProtection
+from .builtin.repositories.request import NamedRepository as NamedRepository
+from .builtin.repositories.request import RepositoryData as RepositoryData
+from .builtin.status.promises import BrokenData as BrokenData
+from .builtin.status.promises import ClusterPolicyData as ClusterPolicyData
+from .builtin.status.promises import Promises as Promises
+from .builtin.fleet.contents import Listings as Listings
+from .scheduling.evidence import Evidence as Evidence
+from .scheduling.evidence import FailedRun as FailedRun
+from .scheduling.evidence import Obstacle as Obstacle
+from .scheduling.evidence import Scheduled as Scheduled
+from .scheduling.evidence import Uncovered as Uncovered
+
+# Errors
+from .domain.errors import HastewardError as HastewardError
+from .domain.errors import ExitCode as ExitCode
+from .domain.errors import InvalidInput as InvalidInput
+from .domain.errors import DependencyError as DependencyError
+from .domain.errors import PermissionDenied as PermissionDenied
+from .domain.errors import Refused as Refused
+from .domain.errors import RunFailed as RunFailed
+from .domain.errors import Unproven as Unproven
+from .domain.errors import SourceLost as SourceLost
+from .domain.errors import Untried as Untried
+from .domain.errors import Held as Held
+from .domain.errors import Overtaken as Overtaken
+
+# Point-in-time recovery
+from .ports.recovery import RecoveryOptions as RecoveryOptions
+from .ports.recovery import RecoveryTarget as RecoveryTarget
+from .domain.moment import parse_moment as parse_moment
+from .ports.recovery import PlannedRecovery as PlannedRecovery
+from .ports.recovery import RecoveredServer as RecoveredServer
+from .ports.recovery import LastCommit as LastCommit
+from .ports.recovery import KeptServer as KeptServer
+from .ports.recovery import RecoveryWindow as RecoveryWindow
+from .ports.recovery import LoggedChange as LoggedChange
+
+# Comparing rows
+from .ports.comparison import CompareOptions as CompareOptions
+from .ports.comparison import RowComparison as RowComparison
+from .ports.comparison import ComparedTable as ComparedTable
+from .ports.comparison import RowCounts as RowCounts
+from .ports.comparison import TableNote as TableNote
+
+# Text and small files
+from .cli.paint import Paint as Paint
+from .cli.human import dry_run as dry_run
+from .cli.render.prometheus import gauge as gauge
+from .cli.suggested import pasteable as pasteable
+from .domain.units import size as size
+from .domain.units import some_of as some_of
+from .kit.small_file import read_small as read_small
+from .domain.saved import text_of as text_of
+from .domain.saved import NotText as NotText
+
+# Moving modules of a plugin
+from .deprecated import register_moves as register_moves
+
+# Older forms
+from .config.setting import Setting as Setting
+from .ports.command import CommandContext as CommandContext
+from .ports.command import CommandOutcome as CommandOutcome
+
+#: The version of hasteward, as a string.
+__version__: str
+
+# Former names of classes
+Order = HealRequest
+Quarters = ScratchLocation
+Thing = DumpObject
