@@ -1,5 +1,7 @@
-"""MySQL and MariaDB: one group of sections per schema, restored beside the live schema and swapped in by
-RENAME.
+"""Backup and restore for MySQL and MariaDB.
+
+A dump has one group of sections per schema. A schema is restored beside the live schema, and its tables are
+then swapped in with RENAME TABLE.
 """
 
 from hasteward_sql.mysql.client import Flavour, Server, connect, plain_each

@@ -1,9 +1,9 @@
-"""Creates the accounts that a server lacks: before the tables are loaded, with their grants added once all is
-live.
+"""Creates the accounts of a snapshot that a server lacks.
 
-A schema of ours lists the new accounts until they have their grants. If the run dies before that, the next
-run drops these accounts and creates them again, so none is left with fewer rights than in the snapshot. One
-that somebody has given a right or another password meanwhile is theirs, and stays.
+The accounts are created before the tables are loaded, and get their grants once everything is live. Until
+then a journal schema lists them. If the run dies in between, the next run drops and recreates these accounts,
+so that none is left with fewer privileges than in the snapshot. An account that somebody has meanwhile given
+a privilege or another password is not dropped.
 """
 
 from __future__ import annotations
@@ -12,6 +12,7 @@ import hashlib
 import json
 import re
 from collections.abc import Collection, Mapping, Sequence
+from itertools import chain
 
 from hasteward import EngineContext, RestoreSource, RunFailed, Warned
 from hasteward_sql.mysql.catalog import (
@@ -34,25 +35,29 @@ from hasteward_sql.mysql.state import mark, mark_table, origin_sql
 
 #: row of the marker table that lists the accounts
 PART = "accounts"
-_PRINTS = "fingerprints"
+#: row of the marker table with the `_fingerprint` of each created account
+_FINGERPRINTS = "fingerprints"
 _TO_ROLE = re.compile(rf" TO ({NAME_STR})(?: WITH \w+ OPTION)?$")
 
 
 def journal_name(context: EngineContext) -> str:
-    """The schema that lists accounts without grants. Lower case for ``lower_case_table_names``."""
+    """Return the name of the schema that lists new accounts until they have their grants.
+
+    It is in lower case, so that ``lower_case_table_names`` does not change it.
+    """
     return f"{NEW_PREFIX}{context.run.job}_0".lower()
 
 
 def may_create(context: EngineContext, server: Server) -> bool:
-    """Whether the user can create accounts, and their journal."""
-    lacks = server.privileges.lacks
-    return not (
-        lacks(["CREATE USER"]) or lacks(["CREATE", "INSERT", "DELETE", "DROP"], journal_name(context))
-    )
+    """Return whether the user can create accounts, and the journal schema that lists them."""
+    privileges = server.privileges
+    if privileges.lacks(["CREATE USER"]):
+        return False
+    return not privileges.lacks(["CREATE", "INSERT", "DELETE", "DROP"], journal_name(context))
 
 
 def open_journal(context: EngineContext, server: Server, names: Collection[str]) -> None:
-    """Record the accounts before the first one is created."""
+    """Record the accounts that are about to be created, so that the next run can clean up after a crash."""
     if not names:
         return
     journal = journal_name(context)
@@ -68,117 +73,155 @@ def open_journal(context: EngineContext, server: Server, names: Collection[str])
 
 
 def make_accounts(context: EngineContext, server: Server, creates: Mapping[str, str]) -> dict[str, str]:
-    """Create the accounts and return them with their default roles; warn about each that is refused."""
-    parts = {name: without_default_role(create) for name, create in creates.items()}
-    made = {name: roles for name, (_, roles) in parts.items()}
+    """Create accounts from their CREATE statements, and return the default roles of each created account.
+
+    The default roles can be set only after the grants. An account that the server refuses causes a warning.
+    """
+    statements: dict[str, str] = {}
+    default_roles: dict[str, str] = {}
+    for name, create in creates.items():
+        statements[name], default_roles[name] = without_default_role(create)
     try:
-        if parts:
-            text = "".join(create for create, _ in parts.values()).encode()
-            server.load(context, [text], what="the accounts", short=True)
+        if statements:
+            server.load(context, ["".join(statements.values()).encode()], what="the accounts", short=True)
     except RunFailed:
-        for name, (create, _) in parts.items():
+        for name, create in statements.items():
             try:
                 server.load(context, [create.encode()], what=f"account {name}", short=True)
             except RunFailed as error:
                 _warn(context, f"account {name} was not made", error)
-                del made[name]
-    if made and not server.scratch:
-        journal = journal_name(context)
-        prints = {account.name: _fingerprint(account) for account in _existing(context, server, made)}
-        row = mark(journal, _PRINTS, json.dumps(prints).encode())
-        server.run(context, use(journal), row, what="writing down which accounts were made")
-    return made
+                del default_roles[name]
+    if default_roles and not server.scratch:
+        _record_fingerprints(context, server, default_roles.keys())
+    return default_roles
 
 
-def _existing(context: EngineContext, server: Server, names: Collection[str]) -> list[Account]:
-    there = [pair for pair in read_names(context, server) if account_name(*pair) in names] if names else []
-    return read_accounts(context, server, there) if there else []
+def _record_fingerprints(context: EngineContext, server: Server, names: Collection[str]) -> None:
+    """Store the new accounts' fingerprints in the journal, so that a later change of password is noticed."""
+    journal = journal_name(context)
+    fingerprints = {account.name: _fingerprint(account) for account in _read_existing(context, server, names)}
+    row = mark(journal, _FINGERPRINTS, json.dumps(fingerprints).encode())
+    server.run(context, use(journal), row, what="writing down which accounts were made")
+
+
+def _read_existing(context: EngineContext, server: Server, names: Collection[str]) -> list[Account]:
+    """Read the accounts among `names` that exist on the server."""
+    if not names:
+        return []
+    existing = [pair for pair in read_names(context, server) if account_name(*pair) in names]
+    return read_accounts(context, server, existing) if existing else []
 
 
 def _fingerprint(account: Account) -> str:
-    """Too short to find a password by."""
+    """Return a hash of the account's CREATE statement, kept too short to recover the password from."""
     return hashlib.sha256(encoded(account.create)).hexdigest()[:4]
 
 
 def untouched(context: EngineContext, server: Server, marks: Mapping[str, bytes]) -> list[str]:
-    """The `pending` accounts that are still as they were created, without any right."""
-    prints = json.loads(marks.get(_PRINTS, b"{}"))
-    return [
-        account.name
-        for account in _existing(context, server, pending(marks))
-        if all(line.startswith("GRANT USAGE ON *.* ") for line in account.grants)
-        and prints.get(account.name) in {None, _fingerprint(account)}
-    ]
+    """Return the accounts in a journal's `marks` that are still as a restore created them, without grants.
+
+    Only these may be dropped: somebody has taken over an account with a new privilege or password.
+    """
+    fingerprints = json.loads(marks.get(_FINGERPRINTS, b"{}"))
+    names = []
+    for account in _read_existing(context, server, pending(marks)):
+        has_no_privileges = all(line.startswith("GRANT USAGE ON *.* ") for line in account.grants)
+        if has_no_privileges and fingerprints.get(account.name) in {None, _fingerprint(account)}:
+            names.append(account.name)
+    return names
 
 
 def grant(context: EngineContext, server: Server, source: RestoreSource, made: Mapping[str, str]) -> None:
-    """Run the grants of each new account. A grant that the server refuses is reported and does not stop the
-    others.
+    """Give each new account the grants that it has in the snapshot. `made` maps accounts to default roles.
+
+    A grant that the server refuses causes a warning and does not stop the others.
     """
-    rights = read_grants(source, made)
-    statements = {name: own_grants(name, rights[name]) for name in made}
+    grants = read_grants(source, made)
+    statements = {name: own_grants(name, grants[name]) for name in made}
     for name, roles in made.items():
         if roles:
             statements[name].append(f"SET DEFAULT ROLE {roles} TO {account_sql(*split(name))}")
     try:
         if made:
-            server.run(context, *(one for each in statements.values() for one in each), what="the grants")
+            server.run(context, *chain.from_iterable(statements.values()), what="the grants")
     except RunFailed:
-        for name, each in statements.items():
-            _grant_singly(context, server, name, each)
+        for name, account_statements in statements.items():
+            _grant_singly(context, server, name, account_statements)
 
 
 def read_grants(source: RestoreSource, names: Collection[str]) -> Mapping[str, Sequence[str]]:
-    """The grants of at least these accounts in a snapshot. The oldest manifests do not list them."""
-    if (rights := catalog_of(source.manifest).get("rights")) is not None:
-        return rights
-    return {
-        section.name: b"".join(bytes(chunk) for chunk in chunks).decode().split(";\n")
-        for section, chunks in (source.read([f"grants:{name}" for name in names]) if names else ())
-    }
+    """Return a snapshot's grants by account, for at least the accounts `names`.
+
+    The oldest manifests do not list the grants, which are then read from the dump.
+    """
+    listed = catalog_of(source.manifest).get("rights")
+    if listed is not None:
+        return listed
+    if not names:
+        return {}
+    grants = {}
+    for section, chunks in source.read([f"grants:{name}" for name in names]):
+        text = b"".join(bytes(chunk) for chunk in chunks).decode()
+        grants[section.name] = text.split(";\n")
+    return grants
 
 
 def own_grants(name: str, grants: Sequence[str]) -> list[str]:
-    """MariaDB lists the grants of a role together with those of the roles that it has, which may exist."""
+    """Return the lines of SHOW GRANTS that grant something to the account `name` itself.
+
+    For a role, MariaDB also lists the grants of the roles that it inherits, and those may exist already.
+    """
     lines = [line for line in grants if line.strip()]
-    if split(name)[1] is not None:
+    _, host = split(name)
+    if host is not None:
         return lines
-    return [line for line in lines if not (to := _TO_ROLE.search(line)) or to[1] == identifier(name)]
+    own = []
+    for line in lines:
+        grantee = _TO_ROLE.search(line)
+        if grantee is None or grantee[1] == identifier(name):
+            own.append(line)
+    return own
 
 
 def _grant_singly(context: EngineContext, server: Server, name: str, statements: Sequence[str]) -> None:
-    for one in statements:
+    """Run the grants of the account `name` one at a time, and warn about each grant that is refused."""
+    for statement in statements:
         context.check_lease()
         try:
-            server.run(context, one, what=f"a grant of {name}")
+            server.run(context, statement, what=f"a grant of {name}")
         except RunFailed as error:
-            shown = shown_rights([one])[0]
+            shown = shown_rights([statement])[0]
             _warn(context, f"account {name} lacks what the snapshot gives it: {shown}", error)
 
 
 def _warn(context: EngineContext, text: str, error: RunFailed) -> None:
-    found = error.message.find("ERROR ")
-    context.reporter.emit(Warned("restore.account", f"{text} ({error.message[max(0, found) :]})"))
+    """Emit a warning about an account, followed by the server's own part of `error`."""
+    error_start = error.message.find("ERROR ")
+    context.reporter.emit(Warned("restore.account", f"{text} ({error.message[max(0, error_start) :]})"))
 
 
 def split(name: str) -> tuple[str, str | None]:
-    """User and host of an account; a role has no host."""
+    """Split ``user@host`` into user and host. The host of a role is None."""
     user, at, host = name.rpartition("@")
     return (user, host) if at else (name, None)
 
 
 def of_old_host(names: Collection[str], old: str, new: str) -> list[str]:
-    """Notes on the accounts that can log in only from the host `old`, if this one has another name."""
+    """Return a note for each account that is bound to the host name `old`, if the `new` name differs.
+
+    The notes do not suggest RENAME USER, which would leave views and programs without their definer.
+    """
+    if new.lower().partition(".")[0] == old:
+        return []
     return [
-        # RENAME USER would leave its views and programs without their definer
         f"account {user}@{host} cannot log in from {new}; if it must, create {user}@{new} with its grants"
         for user, host in map(split, names)
-        if host and host != "localhost" and host.partition(".")[0] == old != new.lower().partition(".")[0]
+        if host and host != "localhost" and host.partition(".")[0] == old
     ]
 
 
 def drop_sql(names: Sequence[str]) -> list[str]:
-    """The statements that drop these accounts."""
+    """Return the statements that drop these users and roles."""
     return [
         f"DROP {'ROLE' if host is None else 'USER'} IF EXISTS {account_sql(user, host)}"
         for user, host in map(split, names)
@@ -188,27 +231,33 @@ def drop_sql(names: Sequence[str]) -> list[str]:
 def compare(
     context: EngineContext, server: Server, rights: Mapping[str, Sequence[str]], *, stale: Collection[str]
 ) -> tuple[tuple[str, ...], tuple[str, ...]]:
-    """Compare the accounts of the server with the `rights` in a snapshot.
+    """Compare the server's accounts with `rights`, the grants of each account in a snapshot.
 
-    Returns the accounts that are missing, and a message for each that exists with fewer rights. `stale`
+    Return the missing accounts, and a message for each account that exists with fewer privileges. `stale`
     accounts were left by an interrupted run and are dropped first, so they count as missing. The user that
     runs the restore is not compared.
     """
     pairs = read_names(context, server)
-    names = {account_name(*pair): pair for pair in pairs if account_name(*pair) not in stale}
-    there = [pair for name, pair in names.items() if name in rights and pair[0] != server.user]
-    have = {one.name: one.grants for one in read_accounts(context, server, there)} if there else {}
-    if PUBLIC in rights and (public := read_public(context, server)):
-        have[PUBLIC] = tuple(public)
+    existing = {account_name(*pair): pair for pair in pairs if account_name(*pair) not in stale}
+    compared = [
+        (user, host) for name, (user, host) in existing.items() if name in rights and user != server.user
+    ]
+    accounts = read_accounts(context, server, compared) if compared else []
+    live_grants = {account.name: account.grants for account in accounts}
+    if PUBLIC in rights:
+        public_grants = read_public(context, server)
+        if public_grants:
+            live_grants[PUBLIC] = tuple(public_grants)
     messages = []
-    for name, grants in have.items():
+    for name, grants in live_grants.items():
         if missing := lacking(rights[name], shown_rights(grants)):
             messages.append(
                 f"account {name} exists, and lacks what the snapshot gives it: {'; '.join(missing)}"
             )
-    return tuple(name for name in rights if name not in have and name not in names), tuple(messages)
+    missing_accounts = tuple(name for name in rights if name not in live_grants and name not in existing)
+    return missing_accounts, tuple(messages)
 
 
 def pending(marks: Mapping[str, bytes]) -> list[str]:
-    """The accounts that were created by an interrupted run and have no grants yet."""
+    """Return the accounts that a journal's `marks` list: an unfinished run still owes them their grants."""
     return [str(name) for name in json.loads(marks.get(PART, b"[]"))]

@@ -1,7 +1,7 @@
-"""Dumps all schemas in one transaction, and begins again if a migration runs meanwhile.
+"""Dumps all schemas in one transaction, and starts again if a migration runs meanwhile.
 
-After two such attempts each schema gets its own transaction, and one that keeps changing is treated alone:
-first its dump is kept with the tables that it has, and if no dump of it comes to an end, it is left out.
+After two such attempts each schema gets its own transaction. For a schema that keeps changing, a dump is
+eventually accepted with the tables that it has. If no dump of that schema completes, it is left out.
 """
 
 from __future__ import annotations
@@ -30,15 +30,19 @@ from hasteward_sql.mysql.snapshot_position import SnapshotSearch
 from hasteward_sql.mysql.source import Source, read_source, why_separately
 from hasteward_sql.mysql.split import Dumped
 
+#: an optional callback that receives names of schemas
 Flag = Callable[[Sequence[str]], None] | None
-_TOGETHER = 2
-#: After so many broken dumps of a schema, one is kept although objects were created or dropped; although
-#: tables were altered; and the schema is left out.
-_ACCEPT_CREATED, _ACCEPT_ALTERED, _GIVE_UP = 2, 3, 5
+_SINGLE_TRANSACTION_ATTEMPTS = 2
+#: After this many failed dumps of a schema, a dump is accepted although objects were created or dropped.
+_ACCEPT_CREATED = 2
+#: After this many, a dump is accepted although tables were altered.
+_ACCEPT_ALTERED = 3
+#: After this many, the schema is left out of the backup.
+_GIVE_UP = 5
 #: A schema, column, table, routine, view, trigger or event is gone, a table was rebuilt after the snapshot
 #: (1412), or Galera has aborted the transaction for DDL (1213).
 _CODES = "1049|1054|1146|1213|1305|1347|1356|1360|1412|1539|1932"
-_MIGRATED = re.compile(
+_MIGRATION_ERROR = re.compile(
     rf"error:? (?:{_CODES})\b|\((?:{_CODES})\)|Couldn't find table|Error in field count", re.IGNORECASE
 )
 _TRUNCATED = "for a table that is truncated all the time, give --exclude-table-data SCHEMA.TABLE"
@@ -58,7 +62,11 @@ class _ChangedError(Unproven):
 
 @dataclass(frozen=True, slots=True)
 class Saved:
-    """A schema as its dump has it. `changed` are the objects that may be of another moment than the rest."""
+    """A schema as it was dumped.
+
+    `empty` lists the tables that were dumped without rows, and `history` says whether system-versioned tables
+    have theirs. `changed` lists the objects that may be from another moment than the rest.
+    """
 
     schema: Schema
     spans: SpansEntry
@@ -70,7 +78,10 @@ class Saved:
 
 @dataclass(slots=True)
 class Attempts:
-    """After `run`, the fields describe what `writer` holds. `flag` is `DumpOptions.flag_incomplete`."""
+    """The attempts to dump a server. After `run`, the fields describe what `writer` holds.
+
+    `flag` is `DumpOptions.flag_incomplete`.
+    """
 
     context: EngineContext
     server: Server
@@ -82,35 +93,39 @@ class Attempts:
     one_moment: bool = False
     binlog: BinlogPosition | NoPosition = field(default=NoPosition("the schemas are of different moments"))
     binlog_lock: bool = False
-    #: the log after the dump, if `binlog` holds only for the tables that were not changed until then
+    #: the binary log after the dump, if `binlog` holds only for the tables that were not changed until then
     _log_end: Log | None = None
     _started: int | None = None
-    _broken: Counter[str] = field(default_factory=Counter)
+    #: how many dumps of each schema were broken by a migration
+    _failures: Counter[str] = field(default_factory=Counter)
     _left_out: list[str] = field(default_factory=list)
     _flagged: set[str] = field(default_factory=set)
 
     def run(self) -> None:
-        """Write all sections but the grants."""
+        """Write all sections except the grants: in one transaction if possible, else schema by schema."""
         self._started = read_clock(self.context, self.server)
-        for _ in range(_TOGETHER):
+        for _ in range(_SINGLE_TRANSACTION_ATTEMPTS):
             if reason := why_separately(self.server, self.source):
                 break
             try:
-                return self._together()
+                return self._dump_together()
             except _ChangedError as error:
-                self._count(error)
+                self._record_failure(error)
                 self._restart(error)
         else:
-            reason = f"migrations in {some_of(sorted(self._broken))} broke the dump twice"
+            reason = f"migrations in {some_of(sorted(self._failures))} broke the dump twice"
         self._warn("dump.separately", f"each schema is dumped at its own moment: {reason}")
         while True:
             try:
-                return self._separately()
+                return self._dump_separately()
             except _ChangedError as error:
                 self._restart(error)
 
     def record_position(self, catalog: Catalog) -> str:
-        """Add what a recovery needs to `catalog`. Returns what holds, in words."""
+        """Add the dump's time and binary log position to `catalog`, for point-in-time recovery.
+
+        Return a message that says for which tables the position is valid, or why there is no position.
+        """
         finished = read_clock(self.context, self.server)
         if self._started is not None and finished is not None:
             catalog["server_time"] = {"started": self._started, "finished": finished}
@@ -129,121 +144,165 @@ class Attempts:
         }
         if (end.file, end.offset) == (self.binlog["file"], self.binlog["offset"]):
             return f"{text}; nothing was written during the dump, so it holds for all tables"
-        if tables := self._without_snapshot():
+        if tables := self._tables_without_snapshot():
             return f"{text}; it holds for {some_of(tables)} unless written during the dump; see `doctor`"
         return f"{text}; DDL ran during the dump, and `doctor` checks whether it has changed a table"
 
-    def _without_snapshot(self) -> list[str]:
-        return [
-            f"{name}.{table}"
-            for name, saved in self.saved.items()
-            for table in without_snapshot(saved.schema.tables, saved.schema.sequences)
-            if table not in saved.empty
-        ]
+    def _tables_without_snapshot(self) -> list[str]:
+        """Return SCHEMA.TABLE of each table whose rows were dumped outside of the transaction's snapshot."""
+        names = []
+        for name, saved in self.saved.items():
+            tables = without_snapshot(saved.schema.tables, saved.schema.sequences)
+            names += [f"{name}.{table}" for table in tables if table not in saved.empty]
+        return names
 
     def _find_position(self, before: Log, report: bytes | SnapshotSearch) -> BinlogPosition | NoPosition:
-        context, server = self.context, self.server
-        after = read_log(context, server)
+        """Return the binary log position of the finished dump, or the reason why it has none.
+
+        If DDL ran meanwhile or a table has no snapshot, the position may not hold for every table. The end of
+        the log is then remembered, so that this can be checked later.
+        """
+        after = read_log(self.context, self.server)
         if isinstance(after, NoPosition):
             return after
         if (
             after.may_have_other_accounts(before)
-            and dumped_accounts(context, server) != self.opening.accounts
+            and dumped_accounts(self.context, self.server) != self.opening.accounts
         ):
             return NoPosition("accounts were changed during the dump")
-        if after.ran_since(before) or self._without_snapshot():
+        if after.ran_since(before) or self._tables_without_snapshot():
             self._log_end = after
         return position(before, after, report)
 
-    def _together(self) -> None:
-        context, server, source = self.context, self.server, self.source
-        log = read_log(context, server, source.schemas.values())
-        self._open()
-        search, options = None, []
-        if isinstance(log, Log) and server.flavour is Flavour.MYSQL:
-            search = SnapshotSearch(context, server, may_lock=self.binlog_lock)
-        elif isinstance(log, Log):
-            options = [OPTION]
-        stream = self._stream(source.uses.in_order(source.schemas), options, search)
-        after = read_stamps(context, server)
-        changes = {
-            name: self._changes(name, dumped, after.get(name, {})) for name, dumped in stream.dumped.items()
-        }
-        new = sorted(name for name in after.keys() - source.stamps.keys() if not is_ours(name))
-        changes |= {name: ["the schema is new"] for name in new if source.selection.holds(name)}
-        if busy := [name for name in changes if changes[name]]:
-            raise _ChangedError(busy, some_of([f"{name} ({some_of(changes[name])})" for name in busy]))
-        self.saved = {name: self._saved(name, dumped) for name, dumped in stream.dumped.items()}
-        self.one_moment, report = True, search or bytes(stream.splitter.remarks)
+    def _dump_together(self) -> None:
+        """Dump all schemas in one transaction, and find its position in the binary log if there is a log."""
+        log = read_log(self.context, self.server, self.source.schemas.values())
+        self._begin_attempt()
+        search = None
+        options = []
+        if isinstance(log, Log):
+            if self.server.flavour is Flavour.MYSQL:
+                search = SnapshotSearch(self.context, self.server, may_lock=self.binlog_lock)
+            else:
+                options = [OPTION]
+        stream = self._write_schemas(self.source.uses.in_order(self.source.schemas), options, search)
+        self._require_unchanged(stream)
+        self.saved = {name: self._describe_dump(name, dumped) for name, dumped in stream.dumped.items()}
+        self.one_moment = True
+        report = search or bytes(stream.splitter.remarks)
         self.binlog = self._find_position(log, report) if isinstance(log, Log) else log
 
-    def _separately(self) -> None:
-        """Busy schemas come first: a broken dump that is too large to take back costs all before it."""
-        self._open()
-        busy_first = sorted(self.source.schemas, key=lambda name: -self._broken[name])
+    def _require_unchanged(self, stream: Stream) -> None:
+        """Raise `_ChangedError` if definitions changed, or a selected schema appeared, during the dump."""
+        after = read_stamps(self.context, self.server)
+        changes = {
+            name: self._changed_objects(name, dumped, after.get(name, {}))
+            for name, dumped in stream.dumped.items()
+        }
+        for name in sorted(after.keys() - self.source.stamps.keys()):
+            if not is_ours(name) and self.source.selection.holds(name):
+                changes[name] = ["the schema is new"]
+        migrated = [name for name in changes if changes[name]]
+        if migrated:
+            raise _ChangedError(
+                migrated, some_of([f"{name} ({some_of(changes[name])})" for name in migrated])
+            )
+
+    def _dump_separately(self) -> None:
+        """Dump each schema in its own transaction, and retry a schema that changes meanwhile.
+
+        A failed dump that is too large to take back raises `_ChangedError`, and the whole backup starts
+        again. So the schemas that have failed most often come first.
+        """
+        self._begin_attempt()
+        busy_first = sorted(self.source.schemas, key=lambda name: -self._failures[name])
         for name in self.source.uses.in_order(busy_first):
-            while name not in self.saved and name not in self._left_out and self._still_there(name):
+            while name not in self.saved and name not in self._left_out and self._still_exists(name):
                 written = len(self.writer.sections)
                 try:
                     with self.writer.together():
-                        self.saved[name] = self._alone(name)
+                        self.saved[name] = self._dump_schema(name)
                 except _ChangedError as error:
-                    self._count(error)
+                    self._record_failure(error)
                     if name in self._left_out or len(self.writer.sections) > written:
                         raise
         if not self.saved:
             raise Unproven("every schema was dropped during the dump", code="dump.changing")
 
-    def _still_there(self, name: str) -> bool:
-        """Brings `source` up to date for this schema."""
-        if self._stamps(name) != self.source.stamps.get(name, {}):
+    def _still_exists(self, name: str) -> bool:
+        """Return whether the schema still exists. Reread the catalog first if the schema has changed."""
+        if self._read_stamps(name) != self.source.stamps.get(name, {}):
             self._read_source()
         return name in self.source.schemas
 
-    def _alone(self, name: str) -> Saved:
-        before, broken = self.source, self._broken[name]
+    def _dump_schema(self, name: str) -> Saved:
+        """Dump one schema in its own transaction. Raise `_ChangedError` if its definitions change meanwhile.
+
+        After enough failed attempts the dump is accepted despite the changes, if it can be restored.
+        """
+        before = self.source
+        failures = self._failures[name]
         # with their columns named, rows that do not fit their table are noticed
-        dumped = self._stream([name], ["--complete-insert"] * (broken >= _ACCEPT_CREATED)).dumped[name]
-        saved, stamps = self._saved(name, dumped), self._stamps(name)
-        if not (changes := self._changes(name, dumped, stamps)):
+        options = ["--complete-insert"] if failures >= _ACCEPT_CREATED else []
+        dumped = self._write_schemas([name], options).dumped[name]
+        saved = self._describe_dump(name, dumped)
+        stamps = self._read_stamps(name)
+        changes = self._changed_objects(name, dumped, stamps)
+        if not changes:
             return saved
         self._read_source()
-        needed = _ACCEPT_ALTERED if altered_tables(before.stamps.get(name, {}), stamps) else _ACCEPT_CREATED
-        if broken < needed or not _loads(name, dumped, before, self.source):
+        altered = altered_tables(before.stamps.get(name, {}), stamps)
+        accept_after = _ACCEPT_ALTERED if altered else _ACCEPT_CREATED
+        if failures < accept_after or not _is_restorable(name, dumped, before, self.source):
             raise _ChangedError([name], f"{name} ({some_of(changes)})")
         return replace(saved, schema=dumped.described(saved.schema), changed=changes)
 
-    def _open(self) -> None:
-        self._flag()
-        self.opening, self.saved = write_opening(self.context, self.server, self.writer), {}
+    def _begin_attempt(self) -> None:
+        """Write the sections that precede the schemas, and forget the schemas of an earlier attempt."""
+        self._flag_incomplete()
+        self.opening = write_opening(self.context, self.server, self.writer)
+        self.saved = {}
 
-    def _stream(
+    def _write_schemas(
         self, names: Sequence[str], options: Sequence[str], search: SnapshotSearch | None = None
     ) -> Stream:
+        """Dump these schemas into `writer`. A failure caused by a migration raises `_ChangedError`."""
         stream = Stream(self.context, self.server, self.writer, self.source, self.opening.accounts)
         try:
             stream.write(names, options, search)
         except RunFailed as error:
-            if self.server.scratch or not _MIGRATED.search(error.message):
+            if self.server.scratch or not _MIGRATION_ERROR.search(error.message):
                 raise
             raise _ChangedError([stream.current], one_line(error.message)) from error
         return stream
 
-    def _stamps(self, name: str) -> Stamps:
+    def _read_stamps(self, name: str) -> Stamps:
+        """Return the current checksums of the definitions in the schema `name`."""
         return read_stamps(self.context, self.server, name).get(name, {})
 
-    def _changes(self, name: str, dumped: Dumped, after: Stamps) -> list[str]:
+    def _changed_objects(self, name: str, dumped: Dumped, after: Stamps) -> list[str]:
+        """Return the objects of a schema that changed during its dump, judging by the catalog and the
+        dump.
+        """
         unexpected = (self.source.schemas[name].tables.keys() - {MARK}) ^ dumped.tables.keys()
         return sorted({*changed(self.source.stamps.get(name, {}), after), *unexpected, *dumped.torn})
 
-    def _saved(self, name: str, dumped: Dumped) -> Saved:
-        source, spans = self.source, dumped.spans.entry()
-        empty = [table for table in source.empty.get(name, ()) if table in dumped.tables]
-        return Saved(source.schemas[name], spans, empty, source.has_history(name), source.crossings_of(name))
+    def _describe_dump(self, name: str, dumped: Dumped) -> Saved:
+        """Combine what the catalog and the dump say about a schema, for the manifest."""
+        source = self.source
+        return Saved(
+            schema=source.schemas[name],
+            spans=dumped.spans.entry(),
+            empty=[table for table in source.empty.get(name, ()) if table in dumped.tables],
+            history=source.has_history(name),
+            crossings=source.crossings_of(name),
+        )
 
-    def _count(self, error: _ChangedError) -> None:
-        self._broken.update(error.schemas)
-        if self._broken[name := error.schemas[0]] < _GIVE_UP:
+    def _record_failure(self, error: _ChangedError) -> None:
+        """Count and report a dump that a migration broke. A schema that fails too often is left out."""
+        self._failures.update(error.schemas)
+        name = error.schemas[0]
+        if self._failures[name] < _GIVE_UP:
             self._warn("dump.again", f"{error.message}; it begins again")
         else:
             self._left_out.append(name)
@@ -251,6 +310,7 @@ class Attempts:
             self._warn("dump.left_out", text)
 
     def _restart(self, error: _ChangedError) -> None:
+        """Discard what was written, for a new attempt. Raise `error` if no new attempt is possible."""
         self.context.check_lease()
         nothing_left = self.source.schemas.keys() <= set(self._left_out)
         if nothing_left or not self.writer.restart(without=self._left_out):
@@ -258,22 +318,32 @@ class Attempts:
         self._read_source()
 
     def _read_source(self) -> None:
+        """Read the server's catalog again, after a migration has changed it."""
         self.source = read_source(self.context, self.server, self.source.selection)
-        self._flag()
+        self._flag_incomplete()
 
-    def _flag(self) -> None:
-        if self.flag and (new := [name for name in self.source.incomplete if name not in self._flagged]):
-            self.flag(new)
-            self._flagged.update(new)
+    def _flag_incomplete(self) -> None:
+        """Pass the schemas that a restore has left incomplete to the `flag` callback, each only once."""
+        if not self.flag:
+            return
+        unreported = [name for name in self.source.incomplete if name not in self._flagged]
+        if unreported:
+            self.flag(unreported)
+            self._flagged.update(unreported)
 
     def _warn(self, code: str, text: str) -> None:
         self.context.reporter.emit(Warned(code, text))
 
 
-def _loads(name: str, dumped: Dumped, before: Source, after: Source) -> bool:
-    """Whether the dump of a schema that has changed meanwhile can be restored, and lacks no lasting table."""
-    was, now = before.schemas[name], after.schemas.get(name)
-    if now is None or dumped.torn or before.crossings_of(name) != after.crossings_of(name):
+def _is_restorable(name: str, dumped: Dumped, before: Source, after: Source) -> bool:
+    """Return whether the dump of a schema that changed meanwhile is still fit for a restore.
+
+    It must have every table that existed both before and after the dump, and the table of every trigger.
+    """
+    old = before.schemas[name]
+    new = after.schemas.get(name)
+    if new is None or dumped.torn or before.crossings_of(name) != after.crossings_of(name):
         return False
-    lasting = set(was.content) & set(now.content)
-    return {*lasting, *was.trigger_tables.values(), *now.trigger_tables.values()} <= dumped.tables.keys()
+    required = set(old.content) & set(new.content)
+    required.update(old.trigger_tables.values(), new.trigger_tables.values())
+    return required <= dumped.tables.keys()

@@ -25,12 +25,12 @@ _EVENTS = ("INSERT", "UPDATE", "DELETE")
 _REASON = "'hasteward has not finished restoring this table'"
 _REFUSE = f"SIGNAL SQLSTATE '45000' SET MESSAGE_TEXT = {_REASON}"
 #: An overflow, because INSERT IGNORE would silently drop a row for which a check is only false.
-_NEVER = f"~0 + LENGTH({_REASON}) > 0"
+_FAILING_CHECK = f"~0 + LENGTH({_REASON}) > 0"
 _LOADING = "@hasteward_loading"
 PASS_BARRIERS = f"SET {_LOADING} = 1"
 _REFUSE_OTHERS = f"IF {_LOADING} IS NULL THEN {_REFUSE}; END IF"
 #: MySQL enforces checks since this version
-_CHECKS = (8, 0, 16)
+_CHECKS_SINCE = (8, 0, 16)
 #: other storage engines may be unable to drop the check
 _ALTERABLE = {b"InnoDB", b"MyISAM", b"Aria", b"MEMORY"}
 
@@ -41,25 +41,33 @@ def barrier_name(table: str) -> str:
 
 
 def _trigger_name(table: str, event: str) -> str:
+    """Return the name of the barrier trigger that blocks `event` (INSERT, UPDATE or DELETE) on `table`."""
     return f"{barrier_name(table)}_{event.lower()}"
 
 
-def _trigger(table: str, event: str, body: str, *, parked: str = "") -> str:
+def _trigger_sql(table: str, event: str, body: str, *, parked: str = "") -> str:
+    """Return the SQL of a barrier trigger, without CREATE. `parked` is the table's temporary name, if any."""
     name = identifier(_trigger_name(table, event))
     return f"TRIGGER {name} BEFORE {event} ON {identifier(parked or table)} FOR EACH ROW {body}"
 
 
 def close_parked_sql(schema: str, table: str, parked: str) -> list[str]:
-    """The statements that give `table` a barrier while it waits under the name `parked`. Safe to repeat."""
+    """Return the statements that block writes to `table`, which has the temporary name `parked`.
+
+    They are safe to repeat.
+    """
     statements = [use(schema)]
     for event in _EVENTS:
         statements.append(f"DROP TRIGGER IF EXISTS {qualified(schema, _trigger_name(table, event))}")
-        statements.append(f"CREATE {_trigger(table, event, _REFUSE, parked=parked)}")
+        statements.append(f"CREATE {_trigger_sql(table, event, _REFUSE, parked=parked)}")
     return statements
 
 
 def _live_triggers(table: str) -> dict[str, str]:
-    """By event. The table may also have the barrier of an incomplete schema, so the names differ."""
+    """Return the names of the triggers that block writes to a live table, by event.
+
+    They have a suffix, because the table may also have the barrier of an incomplete schema.
+    """
     return {event: f"{_trigger_name(table, event)}_rows" for event in _EVENTS}
 
 
@@ -79,7 +87,10 @@ def open_live_sql(schema: str, table: str) -> list[str]:
 
 
 def closed_live_table(schema: Schema, table: str, *, fully: bool = False) -> str:
-    """Return the present name of a table that `close_live_sql` has closed in part, or `fully`; else ""."""
+    """Return the current name of `table` if it has triggers from `close_live_sql`, otherwise "".
+
+    With `fully`, all three triggers must exist.
+    """
     present = [name for name in _live_triggers(table).values() if name in schema.trigger_tables]
     if not present or (fully and len(present) < len(_EVENTS)):
         return ""
@@ -88,13 +99,14 @@ def closed_live_table(schema: Schema, table: str, *, fully: bool = False) -> str
 
 @dataclass(frozen=True, slots=True)
 class WriteBarriers:
-    """The tables of one schema that need a barrier, by the names that `server` gives them.
+    """Adds write barriers to the dump of one schema. Tables are named as `server` names them.
 
-    Those with triggers are `triggered`. Live tables have foreign keys to the `referenced` ones, so their
-    counters may have to rise. So may the sequences that defaults draw from.
+    The `triggered` tables need a barrier until they have their triggers. Live tables have foreign keys to the
+    `referenced` tables, whose counters may have to be raised first. The same holds for the sequences that
+    column defaults use.
 
     `every_table` is set if the schema may be loaded a second time, which would discard what was written.
-    `may_trigger` is whether the user can create triggers in the schema.
+    `may_trigger` says whether the user can create triggers in the schema.
     """
 
     server: Server
@@ -109,15 +121,15 @@ class WriteBarriers:
         return self.every_table and (self.may_trigger or self._passes_checks)
 
     def added_to(self, chunks: Chunks) -> Iterator[bytes]:
-        """Return what one session is sent of a dump, with barriers that this session passes."""
-        introduced = False
+        """Return one session's part of a dump with barriers added, and the setting that lets it pass them."""
+        has_sent_pass = False
 
         def change(unit: Unit) -> bytes:
-            nonlocal introduced
+            nonlocal has_sent_pass
             kind, table = created(unit) or ("", "")
-            data = self._closed(table, unit.data) if kind == "TABLE" else unit.data
-            if unit.kind is Kind.STATEMENT and not introduced:
-                introduced = True
+            data = self._with_barrier(table, unit.data) if kind == "TABLE" else unit.data
+            if unit.kind is Kind.STATEMENT and not has_sent_pass:
+                has_sent_pass = True
                 return data + script([PASS_BARRIERS])
             return data
 
@@ -125,38 +137,48 @@ class WriteBarriers:
 
     @property
     def _passes_checks(self) -> bool:
-        """Whether checks hold for the application's sessions, and not for ours (see `settings`)."""
+        """Whether CHECK constraints apply to the application's sessions, while our sessions disable them."""
         return self.server.found.get("check_constraint_checks") == "ON"
 
-    def _closed(self, table: str, create: bytes) -> bytes:
+    def _with_barrier(self, table: str, create: bytes) -> bytes:
+        """Return a CREATE TABLE statement together with a write barrier, if the table needs a barrier.
+
+        Where our sessions bypass checks, the barrier is a check, with at most a trigger against DELETE.
+        Otherwise it is three triggers, and in MySQL a check covers the moment until they exist.
+        """
         server = self.server
-        table = table.lower() if server.lower_case else table
+        if server.lower_case:
+            table = table.lower()
         gets_triggers = table in self.triggered or (self.every_table and self.may_trigger)
-        counting = b"nextval(" in create or (table in self.referenced and b"AUTO_INCREMENT" in create)
+        has_counter = b"nextval(" in create or (table in self.referenced and b"AUTO_INCREMENT" in create)
         may_close = self._passes_checks or self.may_trigger
-        if not (gets_triggers or self.closes_schema or (counting and may_close)):
+        if not (gets_triggers or self.closes_schema or (has_counter and may_close)):
             return create
-        _, own, options = clauses(create)
-        alterable = not _ALTERABLE.isdisjoint(tokens(options))
+
+        _, definitions, options = clauses(create)
+        can_drop_check = not _ALTERABLE.isdisjoint(tokens(options))
         name = identifier(barrier_name(table))
         # the backup of an incomplete schema has the check already
-        own = [clause for clause in own if name.encode() not in clause]
-        checked = with_clauses(create, [*own, f"CONSTRAINT {name} CHECK ({_NEVER})".encode()])
+        definitions = [clause for clause in definitions if name.encode() not in clause]
+        with_check = with_clauses(
+            create, [*definitions, f"CONSTRAINT {name} CHECK ({_FAILING_CHECK})".encode()]
+        )
         verb = "CREATE OR REPLACE" if server.flavour is Flavour.MARIADB else "CREATE"
-        if self._passes_checks and alterable:
-            no_delete = script([f"{verb} {_trigger(table, 'DELETE', _REFUSE)}"])
-            return checked + no_delete if gets_triggers else checked
+        if self._passes_checks and can_drop_check:
+            no_delete = script([f"{verb} {_trigger_sql(table, 'DELETE', _REFUSE)}"])
+            return with_check + no_delete if gets_triggers else with_check
         if self._passes_checks and not gets_triggers:
             return create
-        triggers = "".join(f"{verb} {_trigger(table, event, _REFUSE_OTHERS)};;\n" for event in _EVENTS)
+
+        triggers = "".join(f"{verb} {_trigger_sql(table, event, _REFUSE_OTHERS)};;\n" for event in _EVENTS)
         barrier = encoded(f"DELIMITER ;;\n{triggers}DELIMITER ;\n")
-        if server.flavour is Flavour.MYSQL and server.release >= _CHECKS and alterable:
-            return checked + barrier + script([f"ALTER TABLE {identifier(table)} DROP CHECK {name}"])
+        if server.flavour is Flavour.MYSQL and server.release >= _CHECKS_SINCE and can_drop_check:
+            return with_check + barrier + script([f"ALTER TABLE {identifier(table)} DROP CHECK {name}"])
         return create + barrier
 
 
 def has_barrier_triggers(schema: Schema) -> bool:
-    """Whether a table of the schema is closed by triggers."""
+    """Return whether barrier triggers block writes to any table of the schema."""
     return any(name.startswith(BARRIER_PREFIX) for name in schema.triggers)
 
 
@@ -169,6 +191,7 @@ def remove_barriers(context: EngineContext, server: Server, schemas: Sequence[st
 
 
 def _drop_sql(context: EngineContext, server: Server, schema: str) -> list[str]:
+    """Find the barrier triggers and checks in a schema, and return the statements that drop them."""
     rows = server.rows(
         context,
         f"SELECT {shown('TRIGGER_NAME')}, NULL FROM information_schema.TRIGGERS"

@@ -22,11 +22,12 @@ from hasteward_sql.mysql.snapshot_position import SnapshotSearch
 OPTION = "--master-data=2"
 _OFFSET = re.compile(rb"^-- CHANGE MASTER TO MASTER_LOG_FILE='(.+)', MASTER_LOG_POS=(\d+);$", re.MULTILINE)
 _GTID = re.compile(rb"^-- SET GLOBAL gtid_slave_pos='([\d,-]*)';$", re.MULTILINE)
-#: The counters of statements that the log and the dump may have on different sides of the position. They also
-#: show a table that was created and dropped again, which no comparison does.
+#: Status counters of the statements that the log and the dump may have on different sides of the position.
+#: They also reveal a table that was created and dropped again, which comparing catalogs would miss.
 _UNORDERED = "Com_(create_(?!temporary)|alter_|rename_|drop_(index|user|role|server)|grant|revoke|xa_prepare)"
-#: Of those, the statements that end the position, and those that end it only if the accounts have changed.
+#: These statements always invalidate the position.
 _UNPROVABLE = re.compile(r"Com_((drop|rename)_(user|role)|\w+_server|revoke|xa_prepare)")
+#: These statements invalidate the position only if they have changed the accounts.
 _OF_ACCOUNTS = re.compile(r"Com_((create|alter)_(user|role)|grant)")
 #: The rows of other storage engines may lie on another server, to which a replay would write.
 _LOCAL_ENGINES = {
@@ -50,7 +51,7 @@ _STATE = (
 
 @dataclass(frozen=True, slots=True)
 class Log:
-    """Whose binary log it is, where it ends, and the counters of the `_UNORDERED` statements."""
+    """One reading of a binary log: its server, its end, and the counters of the `_UNORDERED` statements."""
 
     server_id: int
     hostname: str
@@ -59,73 +60,80 @@ class Log:
     offset: int
 
     def ran_since(self, before: Log) -> list[str]:
-        """The counters that have moved."""
+        """Return the names of the statement counters, such as Com_alter_table, that differ from `before`."""
         return [name for name, count in self.counters.items() if before.counters.get(name) != count]
 
     def may_have_other_accounts(self, before: Log) -> bool:
-        """Whether GRANT or the like has run."""
+        """Return whether GRANT, or CREATE or ALTER of a user or role, has run since `before`."""
         return any(map(_OF_ACCOUNTS.match, self.ran_since(before)))
 
 
 @dataclass(frozen=True, slots=True)
 class NoPosition:
-    """Why the dump gets none."""
+    """The reason why a dump has no position in the binary log."""
 
     reason: str
 
 
 def without_snapshot(engines: Mapping[str, str], sequences: Collection[str]) -> list[str]:
-    """The tables whose rows a transaction reads as they are now. The log has a sequence's whole state."""
+    """Return the tables whose storage engine gives a transaction no consistent snapshot.
+
+    Sequences do not count, because the binary log has their whole state.
+    """
     tables = [table for table, engine in engines.items() if engine not in {"InnoDB", "BLACKHOLE"}]
     return [table for table in tables if table not in sequences]
 
 
 def read_clock(context: EngineContext, server: Server) -> int | None:
-    """The time by which the server dates its log; None if it writes no log."""
+    """Return the server's Unix time, which dates its binary log; None if it writes no binary log."""
     if server.found.get(LOGGED) != "ON":
         return None
     return int(server.lines(context, "SELECT UNIX_TIMESTAMP()")[0])
 
 
 def _remote_tables(schemas: Iterable[Schema]) -> list[str]:
-    return [
-        f"{schema.name}.{table} ({engine})"
-        for schema in schemas
-        for table, engine in schema.tables.items()
-        if engine.upper() not in _LOCAL_ENGINES
-    ]
+    """Describe each table whose storage engine may keep its rows on another server."""
+    remote = []
+    for schema in schemas:
+        for table, engine in schema.tables.items():
+            if engine.upper() not in _LOCAL_ENGINES:
+                remote.append(f"{schema.name}.{table} ({engine})")
+    return remote
 
 
 def read_log(context: EngineContext, server: Server, schemas: Iterable[Schema] = ()) -> Log | NoPosition:
-    """Whether a dump of these `schemas` can be given `OPTION`."""
+    """Return the state of the binary log, or the reason why a dump of `schemas` can get no position in it."""
     if server.found.get(LOGGED) != "ON":
         return NoPosition("the server writes none")
-    is_mariadb = server.flavour is Flavour.MARIADB
-    if not is_mariadb and (obstacle := position_obstacle(context, server)):
+    if server.flavour is Flavour.MARIADB:
+        if b"MariaDB" not in server.dumper_help:
+            return NoPosition(f"{server.dumper} would lock the server to find it")
+    elif obstacle := position_obstacle(context, server):
         return NoPosition(obstacle)
-    if is_mariadb and b"MariaDB" not in server.dumper_help:
-        return NoPosition(f"{server.dumper} would lock the server to find it")
     if remote := _remote_tables(schemas):
         return NoPosition(f"a replay might write outside of its server, through {some_of(remote)}")
+    return _query_log(context, server)
+
+
+def _query_log(context: EngineContext, server: Server) -> Log | NoPosition:
+    """Query the binary log's state. Return a reason instead if it is unreadable or unfit for a replay."""
+    is_mariadb = server.flavour is Flavour.MARIADB
     answer = server.attempt(context, _state_sql(server))
     rows = [line.split("\t") for line in answer.stdout.decode(errors="replace").splitlines()]
     state = {row[0]: row[-1] for row in rows}
-    lacks_writes = server.galera or (is_mariadb and state.get("Slaves_running") != "0")
-    obstacles = {
-        f"the server does not tell it to {server.user}": (
-            answer.exit_status or (is_mariadb and not state.get("Binlog_snapshot_file"))
-        ),
-        "without log_slave_updates, the log lacks the writes of other servers": (
-            lacks_writes and state.get("log_slave_updates") != "ON"
-        ),
-        "an XA transaction is prepared": any(row[2:] for row in rows),
-    }
-    if reason := next((reason for reason, found in obstacles.items() if found), ""):
-        return NoPosition(reason)
+    if answer.exit_status or (is_mariadb and not state.get("Binlog_snapshot_file")):
+        return NoPosition(f"the server does not tell it to {server.user}")
+    replicates = server.galera or (is_mariadb and state.get("Slaves_running") != "0")
+    if replicates and state.get("log_slave_updates") != "ON":
+        return NoPosition("without log_slave_updates, the log lacks the writes of other servers")
+    if any(row[2:] for row in rows):  # only XA RECOVER prints more than two columns
+        return NoPosition("an XA transaction is prepared")
     if is_mariadb:
-        file, offset = state["Binlog_snapshot_file"], state["Binlog_snapshot_position"]
+        file = state["Binlog_snapshot_file"]
+        offset = state["Binlog_snapshot_position"]
     else:
-        ((file, offset, *_),) = server.table(context, status_sql(server))
+        (status,) = server.table(context, status_sql(server))
+        file, offset = status[:2]
     return Log(
         server_id=int(state["server_id"]),
         hostname=state["hostname"],
@@ -136,6 +144,7 @@ def read_log(context: EngineContext, server: Server, schemas: Iterable[Schema] =
 
 
 def _state_sql(server: Server) -> str:
+    """Return the statements that show the binary log's state and, if permitted, prepared XA transactions."""
     if server.flavour is Flavour.MARIADB:
         return f"{_STATE}; DO BINLOG_GTID_POS('', 4); XA RECOVER"
     # A prepared transaction that we may not see makes the replay fail at its commit.
@@ -143,9 +152,15 @@ def _state_sql(server: Server) -> str:
 
 
 def _snapshot_end(report: bytes | SnapshotSearch) -> LogEnd | NoPosition:
+    """Return where the binary log ended when the dump took its snapshot.
+
+    For MySQL a search has found that. For MariaDB `report` has the dump's comments, such as ``-- CHANGE
+    MASTER TO MASTER_LOG_FILE='bin.000002', MASTER_LOG_POS=342;``.
+    """
     if isinstance(report, SnapshotSearch):
         return report.end or NoPosition(report.reason)
-    offset, gtid = _OFFSET.search(report), _GTID.search(report)
+    offset = _OFFSET.search(report)
+    gtid = _GTID.search(report)
     if offset is None or gtid is None:
         return NoPosition("the dump program did not report it")
     return LogEnd(offset[1].decode(errors="replace"), int(offset[2]), gtid[1].decode())
@@ -154,7 +169,11 @@ def _snapshot_end(report: bytes | SnapshotSearch) -> LogEnd | NoPosition:
 def position(
     before: Log, after: Log | NoPosition, report: bytes | SnapshotSearch
 ) -> BinlogPosition | NoPosition:
-    """The position of a dump between these two readings. MariaDB's `report` is the remarks of the dump."""
+    """Return a dump's position in the binary log, unless the readings `before` and `after` it cast doubt on
+    it.
+
+    `report` has the position: the comments of MariaDB's dump, or the search that ran beside MySQL's dump.
+    """
     if isinstance(after, NoPosition):
         return after
     if (after.server_id, after.hostname) != (before.server_id, before.hostname):

@@ -17,23 +17,24 @@ from hasteward_sql.mysql.quoting import script
 
 #: lock wait timeout and deadlock: the statement has changed nothing
 _BLOCKED = ("ERROR 1205", "ERROR 1213")
-#: the longest attempt, and a pause, as shares of the run's lock timeout
-_ATTEMPT_SHARE, _PAUSE_SHARE = 5, 12
+#: the run's lock timeout is divided by these, for the longest attempt and for the pause between attempts
+_ATTEMPT_DIVISOR = 5
+_PAUSE_DIVISOR = 12
 #: the longest wait after a long load, as a multiple of the run's lock timeout
 _MOST_TIMEOUTS = 30
 _FEWEST_ATTEMPTS = 3
 _MOST_NAMED = 5
 #: a statement that has run for fewer seconds is not worth a line in the plan
 _SLOW_SECONDS = 10
-_ABOUT = ", ".join(map(shown, ("ID", "USER", "HOST", "DB", "COMMAND", "TIME", "trx_started")))
+_COLUMNS = ", ".join(map(shown, ("ID", "USER", "HOST", "DB", "COMMAND", "TIME", "trx_started")))
 _CONNECTIONS = (
-    f"SELECT {_ABOUT} FROM information_schema.PROCESSLIST"
+    f"SELECT {_COLUMNS} FROM information_schema.PROCESSLIST"
     " LEFT JOIN information_schema.INNODB_TRX ON trx_mysql_thread_id = ID WHERE ID <> CONNECTION_ID()"
     " AND COMMAND IN ('Query', 'Sleep', 'Execute') AND USER <> 'system user'"
     " AND NOT ID <=> IS_USED_LOCK('hasteward restore') ORDER BY TIME DESC"
 )
-#: Where a server lists the locks on tables. The second list is empty unless it is switched on; otherwise it
-#: has the locks of this very query.
+#: Queries for the locks on tables. Each returns at least one row where it works: an enabled Performance
+#: Schema lists the locks of this very query.
 _LOCK_LISTS = (
     (
         f"SELECT DISTINCT {shown('THREAD_ID')}, {shown('TABLE_SCHEMA')}"
@@ -60,18 +61,27 @@ class BlockingConnection:
 
     def __str__(self) -> str:
         state = "idle" if self.idle else "busy"
-        state += " in a transaction" if self.transaction else ""
+        if self.transaction:
+            state += " in a transaction"
         ending = f"KILL {self.number} ends it"
         return f"connection {self.number} of {self.account} ({state} for {self.seconds} s; {ending})"
 
 
 def _read_connections(context: EngineContext, server: Server) -> list[BlockingConnection]:
+    """Return the connections of other clients; an empty list if the user may not see them."""
     try:
         rows = server.rows(context, _CONNECTIONS)
     except RunFailed:  # without PROCESS
         return []
     return [
-        BlockingConnection(str(number), f"{user}@{host}", schema, command == "Sleep", int(time or 0), began)
+        BlockingConnection(
+            number=str(number),
+            account=f"{user}@{host}",
+            schema=schema,
+            idle=command == "Sleep",
+            seconds=int(time or 0),
+            transaction=began,
+        )
         for number, user, host, schema, command, time, began in rows
     ]
 
@@ -85,7 +95,8 @@ def _read_holders(context: EngineContext, server: Server, schemas: Collection[st
     return None
 
 
-def _listed(connections: Sequence[BlockingConnection]) -> str:
+def _describe_connections(connections: Sequence[BlockingConnection]) -> str:
+    """Describe the first few connections for a message, and count the rest."""
     text = ", ".join(map(str, connections[:_MOST_NAMED]))
     unnamed = len(connections) - _MOST_NAMED
     return f"{text} and {unnamed} more" if unnamed > 0 else text
@@ -106,28 +117,32 @@ def blocker_notes(context: EngineContext, server: Server, schemas: Collection[st
         blockers = [connection for connection in nearby if connection.transaction]
     else:
         blockers = [connection for connection in lingering if connection.number in holders]
-    return [f"moving the tables may have to wait for {_listed(blockers)}"] if blockers else []
+    return [f"moving the tables may have to wait for {_describe_connections(blockers)}"] if blockers else []
 
 
 def is_blocked(error: HastewardError) -> bool:
-    """Whether a statement has failed only for want of a lock."""
+    """Return whether a statement failed with a lock wait timeout or a deadlock, and so changed nothing."""
     return any(code in error.message for code in _BLOCKED)
 
 
 def longest_attempt(context: EngineContext) -> int:
     """Return the seconds for which one statement may wait for a lock."""
-    return max(1, round(context.tuning.lock_seconds / _ATTEMPT_SHARE))
+    return max(1, round(context.tuning.lock_seconds / _ATTEMPT_DIVISOR))
 
 
 def session_sql(context: EngineContext, seconds: int = 0) -> str:
-    """The settings of a session that renames or alters live tables, and waits `seconds` for a lock."""
+    """Return the SET statement for a session that renames or alters live tables.
+
+    The session waits `seconds` for a lock; 0 means `longest_attempt`.
+    """
     return f"SET SESSION lock_wait_timeout = {seconds or longest_attempt(context)}, foreign_key_checks = 0"
 
 
 class LockPatience:
     """Paces the attempts to lock tables of `schemas`. `seconds` is how long the next attempt may wait.
 
-    It lasts for the run's lock timeout, or for as long as the run has worked: giving up costs the load.
+    The attempts go on for the run's lock timeout, or for as long as the run has already worked, because
+    giving up wastes the whole load.
     """
 
     def __init__(self, context: EngineContext, server: Server, schemas: Collection[str]) -> None:
@@ -142,11 +157,14 @@ class LockPatience:
         self._seconds_left = min(max(timeout, worked), timeout * _MOST_TIMEOUTS)
 
     def pause_after(self, error: HastewardError) -> None:
-        """Return when the next attempt is due. Raise if `error` has another cause, or if the time is up."""
+        """Warn about the blocking connections after a failed attempt, and sleep until the next attempt.
+
+        Raise if `error` is not about a lock, or if the time is up.
+        """
         if not is_blocked(error):
             raise error
         context = self._context
-        pause = context.tuning.lock_seconds / _PAUSE_SHARE
+        pause = context.tuning.lock_seconds / _PAUSE_DIVISOR
         self._attempts += 1
         self._seconds_left -= self.seconds + pause
         blockers, cause = self._read_blockers()
@@ -158,7 +176,7 @@ class LockPatience:
         if newcomers or self._attempts == 1:
             text = f"{cause}; trying again for {max(1, round(self._seconds_left))} s"
             context.reporter.emit(Warned("restore.swap_again", text))
-        # Transactions that come and go end if we wait longer. One that stays would only stall the others.
+        # Waiting longer helps against short transactions. Behind a lasting one it stalls the application.
         if self._attempts > 1 and (newcomers or not blockers):
             self.seconds = min(self.seconds * 2, longest_attempt(context))
         context.clock.sleep(pause)
@@ -168,7 +186,7 @@ class LockPatience:
         self.load(script(statements), what=what)
 
     def load(self, sql: bytes, *, what: str) -> None:
-        """Like `run`, for a script."""
+        """Run a script that is safe to repeat, and retry until it gets its locks or the time is up."""
         while True:
             self._context.check_lease()
             settings = script([session_sql(self._context, self.seconds)])
@@ -181,7 +199,8 @@ class LockPatience:
 
     def _read_blockers(self) -> tuple[list[BlockingConnection], str]:
         """Return the connections that were in the way of the last attempt, and a sentence about them."""
-        context, server = self._context, self._server
+        context = self._context
+        server = self._server
         if server.privileges.lacks(["PROCESS"]):
             return [], f"a table is in use; GRANT PROCESS ON *.* TO {server.grantee} shows by whom"
         # a statement that has only just begun was waiting behind ours
@@ -192,10 +211,13 @@ class LockPatience:
         ]
         holders = _read_holders(context, server, self.schemas) or set()
         if blockers := [connection for connection in connections if connection.number in holders]:
-            return blockers, f"tables are held by {_listed(blockers)}"
+            return blockers, f"tables are held by {_describe_connections(blockers)}"
         working = [connection for connection in connections if connection.transaction or not connection.idle]
         # LOCK TABLES needs no transaction
         nearby = [connection for connection in connections if connection.schema in {None, *self.schemas}]
         if suspects := sorted(working or nearby, key=lambda connection: connection not in nearby):
-            return working, f"the server does not tell who holds the tables; it may be {_listed(suspects)}"
+            return (
+                working,
+                f"the server does not tell who holds the tables; it may be {_describe_connections(suspects)}",
+            )
         return [], "the tables are in constant use"

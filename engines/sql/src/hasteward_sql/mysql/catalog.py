@@ -1,7 +1,5 @@
 # ruff: noqa: S608 - every name and value goes through quoting.py
-"""Reads the catalog of a server: schemas with their tables and programs, accounts, and foreign keys between
-schemas.
-"""
+"""Reads a server's catalog: schemas with their objects, accounts, and foreign keys between schemas."""
 
 from __future__ import annotations
 
@@ -17,9 +15,9 @@ from hasteward_sql.mysql.quoting import account, batches, literal, qualified, te
 #: schemas that a restore is loading, and schemas that it has replaced and kept
 NEW_PREFIX = "hasteward_new_"
 OLD_PREFIX = "hasteward_old_"
-#: the marker table in both kinds
+#: the marker table, in which a restore keeps its state in those schemas; its rows are called marks
 MARK = "hasteward_kept"
-#: the marker table of an incomplete schema of a user, while that is kept
+#: the name of an incomplete schema's marker table while that schema is set aside
 INCOMPLETE = "hasteward_incomplete"
 #: the schema with the record of restores
 RECORD = "hasteward_schema"
@@ -34,20 +32,21 @@ BARRIER_PREFIX = "hasteward_closed_"
 SYSTEM = ("information_schema", "performance_schema", "mysql", "sys")
 #: our account in the scratch server of a recovery; it has no password, and must get into no dump
 RECOVERING = "hasteward.recovery"
-_ACCOUNTS = ("mysql.sys", "mysql.session", "mysql.infoschema", "mariadb.sys", "PUBLIC", RECOVERING)
+_BUILT_IN_ACCOUNTS = ("mysql.sys", "mysql.session", "mysql.infoschema", "mariadb.sys", "PUBLIC", RECOVERING)
 #: a pseudo-account of MariaDB that can have grants
 PUBLIC = "PUBLIC"
 _PUBLIC_SINCE = (10, 11)
 #: storage engines that have a snapshot, are read-only, or keep no lasting rows of their own
-_CONSISTENT = ("INNODB", "ROCKSDB", "S3", "", "MEMORY", "BLACKHOLE", "MRG_MYISAM", "FEDERATED")
+_CONSISTENT_ENGINES = ("INNODB", "ROCKSDB", "S3", "", "MEMORY", "BLACKHOLE", "MRG_MYISAM", "FEDERATED")
 
 
 @dataclass(frozen=True, slots=True)
 class Schema:
     """One schema. `tables` maps names to storage engines and includes sequences, not views.
 
-    `broken` views refer to missing objects, or their definer lacks a right. `unread` are tables that the
-    server cannot open, with its reason; they cannot be dumped.
+    `broken` views refer to missing objects, or their definer lacks a privilege. `unread` has the tables that
+    the server cannot open, with the reason; they cannot be dumped. `changed` is the time of the last write to
+    any table, and `standins` are the placeholder tables of a restore.
     """
 
     name: str
@@ -86,38 +85,42 @@ class Schema:
 
     @property
     def empty(self) -> bool:
-        """Whether it holds nothing but our marks."""
+        """Whether the schema holds nothing except hasteward's marker tables."""
         return not (self.content or self.unmovable or self.unread)
 
     @property
     def bare(self) -> bool:
-        """Whether it holds nothing at all."""
+        """Whether the schema holds nothing at all, not even a marker table."""
         return self.empty and not self.tables
 
     @property
     def unmovable(self) -> set[tuple[str, str]]:
-        """Kind and name of each view, routine and event."""
-        views, events = (("VIEW", name) for name in self.views), (("EVENT", name) for name in self.events)
+        """Kind and name of each view, routine and event. RENAME cannot move these to another schema."""
+        views = [("VIEW", name) for name in self.views]
+        events = [("EVENT", name) for name in self.events]
         return {*views, *self.routines, *events}
 
     @property
     def content(self) -> list[str]:
-        """Its tables without our marker tables."""
+        """The names of the schema's tables, without hasteward's marker tables."""
         return [name for name in self.tables if name not in {MARK, INCOMPLETE, WAITING, SWAPPED}]
 
     @property
     def counts(self) -> dict[str, int]:
         """The number of objects per kind that a dump should hold."""
-        kinds = ("triggers", "routines", "events")
-        return {"views": len(self.views), "tables": len(self.content)} | {
-            kind: len(getattr(self, kind)) for kind in kinds
+        return {
+            "views": len(self.views),
+            "tables": len(self.content),
+            "triggers": len(self.triggers),
+            "routines": len(self.routines),
+            "events": len(self.events),
         }
 
     @property
     def unsafe(self) -> tuple[str, ...]:
         """Tables whose storage engine has no consistent snapshot in a transaction."""
         tables = (name for name in self.content if name not in self.sequences)
-        return tuple(name for name in tables if self.tables[name].upper() not in _CONSISTENT)
+        return tuple(name for name in tables if self.tables[name].upper() not in _CONSISTENT_ENGINES)
 
 
 @dataclass(frozen=True, slots=True)
@@ -131,12 +134,12 @@ class Account:
 
     @property
     def name(self) -> str:
-        """``user@host``."""
+        """The account as ``user@host``, or the name of a role."""
         return account_name(self.user, self.host)
 
 
 def account_name(user: str, host: str | None) -> str:
-    """``user@host``, or the role's name alone."""
+    """Return ``user@host``, or only the name for a role, which has no host."""
     return user if host is None else f"{user}@{host}"
 
 
@@ -154,34 +157,40 @@ class Crossing:
 
 
 def is_ours(name: str) -> bool:
-    """Whether a restore created this schema, to load into, to keep what it replaced, or for its record."""
+    """Return whether hasteward created this schema: for loading, for replaced tables, or for its record."""
     return name == RECORD or name.startswith((NEW_PREFIX, OLD_PREFIX))
 
 
-_SCHEMA, _TABLE, _PROGRAM = "'schema'", "'table'", "'program'"
+#: the first column of each row of the catalog queries says what the row describes
+_SCHEMA = "'schema'"
+_TABLE = "'table'"
+_PROGRAM = "'program'"
 #: MariaDB has schema comments since this version
-_COMMENTS = (10, 5)
+_COMMENTS_SINCE = (10, 5)
 #: MySQL has encrypted and read-only schemas since this version
-_OPTIONS = (8, 0, 22)
+_OPTIONS_SINCE = (8, 0, 22)
 #: lost+found of an ext4 volume, which the server lists as a schema
 _LOST_AND_FOUND = "#mysql50#lost+found"
 
 
 def _schemas_sql(server: Server) -> str:
-    commented = server.flavour is Flavour.MARIADB and server.release >= _COMMENTS
-    comment = "SCHEMA_COMMENT" if commented else "''"
-    encryption, options, more = "NULL", "NULL", ""
-    if server.flavour is Flavour.MYSQL and server.release >= _OPTIONS:
-        encryption, options = "DEFAULT_ENCRYPTION", "OPTIONS"
-        more = " LEFT JOIN information_schema.SCHEMATA_EXTENSIONS USING (SCHEMA_NAME)"
+    """Return the query for all schemas and their options, as far as this server version has them."""
+    has_comments = server.flavour is Flavour.MARIADB and server.release >= _COMMENTS_SINCE
+    comment = "SCHEMA_COMMENT" if has_comments else "''"
+    encryption = options = "NULL"
+    join = ""
+    if server.flavour is Flavour.MYSQL and server.release >= _OPTIONS_SINCE:
+        encryption = "DEFAULT_ENCRYPTION"
+        options = "OPTIONS"
+        join = " LEFT JOIN information_schema.SCHEMATA_EXTENSIONS USING (SCHEMA_NAME)"
     return (
         f"SELECT {shown(_SCHEMA)}, {shown('SCHEMA_NAME')}, {shown('DEFAULT_CHARACTER_SET_NAME')},"
         f" {shown('DEFAULT_COLLATION_NAME')}, {shown(comment)}, {shown(encryption)}, {shown(options)}"
-        f" FROM information_schema.SCHEMATA{more} ORDER BY SCHEMA_NAME"
+        f" FROM information_schema.SCHEMATA{join} ORDER BY SCHEMA_NAME"
     )
 
 
-#: the comment where it tells what is special or wrong, else the table's options
+#: the comment of a view, an unreadable table or a placeholder; for any other table, its options
 _REMARK = (
     f"IF(TABLE_TYPE = 'VIEW' OR ENGINE IS NULL OR TABLE_COMMENT = '{PLACEHOLDER}',"
     f" {shown('TABLE_COMMENT')}, {shown('CREATE_OPTIONS')})"
@@ -195,8 +204,10 @@ _TABLES = (
 
 
 def of_users(column: str) -> str:
-    """A condition that spares the server opening its own tables and views, which takes longer than most
-    commands. Bytes are compared, because a collation takes other names for the same.
+    """Return an SQL condition that `column` is not the name of a system schema.
+
+    It saves the server from opening its own tables and views, which takes longer than most commands. Bytes
+    are compared, because a collation would treat different names as equal.
     """
     return f"CAST({column} AS BINARY) NOT IN {SYSTEM}"
 
@@ -221,20 +232,25 @@ _CROSSINGS = (
 
 
 def read_schemas(context: EngineContext, server: Server, *only: str) -> dict[str, Schema]:
-    """All schemas except the server's own, or `only` these; those created by a restore are included."""
-    return _schemas(server.rows(context, _catalog_sql(server, only)), only)
+    """Read all non-system schemas, or `only` the named schemas. Schemas created by a restore are included."""
+    return _parse_schemas(server.rows(context, _catalog_sql(server, only)), only)
 
 
 def _catalog_sql(server: Server, only: Collection[str]) -> str:
-    named = f"CAST(TABLE_SCHEMA AS BINARY) IN ({', '.join(map(literal, only))})"
-    tables = (
-        f"{_TABLES} WHERE {named if only else of_users('TABLE_SCHEMA')} ORDER BY TABLE_SCHEMA, TABLE_NAME"
-    )
+    """Return the queries for schemas, tables and programs. `only` limits the tables to these schemas."""
+    if only:
+        condition = f"CAST(TABLE_SCHEMA AS BINARY) IN ({', '.join(map(literal, only))})"
+    else:
+        condition = of_users("TABLE_SCHEMA")
+    tables = f"{_TABLES} WHERE {condition} ORDER BY TABLE_SCHEMA, TABLE_NAME"
     return f"{_schemas_sql(server)}; {tables}; {_PROGRAMS}"
 
 
 class _Schemas(dict[str, Schema]):
-    """Anybody can drop a schema between two of our commands. That fails the run, and is no bug."""
+    """Schemas by name. A missing name raises RunFailed instead of KeyError.
+
+    Anybody can drop a schema between two of our commands. That fails the run, but is not a bug.
+    """
 
     def __missing__(self, name: str) -> Schema:
         raise RunFailed(
@@ -242,78 +258,94 @@ class _Schemas(dict[str, Schema]):
         )
 
 
-def _schemas(rows: Iterable[Row], only: Collection[str]) -> dict[str, Schema]:
-    found: dict[str, dict[str, Any]] = {}
-    for what, name, *row in rows:
-        if what == "schema":
-            if str(name).lower() not in SYSTEM and name != _LOST_AND_FOUND:
-                found[str(name)] = {
-                    "charset": row[0],
-                    "collation": row[1],
-                    "comment": row[2] or "",
-                    "encrypted": None if row[3] is None else row[3] == "YES",
-                    "read_only": "READ ONLY=1" in (row[4] or ""),
-                    "tables": {},
-                }
-        elif (facts := found.get(str(name))) is not None:
-            (_add_table if what == "table" else _add_program)(facts, row)
-    return _Schemas({name: _schema(name, facts) for name, facts in found.items() if not only or name in only})
+def _parse_schemas(rows: Iterable[Row], only: Collection[str]) -> dict[str, Schema]:
+    """Build the non-system schemas from the rows of `_catalog_sql`. An empty `only` means all schemas."""
+    fields: dict[str, dict[str, Any]] = {}
+    for row_kind, schema, *row in rows:
+        name = str(schema)
+        if row_kind == "schema":
+            if name.lower() not in SYSTEM and name != _LOST_AND_FOUND:
+                fields[name] = _initial_fields(row)
+        elif name not in fields:
+            continue
+        elif row_kind == "table":
+            _add_table(fields[name], row)
+        else:
+            _add_program(fields[name], row)
+    return _Schemas({name: _build_schema(name, fields[name]) for name in fields if not only or name in only})
 
 
-def _schema(name: str, facts: Mapping[str, Any]) -> Schema:
-    """`facts` has the fields by name, with lists in the place of tuples."""
-    frozen = {key: tuple(value) for key, value in facts.items() if isinstance(value, list)}
-    return Schema(name, **{**facts, **frozen})
+def _initial_fields(row: list[str | None]) -> dict[str, Any]:
+    """Return the fields of a `Schema` without objects, from its row of `_schemas_sql`."""
+    charset, collation, comment, encryption, options = row
+    return {
+        "charset": charset,
+        "collation": collation,
+        "comment": comment or "",
+        "encrypted": None if encryption is None else encryption == "YES",
+        "read_only": "READ ONLY=1" in (options or ""),
+        "tables": {},
+    }
 
 
-def _add_table(facts: dict[str, Any], row: list[str | None]) -> None:
+def _build_schema(name: str, fields: Mapping[str, Any]) -> Schema:
+    """Build a `Schema` from its collected fields, turning lists into tuples."""
+    frozen = {key: tuple(value) for key, value in fields.items() if isinstance(value, list)}
+    return Schema(name, **{**fields, **frozen})
+
+
+def _add_table(fields: dict[str, Any], row: list[str | None]) -> None:
+    """Add the catalog row of a table, view or sequence to the `fields` of a future `Schema`."""
     name, kind, engine, size, changed, remark = row
     if kind == "VIEW":
-        facts.setdefault("views", []).append(name)
+        fields.setdefault("views", []).append(name)
         if "references invalid" in (remark or ""):
-            facts.setdefault("broken", []).append(name)
+            fields.setdefault("broken", []).append(name)
         return
     if engine is None and kind != "SEQUENCE":
-        facts.setdefault("unread", {})[str(name)] = remark or "the server cannot open it"
+        fields.setdefault("unread", {})[str(name)] = remark or "the server cannot open it"
         return
     if remark == PLACEHOLDER:
-        facts.setdefault("standins", []).append(name)
+        fields.setdefault("standins", []).append(name)
         return
-    facts["tables"][str(name)] = engine or ""
-    facts.setdefault("sizes", {})[str(name)] = int(size or 0)
-    facts["changed"] = max(facts.get("changed", ""), changed or "")
+    fields["tables"][str(name)] = engine or ""
+    fields.setdefault("sizes", {})[str(name)] = int(size or 0)
+    fields["changed"] = max(fields.get("changed", ""), changed or "")
     if any(option in (remark or "") for option in ("DATA DIRECTORY", "partitioned")):
-        facts.setdefault("placed", []).append(name)
-    if kind in {"SYSTEM VERSIONED", "SEQUENCE"}:
-        facts.setdefault("versioned" if kind == "SYSTEM VERSIONED" else "sequences", []).append(name)
+        fields.setdefault("placed", []).append(name)
+    if kind == "SYSTEM VERSIONED":
+        fields.setdefault("versioned", []).append(name)
+    elif kind == "SEQUENCE":
+        fields.setdefault("sequences", []).append(name)
 
 
-def _add_program(facts: dict[str, Any], row: list[str | None]) -> None:
+def _add_program(fields: dict[str, Any], row: list[str | None]) -> None:
+    """Add the catalog row of a trigger, event or routine to the `fields` of a future `Schema`."""
     kind, name, table = row
     if kind == "triggers":
-        facts.setdefault("trigger_tables", {})[name] = table
+        fields.setdefault("trigger_tables", {})[name] = table
     if kind in {"triggers", "events"}:
-        facts.setdefault(str(kind), []).append(name)
+        fields.setdefault(str(kind), []).append(name)
     else:
-        facts.setdefault("routines", []).append((str(kind), str(name)))
+        fields.setdefault("routines", []).append((str(kind), str(name)))
 
 
 def read_crossings(context: EngineContext, server: Server) -> list[Crossing]:
-    """All foreign keys that refer to another schema or to a missing table."""
+    """Read all foreign keys that refer to another schema or to a missing table."""
     return [Crossing(*map(str, row)) for _, *row in server.rows(context, _CROSSINGS)]
 
 
 def read_all(context: EngineContext, server: Server, *only: str) -> tuple[dict[str, Schema], list[Crossing]]:
-    """Both `read_schemas` and `read_crossings`, in one query."""
+    """Read the schemas (all, or `only` these) and the foreign keys between schemas in one round trip."""
     rows = server.rows(context, f"{_catalog_sql(server, only)}; {_CROSSINGS}")
-    crossings = [Crossing(*map(str, row)) for what, *row in rows if what == "crossing"]
-    return _schemas([row for row in rows if row[0] != "crossing"], only), crossings
+    crossings = [Crossing(*map(str, row)) for row_kind, *row in rows if row_kind == "crossing"]
+    return _parse_schemas([row for row in rows if row[0] != "crossing"], only), crossings
 
 
 def read_names(context: EngineContext, server: Server) -> list[tuple[str, str | None]]:
-    """User and host of every account that is not the server's own. Roles come first and have no host.
+    """Return user and host of every account that is not built in. Roles come first and have no host.
 
-    Empty if the user cannot see them.
+    The list is empty if the user may not read the accounts.
     """
     if not server.sees_accounts:
         return []
@@ -322,12 +354,12 @@ def read_names(context: EngineContext, server: Server) -> list[tuple[str, str | 
     return [
         (str(user), None if role == "Y" else str(host))
         for user, host, role in server.rows(context, sql)
-        if user not in _ACCOUNTS
+        if user not in _BUILT_IN_ACCOUNTS
     ]
 
 
 def read_public(context: EngineContext, server: Server) -> list[str]:
-    """Grants to ``PUBLIC``, which MariaDB gives to every account."""
+    """Return the grants to ``PUBLIC``, which MariaDB gives to every account."""
     if server.flavour is not Flavour.MARIADB or server.release < _PUBLIC_SINCE or not server.sees_accounts:
         return []
     return server.lines(context, f"SHOW GRANTS FOR {PUBLIC}")
@@ -336,54 +368,62 @@ def read_public(context: EngineContext, server: Server) -> list[str]:
 def read_accounts(
     context: EngineContext, server: Server, names: Collection[tuple[str, str | None]] = ()
 ) -> list[Account]:
-    """Roles first, then users, with the server's own statements: all accounts, or only those in `names`."""
+    """Read the CREATE statement and the grants of the accounts `names`; by default of all, roles first."""
     names = names or read_names(context, server)
-    border = f"hasteward {context.run.id}"
+    separator = f"hasteward {context.run.id}"
     setting = "SET print_identified_with_as_hex = 1; " if server.flavour is Flavour.MYSQL else ""
-    questions = []
+    queries = []
     for user, host in names:
         name = account(user, host)
         create = "" if host is None else f"SHOW CREATE USER {name}; "
-        questions.append(f"SELECT '{border}'; {create}SHOW GRANTS FOR {name}")
-    parts: list[list[str]] = []
-    for batch in batches(questions):
+        queries.append(f"SELECT '{separator}'; {create}SHOW GRANTS FOR {name}")
+    outputs: list[list[str]] = []
+    for batch in batches(queries):
         for line in server.lines(context, setting + "; ".join(batch)):
-            if line == border:
-                parts.append([])
+            if line == separator:
+                outputs.append([])
             else:
-                parts[-1].append(line)
-    return [_account(user, host, comment) for (user, host), comment in zip(names, parts, strict=True)]
+                outputs[-1].append(line)
+    return [_parse_account(user, host, lines) for (user, host), lines in zip(names, outputs, strict=True)]
 
 
-def _account(user: str, host: str | None, comment: list[str]) -> Account:
+def _parse_account(user: str, host: str | None, lines: list[str]) -> Account:
+    """Build an account from the output of SHOW CREATE USER (absent for a role) and SHOW GRANTS.
+
+    The default role is moved behind the grants, because MySQL accepts only a role that was granted.
+    """
     if host is None:
-        return Account(user, host, f"CREATE ROLE IF NOT EXISTS {account(user, host)}", tuple(comment))
-    create, roles = without_default_role(comment[0].replace("CREATE USER ", "CREATE USER IF NOT EXISTS ", 1))
-    default = [f"SET DEFAULT ROLE {roles} TO {account(user, host)}"] if roles else []
-    return Account(user, host, create, (*comment[1:], *default))
+        return Account(user, host, f"CREATE ROLE IF NOT EXISTS {account(user, host)}", tuple(lines))
+    create, roles = without_default_role(lines[0].replace("CREATE USER ", "CREATE USER IF NOT EXISTS ", 1))
+    grants = lines[1:]
+    if roles:
+        grants.append(f"SET DEFAULT ROLE {roles} TO {account(user, host)}")
+    return Account(user, host, create, tuple(grants))
 
 
 def read_marks(context: EngineContext, server: Server, schema: str) -> dict[str, bytes]:
-    """The rows of the marker table in one of our schemas; empty if it has none."""
+    """Return the rows of a schema's marker table, where a restore keeps its state; {} if there is none."""
     sql = (
         f"SELECT {shown('TABLE_NAME')} FROM information_schema.TABLES"
         f" WHERE TABLE_SCHEMA = {text_literal(schema)} AND TABLE_NAME = '{MARK}'"
     )
-    return read_rows(context, server, schema, MARK) if schema and server.rows(context, sql) else {}
+    if not schema or not server.rows(context, sql):
+        return {}
+    return read_rows(context, server, schema, MARK)
 
 
 def read_rows(context: EngineContext, server: Server, schema: str, table: str) -> dict[str, bytes]:
-    """The rows of a table that is built like a marker table."""
+    """Read a key-value table with the columns ``part`` and ``body``, such as a marker table."""
     answer = server.plain(context, f"SELECT HEX(part), HEX(body) FROM {qualified(schema, table)}")
     parts = (line.split("\t") for line in answer.splitlines())
     return {bytes.fromhex(part).decode(): bytes.fromhex(body) for part, body in parts}
 
 
 def read_all_marks(
-    context: EngineContext, server: Server, found: Mapping[str, Schema]
+    context: EngineContext, server: Server, schemas: Mapping[str, Schema]
 ) -> dict[str, dict[str, bytes]]:
-    """The marker rows of every schema that a restore has created or is loading."""
-    names = [name for name, schema in found.items() if name != RECORD and (is_ours(name) or schema.loading)]
+    """Return the marker rows of every schema that a restore has created or is loading."""
+    names = [name for name, schema in schemas.items() if name != RECORD and (is_ours(name) or schema.loading)]
     return {
-        name: read_rows(context, server, name, MARK) if MARK in found[name].tables else {} for name in names
+        name: read_rows(context, server, name, MARK) if MARK in schemas[name].tables else {} for name in names
     }

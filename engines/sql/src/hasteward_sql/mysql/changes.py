@@ -10,10 +10,10 @@ from hasteward_sql.mysql.catalog import of_users
 from hasteward_sql.mysql.client import Server, shown
 from hasteward_sql.mysql.quoting import batches, literal
 
-#: of one schema: by kind and name of each object, a value that changes with its definition
+#: a checksum of the definition of each object in one schema, by kind and name
 Stamps = Mapping[tuple[str, str], int]
 
-#: The kind, its table in information_schema, and there the schema, the name and what is compared.
+#: Each entry: kind of object, table in information_schema, schema column, name column, compared columns.
 #: MariaDB sets CREATE_TIME with each ALTER and RENAME; some other engines than InnoDB also with each write.
 _SOURCES = (
     ("schema", "SCHEMATA", "SCHEMA_NAME", "SCHEMA_NAME", ["DEFAULT_COLLATION_NAME"]),
@@ -27,31 +27,39 @@ _SOURCES = (
 
 
 def read_stamps(context: EngineContext, server: Server, only: str = "") -> Mapping[str, Stamps]:
-    """By schema: of all, or at least of `only` this one. Nobody else changes a scratch server."""
+    """Return a checksum of each object's definition by schema, to detect migrations during a dump.
+
+    `only` limits the query to one schema. A scratch server is not asked, because nobody else changes it.
+    """
     if server.scratch:
         return {}
     queries = []
     for kind, table, schema, name, compared in _SOURCES:
-        stamp = f"SUM(CRC32(CONCAT_WS('-', {', '.join(f'CRC32({column})' for column in compared)})))"
+        checksums = ", ".join(f"CRC32({column})" for column in compared)
+        stamp = f"SUM(CRC32(CONCAT_WS('-', {checksums})))"
         where = f"CAST({schema} AS BINARY) = {literal(only)}" if only else of_users(schema)
         queries.append(
             f"SELECT '{kind}', {shown(schema)} s, {shown(name)} n, {stamp} stamp"
             f" FROM information_schema.{table} WHERE {where} GROUP BY s, n"
         )
-    found: dict[str, dict[tuple[str, str], int]] = {}
+    by_schema: dict[str, dict[tuple[str, str], int]] = {}
     for batch in batches(queries):
         for kind, schema, name, stamp in server.table(context, "; ".join(batch)):
-            stamps = found.setdefault(bytes.fromhex(schema).decode(), {})
+            stamps = by_schema.setdefault(bytes.fromhex(schema).decode(), {})
             key = kind, bytes.fromhex(name).decode()
             stamps[key] = stamps.get(key, 0) + int(stamp)
-    return found
+    return by_schema
 
 
 def changed(before: Stamps, after: Stamps) -> list[str]:
-    """The names of the objects that were created, altered or dropped."""
+    """Return the names of the objects that were created, altered or dropped between two readings."""
     return sorted({name for (_, name), _ in before.items() ^ after.items()})
 
 
 def altered_tables(before: Stamps, after: Stamps) -> list[str]:
-    """The tables that were altered, or replaced by another of the same name."""
-    return [key[1] for key, stamp in before.items() if key[0] == "table" and after.get(key, stamp) != stamp]
+    """Return the tables that were altered, or replaced by another table of the same name."""
+    return [
+        name
+        for (kind, name), stamp in before.items()
+        if kind == "table" and after.get((kind, name), stamp) != stamp
+    ]

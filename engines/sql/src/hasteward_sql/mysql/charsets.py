@@ -1,7 +1,8 @@
-"""Stored programs that were written in another character set than UTF-8. Pure.
+"""Fixes the encoding of stored programs that were not written in UTF-8. Pure.
 
-A dump creates each in its own character set, as which the server has kept its body. But the server prints
-what it has parsed (names, the comment, the type of a result) in UTF-8, so loading that as it is garbles them.
+A dump creates each program in its own character set, in which the server has stored the body. But the server
+prints what it has parsed (names, the comment, the result type) in UTF-8, so loading the dump unchanged would
+garble those parts.
 """
 
 from __future__ import annotations
@@ -38,36 +39,52 @@ _AFTER_PARAMETERS = re.compile(
 
 
 def in_own_charsets(programs: bytes, *, names_parsed: bool) -> bytes:
-    """The `unwrapped` programs, each wholly in the character set that is set for it.
+    """Return `unwrapped` programs, each encoded entirely in the character set that the dump sets for it.
 
-    `names_parsed` is for MySQL; MariaDB prints the names of routines and triggers as they were written.
+    `names_parsed` is for MySQL, which prints the names of routines and triggers in UTF-8. MariaDB prints them
+    as they were written.
     """
     if programs.isascii():
         return programs
-    return b"".join(_recoded(unit, names=names_parsed) for unit in scan([programs]))
+    return b"".join(_recoded(unit, names_parsed=names_parsed) for unit in scan([programs]))
 
 
-def _recoded(unit: Unit, *, names: bool) -> bytes:
-    data, codec = unit.data, CODECS.get(unit.dialect.charset, "utf-8")
-    if codec != "utf-8" and (definer := _DEFINER.match(data)):
-        for begin, end in reversed([definer.span(), *_parsed(unit, definer.end(), names=names)]):
-            with contextlib.suppress(UnicodeError):
-                data = data[:begin] + data[begin:end].decode().encode(codec) + data[end:]
+def _recoded(unit: Unit, *, names_parsed: bool) -> bytes:
+    """Return a CREATE statement with the parts that the server printed in UTF-8 in its own character set."""
+    data = unit.data
+    codec = CODECS.get(unit.dialect.charset, "utf-8")
+    definer = _DEFINER.match(data)
+    if codec == "utf-8" or definer is None:
+        return data
+    spans = [definer.span(), *_utf8_spans(unit, definer.end(), names_parsed=names_parsed)]
+    for begin, end in reversed(spans):  # from the end, so that the other offsets stay valid
+        with contextlib.suppress(UnicodeError):
+            data = data[:begin] + data[begin:end].decode().encode(codec) + data[end:]
     return data
 
 
-def _parsed(program: Unit, at: int, *, names: bool) -> list[tuple[int, int]]:
-    """The parts in UTF-8 of the program whose kind stands at `at`."""
+def _utf8_spans(program: Unit, start: int, *, names_parsed: bool) -> list[tuple[int, int]]:
+    """Return the byte ranges of a program that the server has parsed, and therefore prints in UTF-8.
+
+    `start` is the offset of the keyword EVENT, TRIGGER, PROCEDURE or FUNCTION.
+    """
     data = program.data
-    if head := _EVENT.match(data, at) or (names and _TRIGGER.match(data, at)):
+    head = _EVENT.match(data, start)
+    if head is None and names_parsed:
+        head = _TRIGGER.match(data, start)
+    if head:
         return [head.span()]
-    head = _ROUTINE.match(data, at)
+    head = _ROUTINE.match(data, start)
     if head is None:
         return []
-    spans, depth, at = [head.span()] if names else [], 0, head.end()
-    for token in tokens(data[at:], program.dialect):
-        depth, at = depth + (token == b"(") - (token == b")"), at + len(token)
-        if not depth:
-            after = _AFTER_PARAMETERS.match(data, at)
+    spans = [head.span()] if names_parsed else []
+    # skip the parameters; the result type and the comment follow them
+    depth = 0
+    offset = head.end()
+    for token in tokens(data[offset:], program.dialect):
+        offset += len(token)
+        depth += {b"(": 1, b")": -1}.get(token, 0)
+        if depth == 0:
+            after = _AFTER_PARAMETERS.match(data, offset)
             return [*spans, after.span()] if after else spans
     return spans

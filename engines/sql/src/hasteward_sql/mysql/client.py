@@ -1,5 +1,6 @@
-"""Talks to a server through its own client programs. The password goes through standard input, never an
-argument.
+"""Talks to a server through its own client programs.
+
+The password is passed on standard input, never as an argument.
 """
 
 from __future__ import annotations
@@ -90,7 +91,7 @@ _SERVER_FACTS = (
 #: above any server's own limit, so that only the server's limit counts
 _PACKET = "--max-allowed-packet=1G"
 #: option files are read for the connection; their other options must not hide errors or change an answer
-_UNSET = ("--skip-force", "--skip-safe-updates", "--skip-show-warnings", "--skip-table")
+_OVERRIDES = ("--skip-force", "--skip-safe-updates", "--skip-show-warnings", "--skip-table")
 _DUMPER_VERSION = re.compile(rb" (\d+\.\d+\.\d+)(?:-\d+)?-MariaDB")
 #: the default host in the help of the dump program, taken from its option files
 _HOST = re.compile(rb"^host +(?!\(No default value\))(\S+)", re.MULTILINE)
@@ -121,13 +122,13 @@ exit "$r"
 #: for the query $2, with the option file on standard input
 WITH_HEARTBEAT = 't=$1 q=$2 f=$(cat); work() { exec "$@" -e "$q"; }\n' + _HEARTBEAT
 #: for an `upload`, which may be too long or too private for an argument; $2 is the option file
-_UPLOADED = 't=$1 f=$(cat "$2"); work() { exec "$@" 7<&0 <&4; }\n' + _HEARTBEAT
+_UPLOAD_WITH_HEARTBEAT = 't=$1 f=$(cat "$2"); work() { exec "$@" 7<&0 <&4; }\n' + _HEARTBEAT
 #: heartbeats per stall timeout
 _HEARTBEATS = 4
 
 #: MariaDB's client repeats a failed statement before its error: it is long, and may hold rows or passwords
 _ECHO = re.compile(r"\A.*\n-{14}\n\n(?=ERROR )", re.DOTALL)
-#: what a client says of the other family's option, which was marked as --loose
+#: a client's warning about a --loose option that only the other product knows
 _UNKNOWN = re.compile(r"^.*unknown (?:option|variable) '(?:--)?loose-.*\n", re.MULTILINE)
 _TLS_OF_MYSQL = {
     Tls.DISABLE: ("ssl-mode=DISABLED",),
@@ -146,7 +147,7 @@ Row = tuple[str | None, ...]
 
 
 def release(version: str) -> tuple[int, ...]:
-    """The numeric parts of a version."""
+    """Return the numeric parts of a version: (10, 11, 6) for ``10.11.6-MariaDB``."""
     numbers = []
     for part in version.split("-", maxsplit=1)[0].split("."):
         if not part.isdigit():
@@ -184,7 +185,7 @@ class Server:
     #: the user's grants, as SHOW GRANTS prints them
     grants: tuple[str, ...] = ()
     address: Address = field(default_factory=Address)
-    #: the server of a drill, which nobody else uses
+    #: whether this is a temporary server, as for a restore test, which nobody else uses
     scratch: bool = False
     #: if known, the client's option files: ours then includes them, so that its password comes last
     option_files: tuple[str, ...] = ()
@@ -192,17 +193,17 @@ class Server:
     peers: tuple[Server, ...] = ()
     #: the time that our sessions take for the present, in seconds; 0 for the real one
     timestamp: int = 0
-    #: what the restore that uses this server goes on without
+    #: the objects that the restore into this server has skipped
     omissions: Omissions = field(default_factory=Omissions, compare=False, repr=False)
 
     @property
     def where(self) -> str:
-        """Its name in messages."""
+        """The server's name in messages."""
         return self.address.seen_from(self.place)
 
     @property
     def privileges(self) -> Privileges:
-        """What the user may do."""
+        """The privileges of the connected user."""
         return Privileges(self.grants, wildcards=self.found.get(PARTIAL_REVOKES) != "ON")
 
     @property
@@ -219,67 +220,87 @@ class Server:
     def sets_definers(self) -> bool:
         """Whether the user can create views and programs for other accounts."""
         enough = ["SET USER", "SET_USER_ID", "SET_ANY_DEFINER"]
-        enough += ["SUPER"] if self.flavour is Flavour.MYSQL or self.release < _SUPER_SPLIT else []
+        if self.flavour is Flavour.MYSQL or self.release < _SUPER_SPLIT:
+            enough.append("SUPER")
         return self.privileges.has_any(enough)
 
     @property
     def feed(self) -> str:
-        """The option file with the password, as text; "" without a password."""
+        """The text of the option file that gives the client its password; "" without a password."""
+        if not self.password:
+            return ""
         included = "".join(f"!include {file}\n" for file in self.option_files)
-        return included + option_file(self.password) if self.password else ""
+        return included + option_file(self.password)
 
     @property
     def release(self) -> tuple[int, ...]:
-        """The numbers of the version."""
+        """The server's version as numbers, such as (10, 11, 6)."""
         return release(self.version)
 
     def words(self, program: str, options: Sequence[str], *, password_file: str) -> list[str]:
-        """A command line for one of the client programs. The option file must be the first option."""
+        """Return the command line for a client program. The option file must be the first option."""
         option = "--defaults-file" if self.option_files else "--defaults-extra-file"
         first = [f"{option}={password_file}"] if self.password else []
         return [program, *first, *self.connection(), "--default-character-set=utf8mb4", _PACKET, *options]
 
     def connection(self) -> list[str]:
-        """The options for user, address and TLS."""
-        return [f"--user={self.user}", *self._reaching(), *self._tls()]
+        """Return the client options for user, address and TLS."""
+        return [f"--user={self.user}", *self._address_options(), *self._tls_options()]
 
-    def _reaching(self) -> list[str]:
-        """The options for `address`. Without --protocol, "localhost" means the socket, whatever the port."""
-        host, port = self.address.host, self.address.port
-        if self.address.socket:
-            return ["--protocol=socket", "--host=localhost", f"--socket={host}"]
-        if not self.address:
+    def _address_options(self) -> list[str]:
+        """Return the client options that select the server's socket, or its host and port.
+
+        Without --protocol, "localhost" would mean the socket, whatever the port.
+        """
+        address = self.address
+        if address.socket:
+            return ["--protocol=socket", "--host=localhost", f"--socket={address.host}"]
+        if not address:
             return []
-        return ["--protocol=tcp", f"--host={host or 'localhost'}", *([f"--port={port}"] if port else [])]
+        options = ["--protocol=tcp", f"--host={address.host or 'localhost'}"]
+        if address.port:
+            options.append(f"--port={address.port}")
+        return options
 
-    def _tls(self) -> list[str]:
-        """MariaDB's and MySQL's options differ. The first query gets both: its client is not known yet."""
-        address, tls = self.address, self.address.tls
-        given = {"ca": address.ca, "cert": address.cert, "key": address.key or address.cert}
-        files = [f"--ssl-{name}={file}" for name, file in given.items() if file]
+    def _tls_options(self) -> list[str]:
+        """Return the client options for TLS, which differ between MariaDB and MySQL.
+
+        At the first query the client is not known yet, so it gets both sets, marked as --loose.
+        """
+        address = self.address
+        files = {"ca": address.ca, "cert": address.cert, "key": address.key or address.cert}
+        file_options = [f"--ssl-{name}={file}" for name, file in files.items() if file]
+        tls = address.tls
         if tls is None:
-            return files
+            return file_options
         if not self.dumper_help:
-            names = [f"loose-{one}" for one in (*_TLS_OF_MARIADB[tls], *_TLS_OF_MYSQL[tls])]
+            settings = [f"loose-{setting}" for setting in _TLS_OF_MARIADB[tls] + _TLS_OF_MYSQL[tls]]
+        elif b"--ssl-mode" in self.dumper_help:
+            settings = list(_TLS_OF_MYSQL[tls])
         else:
-            names = [*(_TLS_OF_MYSQL if b"--ssl-mode" in self.dumper_help else _TLS_OF_MARIADB)[tls]]
-        return [*files, *(f"--{one}" for one in names)]
+            settings = list(_TLS_OF_MARIADB[tls])
+        return file_options + [f"--{setting}" for setting in settings]
 
     def asking(self, purpose: For = For.ASKING) -> list[str]:
-        """The options that give the client the behaviour and the session variables for `purpose`."""
-        begin = statement(self.found, purpose, galera=self.galera) if self.found else FIRST
+        """Return the client options that override option files and set up the session for `purpose`."""
+        init_command = statement(self.found, purpose, galera=self.galera) if self.found else FIRST
         if self.timestamp:
-            begin += f"{',' if begin else 'SET'} timestamp = {self.timestamp}"
-        return [*_UNSET, f"--init-command={begin}"] if begin else [*_UNSET]
+            prefix = "," if init_command else "SET"
+            init_command += f"{prefix} timestamp = {self.timestamp}"
+        options = list(_OVERRIDES)
+        if init_command:
+            options.append(f"--init-command={init_command}")
+        return options
 
     def dump_words(self, options: Sequence[str]) -> list[str]:
-        """A command line of the dump program."""
+        """Return the command line of the dump program, which reads the password from standard input."""
         words = [*self._dump_settings(), *options]
         return self.words(self.dumper, words, password_file="/dev/stdin")  # noqa: S106 - not a password
 
     def _dump_settings(self) -> list[str]:
-        """Like `asking`, for the dump program. If MariaDB's has no --init-command, it accepts one in the
-        connection string for --host.
+        """Return the options that set the dump program's session variables. Raise Refused if it has none.
+
+        If MariaDB's program lacks --init-command, it accepts the command in a connection string for --host.
         """
         has_option = b"init-command" in self.dumper_help
         by_host = self._takes_connection_string()
@@ -301,28 +322,33 @@ class Server:
         )
 
     def _takes_connection_string(self) -> bool:
-        """Whether the dump program is MariaDB's, of a release with Connector/C 3.3 or newer."""
+        """Return whether the dump program accepts a connection string as --host.
+
+        MariaDB's program does in the releases with Connector/C 3.3 or newer.
+        """
         version = _DUMPER_VERSION.search(self.dumper_help)
         numbers = release(version[1].decode()) if version else ()
         return numbers >= (10, 11) or (10, 6, 12) <= numbers < (10, 7)
 
     def _host(self) -> str:
-        """The host that the dump program connects to; "" for the socket."""
-        if self.address:
-            return "" if self.address.socket else self.address.host or "localhost"
-        found = _HOST.search(self.dumper_help)
-        return found[1].decode() if found else ""
+        """Return the host that the dump program connects to; "" for the socket."""
+        if not self.address:
+            configured = _HOST.search(self.dumper_help)
+            return configured[1].decode() if configured else ""
+        if self.address.socket:
+            return ""
+        return self.address.host or "localhost"
 
     def rows(self, context: EngineContext, sql: str) -> list[Row]:
-        """Rows of a query whose columns were all built with `shown`. Raises RunFailed if the query fails."""
-        return [_row(line) for line in self.plain(context, sql).splitlines()]
+        """Return the rows of a query whose columns are all wrapped in `shown`, or raise RunFailed."""
+        return [_decode_row(line) for line in self.plain(context, sql).splitlines()]
 
     def lines(self, context: EngineContext, sql: str) -> list[str]:
-        """The lines of a SHOW statement with one column, unescaped."""
+        """Return the unescaped lines of a statement with one column, such as SHOW GRANTS."""
         return [_ESCAPED.sub(_unescape, line) for line in self.plain(context, sql).split("\n") if line]
 
     def table(self, context: EngineContext, sql: str) -> list[list[str]]:
-        """The rows of a SHOW statement with several columns, unescaped. NULL arrives as the text "NULL"."""
+        """Return the unescaped rows of a statement with several columns. NULL arrives as the text "NULL"."""
         return [
             [_ESCAPED.sub(_unescape, part) for part in line.split("\t")]
             for line in self.plain(context, sql).split("\n")
@@ -330,25 +356,27 @@ class Server:
         ]
 
     def plain(self, context: EngineContext, sql: str) -> str:
-        """The output of a statement in the client's batch format."""
-        return self._checked(self.attempt(context, sql))
+        """Return the output of statements in the client's batch format, or raise RunFailed."""
+        return self._checked_output(self.attempt(context, sql))
 
     def attempt(self, context: EngineContext, sql: str) -> Captured:
-        """What the client prints for these statements, up to the first that fails."""
-        asked = self._question(sql)
-        return capture(context, asked.place, asked.argv, feed=asked.feed)
+        """Run statements up to the first that fails, and return the client's output and exit status."""
+        command = self._query_command(sql)
+        return capture(context, command.place, command.argv, feed=command.feed)
 
-    def _question(self, sql: str) -> Question:
+    def _query_command(self, sql: str) -> Question:
+        """Return the client command that runs `sql` in batch mode, with the password on standard input."""
         options = [*self.asking(), "--batch", "--skip-column-names", "-e", sql]
         argv = self.words(self.client, options, password_file="/dev/stdin")  # noqa: S106 - not a password
         return Question(self.place, argv, self.feed)
 
-    def _checked(self, answer: Captured) -> str:
+    def _checked_output(self, answer: Captured) -> str:
+        """Return the client's output as text. Raise RunFailed with its error message if it has failed."""
         if answer.exit_status != 0:
-            said = one_line(_ECHO.sub("", _UNKNOWN.sub("", answer.stderr)))
+            reason = one_line(_ECHO.sub("", _UNKNOWN.sub("", answer.stderr)))
             raise RunFailed(
-                f"{self.client} in {self.where} exited with {answer.exit_status}: {said}",
-                hint=connection_hint(said, self.place, given=bool(self.password)),
+                f"{self.client} in {self.where} exited with {answer.exit_status}: {reason}",
+                hint=connection_hint(reason, self.place, given=bool(self.password)),
                 code="sql.failed",
             )
         # a literal in a definition may be in another character set, or binary
@@ -366,10 +394,11 @@ class Server:
         force: bool = False,
         silent: bool = False,
     ) -> StreamProof:
-        """Pipe SQL into the client. It stops at the first error unless `force` is set.
+        """Pipe SQL into the client, which stops at the first error unless `force` is set.
 
-        `short` and `known` are as in `upload`. A few statements that are `silent` may run for any time, as
-        long as the server still answers other connections.
+        `short` and `known` are passed to `upload`. With `silent`, a heartbeat lets a few statements run for
+        any time without output, as long as the server still answers other connections. The client's echo of a
+        failed statement is removed from the error, because it may hold rows or passwords.
         """
         # without --comments the client removes those in the bodies of stored programs
         options = [*self.asking(For.WRITING), "--batch", "--binary-mode", "--comments"]
@@ -379,8 +408,16 @@ class Server:
             options.append(f"--database={schema}")
         argv = self.words(self.client, options, password_file=FED_DESCRIPTOR)
         if silent:
-            fed = FED_DESCRIPTOR if self.feed else "/dev/null"
-            argv = ["sh", "-c", _UPLOADED, "sh", _pause(context), fed, *argv]
+            password_file = FED_DESCRIPTOR if self.feed else "/dev/null"
+            argv = [
+                "sh",
+                "-c",
+                _UPLOAD_WITH_HEARTBEAT,
+                "sh",
+                _heartbeat_interval(context),
+                password_file,
+                *argv,
+            ]
         try:
             return upload(
                 context,
@@ -395,8 +432,8 @@ class Server:
             )
         except RunFailed as error:
             if head := re.match(r".*? exited with \d+: ", error.message):
-                said = head[0] + _ECHO.sub("", error.message[head.end() :])
-                raise RunFailed(said, hint=error.hint, code=error.code) from None
+                message = head[0] + _ECHO.sub("", error.message[head.end() :])
+                raise RunFailed(message, hint=error.hint, code=error.code) from None
             raise
 
     def run(self, context: EngineContext, *statements: str, what: str) -> None:
@@ -404,7 +441,8 @@ class Server:
         self.load(context, [script(statements)], what=what, short=True)
 
 
-def _pause(context: EngineContext) -> str:
+def _heartbeat_interval(context: EngineContext) -> str:
+    """Return the seconds between two heartbeats, as an argument for the shell script."""
     return str(max(1, int(context.tuning.stall_seconds / _HEARTBEATS)))
 
 
@@ -418,49 +456,62 @@ def plain_each(context: EngineContext, servers: Sequence[Server], sql: str) -> l
         file = "/dev/stdin"
         options = [*server.asking(), "--batch", "--skip-column-names"]
         words = server.words(server.client, options, password_file=file)
-        argv = ["sh", "-c", WITH_HEARTBEAT, "sh", _pause(context), sql, *words]
+        argv = ["sh", "-c", WITH_HEARTBEAT, "sh", _heartbeat_interval(context), sql, *words]
         questions.append(Question(server.place, argv, server.feed))
     answers = capture_each(context, questions)
     outputs = []
     for server, answer in zip(servers, answers, strict=True):
         if isinstance(answer, HastewardError):
             raise answer
-        outputs.append(server._checked(answer))  # noqa: SLF001  its own
+        outputs.append(server._checked_output(answer))  # noqa: SLF001  its own
     return outputs
 
 
 def shown(expression: str) -> str:
-    """Encode a column so that `Server.rows` can decode any content; NULL becomes None."""
+    """Wrap an SQL expression in HEX(), so that `Server.rows` can decode any content and recognise NULL."""
     return f"HEX(CONVERT({expression} USING utf8mb4))"
 
 
 def _unescape(match: re.Match[str]) -> str:
+    """Return the character for a backslash escape in the client's batch output."""
     return {"n": "\n", "t": "\t", "0": "\0"}.get(match[1], match[1])
 
 
-def _row(line: str) -> Row:
+def _decode_row(line: str) -> Row:
+    """Decode a line of tab-separated hexadecimal columns. NULL becomes None."""
     return tuple(None if part == "NULL" else bytes.fromhex(part).decode() for part in line.split("\t"))
 
 
 def one_line(text: str) -> str:
-    """The end of a program's output, on one line, for an error message."""
+    """Return the end of a program's output on one line, for an error message."""
     return " ".join(text.split())[-500:]
 
 
 def connect(
     context: EngineContext, place: Place, *, user: str, password: str, address: Address | None = None
 ) -> Server:
-    """Find the client programs in `place` and connect to the server. Raises DependencyError or RunFailed."""
-    blank = Server(place, user, "sh", "", b"", Flavour.MYSQL, "", 0, Algorithm.SHA256, password=password)
-    blank = replace(blank, address=address or Address())
-    wanted = ", ".join(f"'{name}'" for name in NAMES)
-    about = ("VERSION()", "@@lower_case_table_names", FOUND, "@@global.time_zone")
-    asked = _SERVER_FACTS.format(*map(shown, about), wanted)
-    if encrypted := blank.address.tls in {Tls.REQUIRE, Tls.VERIFY}:
-        asked += "; SHOW SESSION STATUS LIKE 'Ssl_cipher'"
-    blank, answer = _find_programs(context, blank, asked)
-    names, _, rest = answer.stdout.partition(b"\n")
-    client, _, dumper = names.decode().partition(" ")
+    """Find the client programs in `place`, and read the server's version, settings and the user's grants.
+
+    Raise DependencyError if a program is missing, and RunFailed if the connection fails.
+    """
+    # just enough to build the first command; its answer replaces the placeholders
+    blank = Server(
+        place=place,
+        user=user,
+        client="sh",
+        dumper="",
+        dumper_help=b"",
+        flavour=Flavour.MYSQL,
+        version="",
+        lower_case=0,
+        algorithm=Algorithm.SHA256,
+        password=password,
+        address=address or Address(),
+    )
+    requires_tls = blank.address.tls in {Tls.REQUIRE, Tls.VERIFY}
+    blank, answer = _find_programs(context, blank, _facts_sql(requires_tls=requires_tls))
+    programs, _, output = answer.stdout.partition(b"\n")
+    client, _, dumper = programs.decode().partition(" ")
     if "-" in {client, dumper}:
         raise DependencyError(
             f"there is no {'client' if client == '-' else 'dump program'} of MySQL or MariaDB in {place}",
@@ -468,42 +519,68 @@ def connect(
             code="sql.no_client",
         )
     blank = replace(blank, client=client, dumper=dumper, algorithm=answer.algorithm)
-    blank._checked(answer)  # noqa: SLF001  its own
-    facts, _, usage = rest.partition(b"\n@@\n")
-    first, *more = facts.decode().split("\n")
-    version, lower_case, limit, zone = _row(first)
-    variables = dict(line.split("\t", 1) for line in more if re.match(r"\w+\t", line)) | {LIMIT: str(limit)}
+    blank._checked_output(answer)  # noqa: SLF001  its own
+    server = _with_facts(blank, output, requires_tls=requires_tls)
+    if server.privileges.unlimited:
+        return server
+    server = replace(server, grants=_read_grants(context, server))
+    if server.flavour is Flavour.MYSQL and not server.privileges.has_any(ADMINS):
+        settable = {name: value for name, value in server.found.items() if name not in RESTRICTED}
+        return replace(server, found=settable)
+    return server
+
+
+def _facts_sql(*, requires_tls: bool) -> str:
+    """Return the first query to a server: its version, its settings, the grants, and the TLS cipher."""
+    variables = ", ".join(f"'{name}'" for name in NAMES)
+    columns = ("VERSION()", "@@lower_case_table_names", FOUND, "@@global.time_zone")
+    sql = _SERVER_FACTS.format(*map(shown, columns), variables)
+    if requires_tls:
+        sql += "; SHOW SESSION STATUS LIKE 'Ssl_cipher'"
+    return sql
+
+
+def _with_facts(blank: Server, output: bytes, *, requires_tls: bool) -> Server:
+    """Complete `blank` from `output`: the answer to `_facts_sql`, a line ``@@``, and the dump program's help.
+
+    Raise RunFailed if TLS is required and the connection was not encrypted.
+    """
+    facts, _, dumper_help = output.partition(b"\n@@\n")
+    first_line, *lines = facts.decode().split("\n")
+    version, lower_case, limit, zone = _decode_row(first_line)
+    variables = dict(line.split("\t", 1) for line in lines if re.match(r"\w+\t", line))
+    variables[LIMIT] = str(limit)
     # MariaDB's client continues without TLS if it need not verify a certificate
-    if encrypted and not variables.pop("Ssl_cipher", ""):
+    if requires_tls and not variables.pop("Ssl_cipher", ""):
         raise RunFailed(
             f"the server in {blank.where} does not offer TLS",
             hint="give it a certificate, or connect with --db-tls disable",
             code="sql.failed",
         )
-    server = replace(
+    return replace(
         blank,
-        dumper_help=usage,
+        dumper_help=dumper_help,
         flavour=Flavour.MARIADB if "mariadb" in str(version).lower() else Flavour.MYSQL,
         version=str(version),
         lower_case=int(lower_case or 0),
         galera=variables.pop("wsrep_on", "") == "ON",
         found=variables,
         zone="" if zone in {None, "SYSTEM"} else str(zone),
-        grants=tuple(line for line in more if line.startswith(("GRANT ", "REVOKE "))),
+        grants=tuple(line for line in lines if line.startswith(("GRANT ", "REVOKE "))),
     )
-    if server.privileges.unlimited:
-        return server
-    server = replace(server, grants=_grants(context, server))
-    if server.flavour is Flavour.MYSQL and not server.privileges.has_any(ADMINS):
-        return replace(server, found={name: now for name, now in variables.items() if name not in RESTRICTED})
-    return server
 
 
 def _find_programs(context: EngineContext, blank: Server, sql: str) -> tuple[Server, Captured]:
-    """`blank` with its option files, if they matter, and the output of `FIND_PROGRAMS`."""
-    question = blank._question(sql)  # noqa: SLF001  its own
-    # a host that drops packets would otherwise be waited for for minutes
-    argv = [*question.argv, *(["--connect-timeout=10"] if blank.address else [])]
+    """Run the script `FIND_PROGRAMS` with the query `sql`, and return the server and the script's output.
+
+    If a ~/.my.cnf could override our password, the script only lists the client's option files. They are then
+    added to the server, and the script runs again.
+    """
+    question = blank._query_command(sql)  # noqa: SLF001  its own
+    argv = list(question.argv)
+    if blank.address:
+        # the client would otherwise wait minutes for a host that drops packets
+        argv.append("--connect-timeout=10")
     answer = capture(context, blank.place, ["sh", "-c", FIND_PROGRAMS, *argv], feed=question.feed)
     if not answer.stdout.startswith(b"@files\n"):
         return blank, answer
@@ -515,10 +592,12 @@ def _find_programs(context: EngineContext, blank: Server, sql: str) -> tuple[Ser
     )
 
 
-def _grants(context: EngineContext, server: Server) -> tuple[str, ...]:
-    """With the names quoted as our sessions have them, and with the grants of the active roles."""
-    asked = "SHOW GRANTS"
-    if server.flavour is Flavour.MYSQL and any(" ON " not in line for line in server.grants):
+def _read_grants(context: EngineContext, server: Server) -> tuple[str, ...]:
+    """Read the user's grants including its active roles, with names quoted as in our later sessions."""
+    sql = "SHOW GRANTS"
+    has_roles = any(" ON " not in line for line in server.grants)
+    if server.flavour is Flavour.MYSQL and has_roles:
         ((roles,),) = server.rows(context, f"SELECT {shown('CURRENT_ROLE()')}")
-        asked += f" FOR CURRENT_USER() USING {roles}" if roles and roles != "NONE" else ""
-    return tuple(server.lines(context, asked))
+        if roles and roles != "NONE":
+            sql += f" FOR CURRENT_USER() USING {roles}"
+    return tuple(server.lines(context, sql))

@@ -24,21 +24,21 @@ from hasteward_sql.mysql.scanner import (
 )
 
 #: some clients reject the sandbox command, always or when they read from a pipe
-_NOT_KNOWN = "Unknown command '\\-'"
+_SANDBOX_ERROR = "Unknown command '\\-'"
 
 
 def strip_sandbox(text: bytes) -> bytes:
-    """The statements without the sandbox command."""
+    """Return the statements without MariaDB's sandbox command, which some clients reject."""
     return b"".join(unit.data for unit in scan([text]) if not SANDBOX.fullmatch(unit.data))
 
 
 def rejects_sandbox(error: HastewardError) -> bool:
-    """Whether the client failed at the sandbox command. It is the first line, so nothing was loaded."""
-    return _NOT_KNOWN in error.message
+    """Return whether the client failed at the sandbox command: the first line, so nothing was loaded."""
+    return _SANDBOX_ERROR in error.message
 
 
 def strip_first_sandbox(chunks: Chunks) -> Iterator[bytes | memoryview]:
-    """The same for a stream, where only the first chunk can hold it."""
+    """Yield a dump without MariaDB's sandbox command, which can only be in the first chunk."""
     parts = iter(chunks)
     yield strip_sandbox(bytes(next(parts, b"")))
     yield from parts
@@ -48,8 +48,10 @@ _AUTOCOMMIT_OFF = re.compile(rb"\A(SET [\w@=, ]*?\bautocommit=)0(?=;\n)", re.IGN
 
 
 def with_autocommit(chunks: Chunks) -> Iterator[bytes]:
-    """A dump that commits each INSERT. Since MariaDB 11.8, or with no-autocommit, all rows of a table are one
-    transaction, which Galera holds in memory and replicates as one write-set.
+    """Return the dump changed so that each INSERT is committed by itself.
+
+    Since MariaDB 11.8, or with no-autocommit, all rows of a table are one transaction, which Galera holds in
+    memory and replicates as one write-set.
     """
 
     def change(unit: Unit) -> bytes:
@@ -62,7 +64,7 @@ _UNCHECKED = b"/*!40014 SET @OLD_UNIQUE_CHECKS=@@UNIQUE_CHECKS, UNIQUE_CHECKS=0 
 
 
 def with_unique_checks(chunks: Chunks) -> Iterator[bytes]:
-    """A dump in which every duplicate is an error that names its key."""
+    """Return the dump with UNIQUE_CHECKS on, so that every duplicate is an error that names its key."""
     checked = _UNCHECKED.replace(b"=0", b"=1")
     return edited(chunks, lambda unit: checked if unit.data == _UNCHECKED else unit.data)
 
@@ -72,7 +74,10 @@ _WRAPPED = re.compile(rb"\A/\*!\d+ CREATE\*/ /\*!\d+ (DEFINER=.*?)\*/ /\*!\d+ (.
 
 
 def unwrapped(programs: bytes) -> bytes:
-    """Triggers and events as plain statements: the client can take ``*/`` in a text for a comment's end."""
+    """Return dumped programs with triggers and events taken out of their versioned comments.
+
+    The client could otherwise mistake ``*/`` in a string for the end of the comment.
+    """
     return b"".join(_WRAPPED.sub(rb"CREATE \1 \2\n\3", unit.data) for unit in scan([programs]))
 
 
@@ -84,58 +89,80 @@ _CHANGED_IN = (11, 5)
 
 
 def needs_new_row_end(was: tuple[int, ...], now: tuple[int, ...]) -> bool:
-    """Whether rows that are current in the version `was` would be history in `now`."""
+    """Return whether current system-versioned rows of version `was` would be history in version `now`."""
     return was < _CHANGED_IN <= now
 
 
 def with_new_row_end(chunks: Chunks) -> Iterator[bytes]:
-    """A dump with the row end of current rows that the newer version uses. No other value changes."""
-    return edited(chunks, _RowEnds().changed)
+    """Return the dump with the ROW END value that marks current system-versioned rows since MariaDB 11.5."""
+    return edited(chunks, _RowEndRewriter().rewrite)
 
 
 _PERIOD = re.compile(rb"PERIOD FOR SYSTEM_TIME \(%b, (%b)\)" % (ANY_NAME, ANY_NAME))
 _SIGN = re.compile(rb"\\.|[(,']")
 
 
-class _RowEnds:
-    """Counts the values in the rows of versioned tables. No row is held whole."""
+class _RowEndRewriter:
+    """Replaces the ROW END value of current rows in a stream, without holding a whole row in memory."""
 
     def __init__(self) -> None:
         self._columns: list[str] = []
         #: the ROW END column of the last table; empty if that is not versioned
-        self._end = ""
-        #: its position in the rows that are being read; None if they lack it
-        self._wanted: int | None = None
-        self._position, self._in_text, self._held = 0, False, b""
+        self._end_column = ""
+        #: that column's position in the rows that are being read; None if they lack it
+        self._end_position: int | None = None
+        self._position = 0
+        self._in_string = False
+        self._held_back = b""
 
-    def changed(self, unit: Unit) -> bytes:
-        """What stands in place of this unit; the last bytes of rows may come with the next."""
+    def rewrite(self, unit: Unit) -> bytes:
+        """Return a unit of the dump with new row ends. Its last bytes may be held back for the next call."""
         if created(unit):
-            _, own, options = clauses(unit.data)
-            end = next((unquoted(period[1]) for period in map(_PERIOD.match, own) if period), "row_end")
-            self._end = end if b"VERSIONING" in tokens(options) else ""
-            self._columns = [unquoted(tokens(clause)[0]) for clause in own]
+            self._read_definition(unit.data)
         elif unit.kind is Kind.INSERT:
-            names = (inserted(unit)[1] or self._columns) if self._end else []
-            self._wanted = names.index(self._end) if self._end in names else None
-        data, self._held = self._held + unit.data, b""
-        return self._values(data) if unit.kind is Kind.ROWS and self._wanted is not None else data
+            self._end_position = self._find_end_position(unit)
+        data = self._held_back + unit.data
+        self._held_back = b""
+        if unit.kind is Kind.ROWS and self._end_position is not None:
+            return self._rewrite_rows(data)
+        return data
 
-    def _values(self, data: bytes) -> bytes:
+    def _read_definition(self, create: bytes) -> None:
+        """Remember the columns of a CREATE TABLE, and its ROW END column if it is system-versioned."""
+        _, definitions, options = clauses(create)
+        declared = [unquoted(period[1]) for period in map(_PERIOD.match, definitions) if period]
+        end_column = declared[0] if declared else "row_end"
+        self._end_column = end_column if b"VERSIONING" in tokens(options) else ""
+        self._columns = [unquoted(tokens(clause)[0]) for clause in definitions]
+
+    def _find_end_position(self, insert: Unit) -> int | None:
+        """Return the position of the ROW END column in the rows of an INSERT; None if they lack it."""
+        if not self._end_column:
+            return None
+        _, listed = inserted(insert)
+        columns = listed or self._columns
+        return columns.index(self._end_column) if self._end_column in columns else None
+
+    def _rewrite_rows(self, data: bytes) -> bytes:
+        """Replace the old row end in a chunk of rows, counting commas outside of strings to find the column.
+
+        The end of the chunk is held back, because it may have only the first half of a timestamp.
+        """
         rows = bytearray(data)
-        done = len(data) if data.endswith(ROWS_END) else max(0, len(data) - len(_ROW_END))
+        end = len(data) if data.endswith(ROWS_END) else max(0, len(data) - len(_ROW_END))
         for sign in _SIGN.finditer(data):
-            if (at := sign.start()) >= done:
+            offset = sign.start()
+            if offset >= end:
                 break
-            done = max(done, sign.end())
+            end = max(end, sign.end())
             if sign[0] == b"'":
-                self._in_text = not self._in_text
-                if self._position == self._wanted and data.startswith(_ROW_END, at):
-                    rows[at : at + len(_ROW_END)] = _ROW_END_SINCE_11_5
-            elif not self._in_text:
+                self._in_string = not self._in_string
+                if self._position == self._end_position and data.startswith(_ROW_END, offset):
+                    rows[offset : offset + len(_ROW_END)] = _ROW_END_SINCE_11_5
+            elif not self._in_string:
                 self._position = 0 if sign[0] == b"(" else self._position + 1
-        self._held = bytes(rows[done:])
-        return bytes(rows[:done])
+        self._held_back = bytes(rows[end:])
+        return bytes(rows[:end])
 
 
 _DEFAULT_ROLE = re.compile(rf" DEFAULT ROLE ({NAME_STR}@{NAME_STR}(?:,{NAME_STR}@{NAME_STR})*)")
@@ -143,5 +170,5 @@ _DEFAULT_ROLE = re.compile(rf" DEFAULT ROLE ({NAME_STR}@{NAME_STR}(?:,{NAME_STR}
 
 def without_default_role(create: str) -> tuple[str, str]:
     """Split the default role off CREATE USER: MySQL accepts it only after the role was granted."""
-    found = _DEFAULT_ROLE.search(create)
-    return (_DEFAULT_ROLE.sub("", create, count=1), found[1]) if found else (create, "")
+    clause = _DEFAULT_ROLE.search(create)
+    return (_DEFAULT_ROLE.sub("", create, count=1), clause[1]) if clause else (create, "")

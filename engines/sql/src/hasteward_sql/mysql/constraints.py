@@ -1,4 +1,4 @@
-"""Adds the indexes and constraints of a table one at a time, so that a rejection has a name."""
+"""Adds the indexes and constraints of a table one at a time, to learn which of them the server rejects."""
 
 from __future__ import annotations
 
@@ -14,6 +14,7 @@ from hasteward_sql.mysql.rejections import Rejection, rejection_in
 from hasteward_sql.mysql.room import TAGGED
 from hasteward_sql.mysql.scanner import ANY_NAME, unquoted
 
+#: the session settings under which a dump is loaded
 AS_THE_DUMP = b"SET foreign_key_checks = 0, sql_mode = 'NO_AUTO_VALUE_ON_ZERO', time_zone = '+00:00';\n"
 #: a clause of CREATE TABLE that a table can do without; the group is its name
 CONSTRAINT = re.compile(
@@ -53,6 +54,7 @@ def add_each(context: EngineContext, server: Server, table: LoadedTable, clauses
 
 
 def _skipped(table: LoadedTable, clause: bytes, rejection: Rejection) -> SkippedObject:
+    """Describe a rejected index or constraint, with the SQL that adds it to the live table later."""
     named = CONSTRAINT.match(clause)
     name = unquoted(named[1]) if named and named[1] else "PRIMARY"
     kind = "constraint" if clause.startswith((b"CONSTRAINT", b"PRIMARY", b"UNIQUE")) else "index"

@@ -13,7 +13,7 @@ from hasteward_sql.mysql.reconcile import reconciled
 
 
 def contents(source: RestoreSource, place: tuple[str, ...], *, recursive: bool) -> Contents | None:
-    """Implements the hook."""
+    """List a backup's schemas or tables at the path `place`. Return None for a backup of another format."""
     if source.manifest.format != FORMAT:
         return None
     sizes = {section.name: section.length for section in source.manifest.sections if section.kind == "tables"}
@@ -21,9 +21,12 @@ def contents(source: RestoreSource, place: tuple[str, ...], *, recursive: bool) 
 
 
 def _tables(source: RestoreSource, schema: str) -> Iterator[Item]:
+    """Yield an item for each table of a schema in the backup, with its size in the dump and on disk."""
     catalog = catalog_of(reconciled(source, [schema])[0].manifest)
-    entry, parts = catalog["schemas"][schema], source.manifest.part_sizes(f"tables:{schema}")
+    entry = catalog["schemas"][schema]
+    part_sizes = source.manifest.part_sizes(f"tables:{schema}")
     emptied = tables_without_rows(catalog, schema)
     for name in entry["tables"].keys() - entry.get("sequences", ()):
-        dumped, on_disk = parts.get(f"rows of table {name}"), entry.get("sizes", {}).get(name)
+        dumped = part_sizes.get(f"rows of table {name}")
+        on_disk = entry.get("sizes", {}).get(name)
         yield table_item(schema, name, dumped=dumped, on_disk=on_disk, emptied=name in emptied)

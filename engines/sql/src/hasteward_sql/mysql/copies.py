@@ -14,15 +14,16 @@ from hasteward_sql.mysql.load import Item
 from hasteward_sql.mysql.manifest import catalog_of, may_have_events
 from hasteward_sql.mysql.rewrite import Rewrite, User
 
-#: how the names of our schemas and marker tables begin, and those that the server takes for file names
+#: the prefix of our schemas and marker tables, and the prefix that the server takes for a file name
 _RESERVED = ("hasteward_", "#mysql50#")
-#: their rows are those of other tables, and are not dumped
+#: storage engines that show the rows of other tables, so that a dump has none
 _NO_ROWS = ("mrg_myisam", "federated", "spider")
 
 
-def check_new_name(server: Server, found: Mapping[str, Schema], item: Item, name: str) -> None:
-    """Raise unless the schema or the table of `item` can get `name` without replacing anything unasked."""
-    if len(name) > NAME_CHARACTERS or name.endswith(" ") or not all("\0" < one <= "\uffff" for one in name):
+def check_new_name(server: Server, schemas: Mapping[str, Schema], item: Item, name: str) -> None:
+    """Raise InvalidInput unless the schema or table of `item` can get `name` and replace nothing unasked."""
+    has_valid_characters = all("\0" < character <= "\uffff" for character in name)
+    if len(name) > NAME_CHARACTERS or name.endswith(" ") or not has_valid_characters:
         raise InvalidInput(
             f"{name!r} cannot be a name in {server.flavour}",
             hint=f"give --as at most {NAME_CHARACTERS} characters, without emoji or a space at the end",
@@ -30,28 +31,36 @@ def check_new_name(server: Server, found: Mapping[str, Schema], item: Item, name
         )
     if name.lower().startswith(_RESERVED):
         raise InvalidInput(f"the name {name} is reserved", hint="give --as another one", code="restore.name")
-    live = found.get(item.names.live)
-    (local_name,) = local_names(server, [name])
-    if not item.table:
-        # one that a restore has left incomplete is replaced, with consent
-        if (live is not None and not live.loading) or name.lower() in SYSTEM:
-            raise _exists(f"schema {name}")
-    elif live is None:
+    live = schemas.get(item.names.live)
+    if item.table:
+        _check_new_table(server, live, item, name)
+        return
+    # a schema that a restore has left incomplete is replaced, with consent
+    is_taken = live is not None and not live.loading
+    if is_taken or name.lower() in SYSTEM:
+        raise _name_taken_error(f"schema {name}")
+
+
+def _check_new_table(server: Server, live: Schema | None, item: Item, name: str) -> None:
+    """Raise InvalidInput if the schema is missing, `name` is taken, or the table has no rows of its own."""
+    if live is None:
         raise InvalidInput(
             f"there is no schema {item.name} in {server.where} to restore the table into",
             hint="create it first, or restore the whole schema: leave out --table",
             code="restore.no_live_database",
         )
-    elif local_name in {*live.tables, *live.views, *live.unread} and not item.replaces_rows:
+    (local_name,) = local_names(server, [name])
+    if local_name in {*live.tables, *live.views, *live.unread} and not item.replaces_rows:
         if name != item.table:
-            raise _exists(f"table {name} of {live.name}")
+            raise _name_taken_error(f"table {name} of {live.name}")
         error = InvalidInput(
             f"table {name} of {live.name} exists",
             hint="restore it beside the live one: --as NEW_NAME",
             code="restore.exists",
         )
         raise error.of_existing_table() if local_name in live.tables else error
-    elif (engine := str(item.entry["tables"][item.table])).lower() in _NO_ROWS:
+    engine = str(item.entry["tables"][item.table])
+    if engine.lower() in _NO_ROWS:
         raise InvalidInput(
             f"table {item.table} is a {engine} table, and the snapshot has no rows of it",
             hint="restore the tables that hold its rows",
@@ -59,7 +68,7 @@ def check_new_name(server: Server, found: Mapping[str, Schema], item: Item, name
         )
 
 
-def _exists(what: str) -> InvalidInput:
+def _name_taken_error(what: str) -> InvalidInput:
     return InvalidInput(
         f"{what} exists, and --as replaces nothing", hint="give --as another name", code="restore.exists"
     )
@@ -68,19 +77,23 @@ def _exists(what: str) -> InvalidInput:
 def twins_of(
     context: EngineContext, server: Server, missing: Collection[str], *, stale: Collection[str]
 ) -> dict[User, User]:
-    """For each `missing` account whose user exists here with another host, that account.
+    """Map each `missing` account to a local account with the same user name and another host, if any.
 
-    They are not created: each would let the other cluster's password in, and could lock out the one here.
-    `stale` is as in `accounts.compare`.
+    Such a missing account is not created: it would let the other cluster's password in, and could lock out
+    the local account. `stale` accounts were left by an interrupted run and do not count.
     """
-    here = [one for one in read_names(context, server) if one[1] and account_name(*one) not in stale]
-    first = {one[0]: one for one in reversed(here)}
-    first |= {own[0]: own} if (own := server.privileges.account) else {}
-    return {one: first[one[0]] for one in map(split, missing) if one[1] and one[0] in first}
+    local: dict[str, User] = {}
+    for user, host in read_names(context, server):
+        if host and account_name(user, host) not in stale:
+            local.setdefault(user, (user, host))
+    if own_account := server.privileges.account:
+        own_user, _ = own_account
+        local[own_user] = own_account
+    return {(user, host): local[user] for user, host in map(split, missing) if host and user in local}
 
 
 def rewrite_of(server: Server, manifest: Manifest, item: Item, twins: Mapping[User, User]) -> Rewrite:
-    """What changes in the programs and views of a copy."""
+    """Return the rewrite for a copy's programs and views: new schema name, local definers, events off."""
     renamed = local_names(server, [item.name]) != [item.names.live]
     return Rewrite(
         old=item.name if renamed else "",
@@ -95,7 +108,7 @@ def rewrite_of(server: Server, manifest: Manifest, item: Item, twins: Mapping[Us
 def copy_notes(
     manifest: Manifest, items: Sequence[Item], options: RestoreOptions, twins: Mapping[User, User]
 ) -> list[str]:
-    """The lines of the plan that say how a copy differs from the original."""
+    """Return the notes for the plan that say how a copy differs from the original."""
     if options.table and options.rename:
         return ["the table comes without its triggers, foreign keys and defaults from sequences"]
     notes = [
@@ -103,13 +116,14 @@ def copy_notes(
         " becomes the definer of its programs and views"
         for theirs, ours in twins.items()
     ]
-    events = any(may_have_events(item.entry) for item in items if not item.table)
-    if options.is_copy and events:
+    has_events = any(may_have_events(item.entry) for item in items if not item.table)
+    if options.is_copy and has_events:
         notes.append("events arrive switched off")
     if options.rename:
-        old, new = items[0].name, items[0].names.live
+        old = items[0].name
+        new = items[0].names.live
         notes.append(f"where a view, a program or a default names {old}, the copy names {new}")
         notes.append(f"no account is created, and none gets rights on {new}, not even its definers")
-        if keys := [f"{one.key} to {one.target}" for one in crossings_of(manifest, old) if one.target != old]:
+        if keys := [f"{key.key} to {key.target}" for key in crossings_of(manifest, old) if key.target != old]:
             notes.append(f"foreign keys of the copy refer to other live schemas too: {some_of(keys)}")
     return notes

@@ -42,11 +42,14 @@ class Arrivals:
     tables: dict[Table, Table] = field(default_factory=dict)
     #: the schemas whose live tables leave
     replaced: set[str] = field(default_factory=set)
-    #: of the triggers and foreign keys that are not created yet
+    #: the feeds of the triggers and foreign keys that are not created yet
     feeds: list[NumberFeed] = field(default_factory=list)
 
     def add_schema(self, live: str, waiting: str, marks: Mapping[str, bytes]) -> None:
-        """Add a whole schema. `marks` have its programs, and its keys into other schemas."""
+        """Record that the tables of the schema `waiting` will replace the tables of `live`.
+
+        `marks` has the schema's programs and its foreign keys into other schemas, which are not created yet.
+        """
         self.replaced.add(live)
         for table in self.schemas[waiting].content:
             self.tables[live, table] = (waiting, table)
@@ -56,7 +59,7 @@ class Arrivals:
             self.feeds += feeds_of_key((live, key.table), key.clause)
 
     def locations(self) -> dict[Table, Table]:
-        """Return where each table of the future server is at present."""
+        """Map the name that each table will have after the restore to the name that it has now."""
         staying: dict[Table, Table] = {}
         for schema in self.schemas.values():
             if schema.name not in self.replaced and not is_ours(schema.name):
@@ -95,18 +98,8 @@ class CounterCatalog:
         self._live_names = {location: name for name, location in self._locations.items()}
 
     def counters(self) -> list[NumberCounter]:
-        """Return the counters that arrive, or that feed a column that arrives."""
-        feeds = list(self._arrivals.feeds)
-        limits: dict[NumberPlace, int] = {}
-        columns = ("COLUMN_NAME", "COLUMN_DEFAULT", "EXTRA", "DATA_TYPE", "COLUMN_TYPE")
-        counting = "(EXTRA LIKE '%auto_increment%' OR COLUMN_DEFAULT LIKE '%nextval(%')"
-        for table, (name, default, extra, kind, declared) in self._rows("COLUMNS", columns, counting):
-            column = NumberPlace(table, name.lower())
-            if "auto_increment" in extra:
-                sign_bits = 0 if "unsigned" in declared else 1
-                limits[column] = 2 ** (_BITS.get(kind, 64) - sign_bits) - 1
-            else:
-                feeds += feeds_of_default(column, default)
+        """Return the counters to check: those that are restored, or whose numbers a restored column holds."""
+        limits, default_feeds = self._read_numbered_columns()
         sequences = [
             NumberPlace(name)
             for name, (schema, table) in self._locations.items()
@@ -114,15 +107,32 @@ class CounterCatalog:
         ]
         if not limits and not sequences:
             return []
-        feeds += [*self._key_feeds(), *self._trigger_feeds()]
+        feeds = [*self._arrivals.feeds, *default_feeds, *self._key_feeds(), *self._trigger_feeds()]
         graph = by_origin(map(self._with_live_names, feeds))
         fed = {}
         for place in (*limits, *sequences):
-            if concerned := [feed for feed in reached_from(place, graph) if self._concerns(feed)]:
-                fed[place] = [self._with_column_name(feed) for feed in concerned]
+            affected = [feed for feed in reached_from(place, graph) if self._is_affected(feed)]
+            if affected:
+                fed[place] = [self._with_column_name(feed) for feed in affected]
         return [*self._auto_increments(fed, limits), *self._sequences(fed)]
 
-    def _concerns(self, feed: NumberFeed) -> bool:
+    def _read_numbered_columns(self) -> tuple[dict[NumberPlace, int], list[NumberFeed]]:
+        """Return the maximum of each AUTO_INCREMENT column, and the feeds of defaults that use a sequence."""
+        limits: dict[NumberPlace, int] = {}
+        feeds: list[NumberFeed] = []
+        columns = ("COLUMN_NAME", "COLUMN_DEFAULT", "EXTRA", "DATA_TYPE", "COLUMN_TYPE")
+        condition = "(EXTRA LIKE '%auto_increment%' OR COLUMN_DEFAULT LIKE '%nextval(%')"
+        for table, (name, default, extra, kind, declared) in self._rows("COLUMNS", columns, condition):
+            column = NumberPlace(table, name.lower())
+            if "auto_increment" in extra:
+                sign_bits = 0 if "unsigned" in declared else 1
+                limits[column] = 2 ** (_BITS.get(kind, 64) - sign_bits) - 1
+            else:
+                feeds += feeds_of_default(column, default)
+        return limits, feeds
+
+    def _is_affected(self, feed: NumberFeed) -> bool:
+        """Return whether the restore could leave the feed's counter behind the numbers in its column."""
         if feed.holder.table not in self._locations:
             return False
         counter_arrives = feed.origin.table in self._arrivals.tables
@@ -147,6 +157,7 @@ class CounterCatalog:
                 yield name, [value or "" for value in values]
 
     def _key_feeds(self) -> Iterator[NumberFeed]:
+        """Yield a feed for each foreign key column, which gets its numbers from the referenced column."""
         parents = ("REFERENCED_TABLE_SCHEMA", "REFERENCED_TABLE_NAME", "REFERENCED_COLUMN_NAME")
         rows = self._rows("KEY_COLUMN_USAGE", ("COLUMN_NAME", *parents), "REFERENCED_TABLE_NAME IS NOT NULL")
         for table, (column, schema, parent, referenced) in rows:
@@ -154,21 +165,25 @@ class CounterCatalog:
             yield NumberFeed(origin, NumberPlace(table, column.lower()))
 
     def _trigger_feeds(self) -> Iterator[NumberFeed]:
+        """Yield the feeds of the existing triggers that may take the next value of a sequence."""
         if any(schema.triggers for schema in self._arrivals.schemas.values()):
             drawing = "UPPER(ACTION_STATEMENT) LIKE '%NEXT%'"
             for table, (body,) in self._rows("TRIGGERS", ["ACTION_STATEMENT"], drawing):
                 yield from feeds_of_trigger(table, body)
 
     def _with_live_names(self, feed: NumberFeed) -> NumberFeed:
+        """Return the feed with the names that its tables will have after the restore."""
         return replace(feed, origin=self._live_place(feed.origin), holder=self._live_place(feed.holder))
 
     def _live_place(self, place: NumberPlace) -> NumberPlace:
+        """Return the column or sequence with the name that its table will have after the restore."""
         table = place.table
         if self._server.lower_case and table not in self._live_names:
             table = (table[0].lower(), table[1].lower())
         return replace(place, table=self._live_names.get(table, table))
 
     def _with_column_name(self, feed: NumberFeed) -> NumberFeed:
+        """Look up the name of the feed's column, if an INSERT without column names gave only its position."""
         if not feed.holder.position:
             return feed
         schema, name = map(text_literal, self._locations[feed.holder.table])
@@ -183,15 +198,17 @@ class CounterCatalog:
     def _auto_increments(
         self, fed: Mapping[NumberPlace, Sequence[NumberFeed]], limits: Mapping[NumberPlace, int]
     ) -> Iterator[NumberCounter]:
+        """Read the next value of each AUTO_INCREMENT column in `fed`. `limits` has the columns' maximums."""
         places = {place.table: place for place in fed if place.column}
         if not places:
             return
         for table, (upcoming,) in self._rows("TABLES", ["AUTO_INCREMENT"], "TABLE_TYPE <> 'VIEW'"):
             if place := places.get(table):
-                # The highest number of the type stands for "nobody"; past it, the table would take no row.
+                # The type's maximum is ignored as a sentinel: raised past it, the table would take no row.
                 yield NumberCounter(place, fed[place], int(upcoming or 1), last=limits[place] - 1)
 
     def _sequences(self, fed: Mapping[NumberPlace, Sequence[NumberFeed]]) -> Iterator[NumberCounter]:
+        """Read the state of each sequence in `fed`, which maps counters to the columns that they feed."""
         places = [place for place in fed if not place.column]
         queries = [f"SELECT {_SEQUENCE} FROM {qualified(*self._locations[place.table])}" for place in places]
         rows = []

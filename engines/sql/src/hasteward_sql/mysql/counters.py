@@ -23,12 +23,12 @@ from hasteward_sql.mysql.quoting import batches, identifier, qualified, script, 
 from hasteward_sql.mysql.swap import Names
 
 #: an error of the server, as opposed to a lost connection, which has a number from 2000 to 2999
-_OF_SERVER = ("ERROR 1", "ERROR 3", "ERROR 4")
+_SERVER_ERRORS = ("ERROR 1", "ERROR 3", "ERROR 4")
 
 
 @dataclass(slots=True)
 class CounterRaiser:
-    """Raises the counters of one run. `raised` has a line about each for the result."""
+    """Raises the counters of one run. `raised` collects a line for the result about each raised counter."""
 
     context: EngineContext
     server: Server
@@ -38,7 +38,10 @@ class CounterRaiser:
     _warned: set[str] = field(default_factory=set)
 
     def for_schemas(self, waiting: Sequence[Names], definitions: Mapping[str, Mapping[str, bytes]]) -> None:
-        """Prepare whole schemas. Their programs are in `definitions`, or else in their marker tables."""
+        """Raise the counters that would be behind once the `waiting` schemas are live.
+
+        The schemas' programs are in `definitions`, or else in their marker tables.
+        """
         arrivals = Arrivals(read_schemas(self.context, self.server))
         for names in waiting:
             marks = definitions.get(names.live) or read_marks(self.context, self.server, names.new)
@@ -46,7 +49,10 @@ class CounterRaiser:
         self._raise_all(arrivals)
 
     def for_table(self, names: Names, loaded: str, name: str, belongings: Belongings) -> None:
-        """Prepare the table `loaded`, which will be live as `name`, and the sequences that come with it."""
+        """Raise the counters that would be behind once the table `loaded` is live as `name`.
+
+        This includes the sequences that are restored with the table.
+        """
         schemas = read_schemas(self.context, self.server)
         table = (names.live, name)
         arrivals = Arrivals(schemas, {table: (names.new, loaded)})
@@ -74,55 +80,64 @@ class CounterRaiser:
             live = tables.intersection(Arrivals(schemas).locations())
             self._raise_all(Arrivals(schemas, {table: table for table in live}))
         except RunFailed as error:
-            self._warn(f"counters were not checked again after the swap: {error.message}")
+            self._warn_once(f"counters were not checked again after the swap: {error.message}")
 
     def _raise_all(self, arrivals: Arrivals) -> None:
+        """Raise each counter that `arrivals` affect past the numbers in the columns that it feeds."""
         counters: list[NumberCounter] = []
-        with self._or_warning("sequences and AUTO_INCREMENT counters were not checked"):
+        with self._warn_on_error("sequences and AUTO_INCREMENT counters were not checked"):
             counters = CounterCatalog(self.context, self.server, arrivals).counters()
         locations = arrivals.locations()
         queries: dict[NumberFeed, str] = {}
         for counter in counters:
             for feed in counter.feeds:
                 if feed.form is NumberForm.COMPUTED:
-                    self._warn(f"{counter} was not compared with {feed.holder}, which is computed from it")
+                    self._warn_once(
+                        f"{counter} was not compared with {feed.holder}, which is computed from it"
+                    )
                     continue
                 queries[feed] = _held_sql(counter, feed, locations[feed.holder.table])
                 if feed.holder.table not in arrivals.tables:
                     self._shared.add(counter.place.table)
-        answers = self._ask({query: feed for feed, query in queries.items()})
+        answers = self._run_queries({query: feed for feed, query in queries.items()})
+        extremes = {feed: answers.get(query, "").split() for feed, query in queries.items()}
         for counter in counters:
             held: dict[int, NumberFeed] = {}
             for feed in counter.feeds:
-                numbers = answers.get(queries.get(feed, ""), "").split()
-                held |= {int(number): feed for number in numbers if number != "NULL"}
+                held |= {int(number): feed for number in extremes.get(feed, ()) if number != "NULL"}
             number = number_to_pass(counter, list(held))
             if number is not None:
-                self._raise(counter, locations[counter.place.table], number, held[number])
+                self._raise_counter(counter, locations[counter.place.table], number, held[number])
 
-    def _ask(self, queries: Mapping[str, NumberFeed]) -> dict[str, str]:
+    def _run_queries(self, queries: Mapping[str, NumberFeed]) -> dict[str, str]:
         """Return the line that each query prints. A table that cannot be read does not hide the others."""
         answers: dict[str, str] = {}
         for batch in batches(queries):
             try:
-                answers |= self._ask_together(batch)
+                answers |= self._run_batch(batch)
             except RunFailed:
                 for query in batch:
                     feed = queries[query]
-                    with self._or_warning(f"counter {feed.origin} was not compared with {feed.holder}"):
-                        answers |= self._ask_together([query])
+                    with self._warn_on_error(f"counter {feed.origin} was not compared with {feed.holder}"):
+                        answers |= self._run_batch([query])
         return answers
 
-    def _ask_together(self, queries: Sequence[str]) -> dict[str, str]:
+    def _run_batch(self, queries: Sequence[str]) -> dict[str, str]:
+        """Run one-row queries in one session, and return the line that each query prints."""
         (output,) = plain_each(self.context, [self.server], "; ".join([session_sql(self.context), *queries]))
         return dict(zip(queries, output.splitlines(), strict=True))
 
-    def _raise(self, counter: NumberCounter, location: Table, number: int, feed: NumberFeed) -> None:
-        context, server = self.context, self.server
+    def _raise_counter(self, counter: NumberCounter, location: Table, number: int, feed: NumberFeed) -> None:
+        """Make a counter continue after `number`, which the column of `feed` holds, and report that.
+
+        `location` is the current name of the counter's table or sequence.
+        """
+        context = self.context
+        server = self.server
         behind = f"{counter} was behind {feed.holder}"
         by_hand = _raise_sql(counter, counter.place.table, number)
         context.check_lease()
-        with self._or_warning(f"{behind} and could not be raised; run {by_hand}"):
+        with self._warn_on_error(f"{behind} and could not be raised; run {by_hand}"):
             # Only SETVAL tells how far a sequence is within its cache: NULL means past this number.
             probe = f"SELECT SETVAL({qualified(*location)}, {number}, 0)"
             if counter.cached and server.lines(context, probe) == ["NULL"]:
@@ -131,29 +146,33 @@ class CounterRaiser:
             # silent, because MyISAM copies the table
             server.load(context, [sql], what=f"raising {counter}", silent=True, short=True)
             self.raised.append(f"{behind}, and goes on after {number}")
-            self._warn(self.raised[-1])
+            self._warn_once(self.raised[-1])
 
     @contextlib.contextmanager
-    def _or_warning(self, text: str) -> Iterator[None]:
-        """A live table that is locked, damaged or forbidden to the user must not cost the restore."""
+    def _warn_on_error(self, text: str) -> Iterator[None]:
+        """Turn an SQL error or a stall in the block into the warning `text`. A lost connection is raised.
+
+        A live table that is locked, damaged or forbidden to the user must not fail the restore.
+        """
         try:
             yield
         except (RunFailed, Unproven) as error:
-            if isinstance(error, RunFailed) and not any(code in error.message for code in _OF_SERVER):
+            if isinstance(error, RunFailed) and not any(code in error.message for code in _SERVER_ERRORS):
                 raise
-            self._warn(f"{text} ({error.message})")
+            self._warn_once(f"{text} ({error.message})")
 
-    def _warn(self, text: str) -> None:
+    def _warn_once(self, text: str) -> None:
         if text not in self._warned:
             self._warned.add(text)
             self.context.reporter.emit(Warned("restore.sequence", text))
 
 
 def number_to_pass(counter: NumberCounter, held: Sequence[int]) -> int | None:
-    """Return the number after which `counter` must go on, given the extremes that are `held` ahead of it.
+    """Return the number after which `counter` must continue, or None if it can stay as it is.
 
-    A cycling sequence repeats numbers by design. It is moved only if its next number is taken, and if it has
-    not been around yet.
+    `held` has the lowest and highest numbers that columns hold ahead of the counter. A cycling sequence
+    repeats numbers by design, so it is moved only if its next number is taken and it has not wrapped around
+    yet.
     """
     if not held:
         return None
@@ -180,6 +199,7 @@ def _held_sql(counter: NumberCounter, feed: NumberFeed, location: Table) -> str:
 
 
 def _raise_sql(counter: NumberCounter, table: Table, number: int) -> str:
+    """Return the statement that makes an AUTO_INCREMENT or a sequence continue after `number`."""
     if counter.place.column:
         return f"ALTER TABLE {qualified(*table)} AUTO_INCREMENT = {number + 1}"
     return f"DO SETVAL({qualified(*table)}, {number})"

@@ -6,6 +6,7 @@ Every function keeps the numbers of the lines, by which a client reports its err
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Mapping
+from itertools import chain
 
 from hasteward_sql.mysql.catalog import BARRIER_PREFIX
 from hasteward_sql.mysql.quoting import identifier
@@ -18,21 +19,24 @@ Title = tuple[str, str]
 
 
 def _is_invalid(statement: Statement) -> bool:
+    """Return whether the statement is an invalid view, which a dump holds only as a comment."""
     return statement.tokens[0].startswith(b"--")
 
 
 def _omit(statement: Statement) -> None:
+    """Turn the statement into a no-op of as many lines, so that line numbers in errors stay correct."""
     end = statement.end
     lines = b"\n" * b"".join(statement.tokens[:end]).count(b"\n")
     statement.tokens[:end] = [lines if _is_invalid(statement) else b"DO 0" + lines]
 
 
 def _joined(parts: Iterable[Statement]) -> bytes:
-    return b"".join(token for statement in parts for token in statement.tokens)
+    """Join tokenised statements into SQL text."""
+    return b"".join(chain.from_iterable(statement.tokens for statement in parts))
 
 
 def without(text: bytes, titles: Collection[Title]) -> bytes:
-    """The statements that create all but these."""
+    """Return dumped programs or views without the objects whose kind and name are in `titles`."""
     if not titles:
         return text
     head, *rest = statements(text)
@@ -43,47 +47,59 @@ def without(text: bytes, titles: Collection[Title]) -> bytes:
     return _joined([head, *rest])
 
 
-def _table_at(statement: Statement) -> int | None:
-    """The position of the table of a trigger; None for anything else."""
-    if statement.title()[0] != "trigger":
+def _trigger_table_index(statement: Statement) -> int | None:
+    """Return the index of the table's token in ``CREATE TRIGGER ... ON table FOR EACH ROW``, or None."""
+    kind, _ = statement.title()
+    if kind != "trigger":
         return None
     code = statement.code()
-    words = [statement.tokens[at].upper() for at in code]
-    return next((code[n - 1] for n in range(len(words)) if words[n : n + 2] == [b"FOR", b"EACH"]), None)
+    words = [statement.tokens[index].upper() for index in code]
+    starts = (start for start in range(len(words)) if words[start : start + 2] == [b"FOR", b"EACH"])
+    for_each = next(starts, None)
+    return None if for_each is None else code[for_each - 1]
 
 
 def trigger_tables(programs: bytes) -> dict[str, str]:
-    """The table of each trigger."""
+    """Map the name of each trigger among dumped programs to the name of its table."""
     _, *rest = statements(programs)
-    return {
-        statement.title()[1]: statement.name(statement.tokens[at])
-        for statement in rest
-        if (at := _table_at(statement)) is not None
-    }
+    tables = {}
+    for statement in rest:
+        index = _trigger_table_index(statement)
+        if index is not None:
+            _, trigger = statement.title()
+            tables[trigger] = statement.name(statement.tokens[index])
+    return tables
 
 
 def orphaned_triggers(programs: bytes, tables: Iterable[str]) -> list[str]:
-    """The triggers that are certainly on none of `tables`."""
-    have = set(map(str.lower, tables))
-    return [name for name, on in trigger_tables(programs).items() if on.isascii() and on.lower() not in have]
+    """Return the triggers whose table is certainly not among `tables`. Only ASCII names are compared."""
+    existing = set(map(str.lower, tables))
+    return [
+        name
+        for name, table in trigger_tables(programs).items()
+        if table.isascii() and table.lower() not in existing
+    ]
 
 
 def triggers_on(programs: bytes, tables: Mapping[str, str]) -> bytes:
-    """Only the triggers of `tables`, each on the table's other name."""
+    """Return only the triggers on the keys of `tables`, each moved to the name that its table maps to.
+
+    A trigger is also left out if a later RENAME of the table would garble it.
+    """
     head, *rest = statements(programs)
     for statement in rest:
-        at = _table_at(statement)
-        table = "" if at is None else statement.name(statement.tokens[at])
+        index = _trigger_table_index(statement)
+        table = "" if index is None else statement.name(statement.tokens[index])
         # when MariaDB renames a table, it writes the name into its triggers in UTF-8
-        if at is not None and table in tables and (table.isascii() or statement.codec == "utf-8"):
-            statement.tokens[at] = identifier(tables[table]).encode()
+        if index is not None and table in tables and (table.isascii() or statement.codec == "utf-8"):
+            statement.tokens[index] = identifier(tables[table]).encode()
         else:
             _omit(statement)
     return _joined([head, *rest])
 
 
 def only_triggers(programs: bytes, names: Collection[str]) -> bytes:
-    """These triggers alone, and nothing that alters their schema; empty if there are none."""
+    """Return only the triggers `names` of dumped programs, without ALTER DATABASE; b"" for no names."""
     if not names:
         return b""
     head, *rest = statements(programs)
@@ -96,7 +112,7 @@ def only_triggers(programs: bytes, names: Collection[str]) -> bytes:
 
 
 def replacing_triggers(programs: bytes) -> bytes:
-    """With CREATE OR REPLACE for each trigger, which only MariaDB has."""
+    """Return the programs with CREATE OR REPLACE (MariaDB only), and no IF NOT EXISTS, for each trigger."""
     head, *rest = statements(programs)
     for statement in rest:
         if statement.title()[0] == "trigger":
@@ -107,27 +123,40 @@ def replacing_triggers(programs: bytes) -> bytes:
     return _joined([head, *rest])
 
 
-def _worded(texts: Iterable[bytes]) -> set[tuple[Title, bytes | None]]:
-    """Without definers, quotes and comments. None for a view that is invalid or was written by
-    mysqldump: the same view has other words then.
-    """
-    worded: set[tuple[Title, bytes | None]] = set()
+def _comparable_definitions(texts: Iterable[bytes]) -> set[tuple[Title, bytes | None]]:
+    """Return the title and the comparable definition of each program and view in `texts`."""
+    definitions: set[tuple[Title, bytes | None]] = set()
     for text in texts:
-        for statement in list(statements(text))[1:]:
-            end = statement.end
-            code = (statement.tokens[at] for at in statement.code() if 1 < at < end)
-            words = b" ".join(word if word[:1] == b"'" else word.strip(b'`"').lower() for word in code)
-            worded.add((statement.title(), words if statement.tokens[0].startswith(b"CREATE") else None))
-    return worded
+        _, *rest = statements(text)
+        definitions.update((statement.title(), _normalised(statement)) for statement in rest)
+    return definitions
+
+
+def _normalised(statement: Statement) -> bytes | None:
+    """Return a definition without definer, quotes and comments, and in lower case except for strings.
+
+    Return None for a view that is invalid or was written by mysqldump: its wording cannot be compared.
+    """
+    end = statement.end
+    code = [statement.tokens[index] for index in statement.code() if 1 < index < end]
+    words = [word if word.startswith(b"'") else word.strip(b'`"').lower() for word in code]
+    return b" ".join(words) if statement.tokens[0].startswith(b"CREATE") else None
 
 
 def made_by_others(live: Iterable[bytes], recorded: Collection[bytes], *, altered: bool) -> set[Title]:
-    """What is `live` and was not `recorded`: by its name, and with `altered` also by its definition."""
-    known = _worded(recorded)
-    titles = {title for title, _ in known} | {("view", name) for text in recorded for name in names_in(text)}
-    return {
-        title
-        for title, words in _worded(live)
-        if not title[1].startswith(BARRIER_PREFIX)
-        if title not in titles or (altered and words and not {(title, words), (title, None)} & known)
-    }
+    """Return the `live` programs and views that a restore has not `recorded`, except for its own barriers.
+
+    They are compared by name, and with `altered` also by definition.
+    """
+    known = _comparable_definitions(recorded)
+    known_titles = {title for title, _ in known}
+    for text in recorded:
+        known_titles.update(("view", name) for name in names_in(text))
+    unknown = set()
+    for title, definition in _comparable_definitions(live):
+        _, name = title
+        is_new = title not in known_titles
+        is_changed = bool(definition) and (title, definition) not in known and (title, None) not in known
+        if not name.startswith(BARRIER_PREFIX) and (is_new or (altered and is_changed)):
+            unknown.add(title)
+    return unknown

@@ -1,4 +1,4 @@
-"""The gate for tables that a point-in-time recovery could not prove. Pure."""
+"""Checks a restore for tables whose rows a point-in-time recovery could not prove. Pure."""
 
 from __future__ import annotations
 
@@ -13,12 +13,12 @@ _EXPLAINED = 5
 
 
 def describe_doubt(doubt: DoubtEntry) -> str:
-    """A line for a plan or a warning."""
+    """Return a line for a plan or a warning that says why a recovered table may be wrong."""
     return f"table {doubt['schema']}.{doubt['table']} may differ from what it was: {doubt['reason']}"
 
 
 def restored_doubts(doubts: Iterable[DoubtEntry], options: RestoreOptions) -> list[DoubtEntry]:
-    """The doubts about tables that this restore loads. Case is ignored, as some servers do."""
+    """Return the doubts about the tables that this restore loads. Case is ignored, as on some servers."""
     schemas = {name.lower() for name in options.databases}
     if schemas:
         doubts = [doubt for doubt in doubts if doubt["schema"].lower() in schemas]
@@ -28,7 +28,9 @@ def restored_doubts(doubts: Iterable[DoubtEntry], options: RestoreOptions) -> li
 
 
 def check_doubts(doubts: Sequence[DoubtEntry], options: RestoreOptions) -> list[str]:
-    """Refuse to restore a table in doubt, unless --force was typed. Returns the notes for the plan."""
+    """Raise Refused if a recovered table may be wrong, unless --force was typed. Return notes for the
+    plan.
+    """
     restored = restored_doubts(doubts, options)
     notes = [describe_doubt(doubt) for doubt in restored]
     if notes and not options.explicit_force:
@@ -44,7 +46,7 @@ def check_doubts(doubts: Sequence[DoubtEntry], options: RestoreOptions) -> list[
 
 
 def skipped_objects(doubts: Iterable[DoubtEntry], options: RestoreOptions) -> list[SkippedObject]:
-    """The objects that the recovery has skipped, under the names that this restore gives their tables."""
+    """Return the objects that the recovery has skipped, under the names that this restore gives them."""
     skipped = []
     for doubt in restored_doubts(doubts, options):
         schema, table = doubt["schema"], doubt["table"]
@@ -52,7 +54,7 @@ def skipped_objects(doubts: Iterable[DoubtEntry], options: RestoreOptions) -> li
             table = options.rename or table
         else:
             schema = options.rename or schema
-        skipped += [_moved(lacking, schema, table) for lacking in doubt.get("lacking", ())]
+        skipped += [_with_restored_names(lacking, schema, table) for lacking in doubt.get("lacking", ())]
     foreign_keys = [key for key in skipped if "FOREIGN KEY" in key.sql]
     others = [other for other in skipped if other not in foreign_keys]
     if options.table and options.rename:  # such a copy never gets foreign keys
@@ -61,7 +63,8 @@ def skipped_objects(doubts: Iterable[DoubtEntry], options: RestoreOptions) -> li
     return others + foreign_keys
 
 
-def _moved(lacking: LackingEntry, schema: str, table: str) -> SkippedObject:
+def _with_restored_names(lacking: LackingEntry, schema: str, table: str) -> SkippedObject:
+    """Describe a skipped object, with its name and SQL changed to the restored `schema` and `table`."""
     name = table + lacking["name"].removeprefix(lacking["table"])
     if lacking["kind"] == "view":
         sql = lacking["sql"].replace(use(lacking["schema"]), use(schema), 1)

@@ -1,5 +1,8 @@
 # ruff: noqa: S608 - every name and value goes through quoting.py
-"""What comes back with a dropped table, and where it no longer fits the live tables around it."""
+"""Finds the triggers, keys and grants of a dropped table that is restored.
+
+It also warns where the restored table no longer fits the live tables around it.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +42,10 @@ _SEQUENCE = re.compile(
 
 @dataclass(slots=True)
 class Belongings:
-    """What a table gets as it enters a live schema. `keys` are clauses; `notes` say what cannot come."""
+    """The triggers, foreign keys and grants that a restored table gets when it enters a live schema.
+
+    `keys` are clauses of CREATE TABLE, and `notes` say what cannot be restored.
+    """
 
     triggers: bytes = b""
     keys: Sequence[bytes] = ()
@@ -51,32 +57,59 @@ class Belongings:
     incoming: list[Key] = field(default_factory=list)
 
     def find_incoming(self, chunks: Chunks, *, table: Table) -> Iterator[bytes]:
-        """Passes on the dump of the schema."""
+        """Pass a schema's dump through unchanged, and collect the foreign keys into `table` in `incoming`."""
 
-        def look(unit: Unit) -> bytes:
-            if (made := created(unit)) and made[1] != table[1]:
-                for key in filter(None, map(FOREIGN_KEY.match, clauses(unit.data)[1])):
-                    if not key[1] and unquoted(key[2]) == table[1]:
-                        name, clause = unquoted(tokens(key[0])[2]), key.string.decode(errors="replace")
-                        self.incoming.append(Key(table[0], made[1], name, clause))
+        def collect(unit: Unit) -> bytes:
+            self.incoming.extend(_keys_into(table, unit))
             return unit.data
 
         self.incoming = []
-        return edited(chunks, look)
+        return edited(chunks, collect)
 
     def take_from(self, create: bytes) -> bytes:
-        """Returns the definition without its foreign keys, which must not hold live rows during the load."""
-        if not (parts := clauses(create)[1]):
+        """Remember the foreign keys and sequences of a CREATE TABLE, and return it without the foreign keys.
+
+        During the load, the keys must not block changes to live rows.
+        """
+        _, parts, _ = clauses(create)
+        if not parts:
             return create
         self.keys = [part for part in parts if FOREIGN_KEY.match(part)]
         self.sequences = {unquoted(b"".join(name)) for name in _SEQUENCE.findall(create + self.triggers)}
         return with_clauses(create, (part for part in parts if part not in self.keys))
 
 
+def _keys_into(table: Table, unit: Unit) -> Iterator[Key]:
+    """Yield the foreign keys into `table`, if `unit` creates another table of the same schema."""
+    definition = created(unit)
+    if not definition:
+        return
+    schema, parent = table
+    _, child = definition
+    if child == parent:
+        return
+    _, parts, _ = clauses(unit.data)
+    for clause in parts:
+        key = FOREIGN_KEY.match(clause)
+        if key is None:
+            continue
+        other_schema, referenced = key.group(1, 2)
+        if not other_schema and unquoted(referenced) == parent:
+            name = unquoted(tokens(key[0])[2])  # after CONSTRAINT and a space
+            yield Key(schema, child, name, clause.decode(errors="replace"))
+
+
+def _folded(server: Server, name: str) -> str:
+    """Return a name in lower case if the server has ``lower_case_table_names`` set."""
+    return name.lower() if server.lower_case else name
+
+
 def triggers_of(server: Server, programs: bytes, table: str) -> dict[str, str]:
-    """Those of `trigger_tables` that are on this table."""
-    fold = str.lower if server.lower_case else str
-    return {name: on for name, on in trigger_tables(programs).items() if fold(on) == fold(table)}
+    """Return the triggers on `table` among dumped programs, each with its own spelling of the table."""
+    wanted = _folded(server, table)
+    return {
+        trigger: name for trigger, name in trigger_tables(programs).items() if _folded(server, name) == wanted
+    }
 
 
 def read_belongings(
@@ -88,37 +121,56 @@ def read_belongings(
     live: Schema,
     rewrite: Rewrite | None,
 ) -> Belongings:
-    """The triggers and grants that `table` has in the snapshot. Its keys are found while it is loaded."""
-    sections = source.read([f"programs:{table[0]}"])
-    programs = b"".join(bytes(chunk) for _, chunks in sections for chunk in chunks)
-    programs = rewrite.apply(programs).text if rewrite else programs
-    names = triggers_of(server, programs, table[1]).keys()
-    # what a killed run has parked is cleared away first
-    taken = {name for name, on in live.trigger_tables.items() if not on.startswith(PARKED_PREFIX)}
+    """Read the triggers and grants that `table` has in the snapshot, with notes on what cannot be restored.
+
+    The table's foreign keys are found later, while it is loaded.
+    """
+    schema, table_name = table
+    programs = b""
+    for _, chunks in source.read([f"programs:{schema}"]):
+        programs += b"".join(map(bytes, chunks))
+    if rewrite:
+        programs = rewrite.apply(programs).text
+    names = triggers_of(server, programs, table_name).keys()
+    # a table that a killed run has parked is removed first, together with its triggers
+    taken = {name for name, owner in live.trigger_tables.items() if not owner.startswith(PARKED_PREFIX)}
     triggers = only_triggers(programs, names - taken)
     notes = [
         f"trigger {name} is left out: table {live.trigger_tables[name]} has one of that name"
         for name in sorted(names & taken)
     ]
-    accounts = {PUBLIC, *(account_name(*pair) for pair in read_names(context, server))}
+    accounts = {PUBLIC} | {account_name(*pair) for pair in read_names(context, server)}
     if server.sees_accounts and server.sets_definers:
-        gone = {account_name(*definer) for definer in definers_in(triggers)} - accounts
-        notes += [f"triggers fail until their definer {name} is created" for name in sorted(gone)]
-    grants, on = list[str](), f" ON {qualified(*table)} TO "
-    why = "does not exist" if server.sees_accounts else f"cannot be seen by {server.user}"
+        missing = {account_name(*definer) for definer in definers_in(triggers)} - accounts
+        notes += [f"triggers fail until their definer {name} is created" for name in sorted(missing)]
+    grants, grant_notes = _read_table_grants(server, source, table, accounts)
+    return Belongings(triggers, grants=grants, notes=notes + grant_notes)
+
+
+def _read_table_grants(
+    server: Server, source: RestoreSource, table: Table, accounts: Collection[str]
+) -> tuple[list[str], list[str]]:
+    """Return the snapshot's grants on `table` to existing `accounts`, and a note for each other grant."""
+    grants: list[str] = []
+    notes: list[str] = []
+    on_table = f" ON {qualified(*table)} TO "
+    reason = "does not exist" if server.sees_accounts else f"cannot be seen by {server.user}"
     for name, lines in read_grants(source, catalog_of(source.manifest)["accounts"]).items():
-        wanted = [line for line in own_grants(name, lines) if on in line]
+        wanted = [line for line in own_grants(name, lines) if on_table in line]
         if name in accounts:
             grants += wanted
         else:
-            notes += [f"account {name} {why}, so this is left out: {line}" for line in wanted]
-    return Belongings(triggers, grants=grants, notes=notes)
+            notes += [f"account {name} {reason}, so this is left out: {line}" for line in wanted]
+    return grants, notes
 
 
 def warn_of_sequences(
     context: EngineContext, server: Server, names: Collection[str], *, live: str, loaded: str
 ) -> None:
-    """A live sequence is left as it is. If it was created anew, it repeats values that the table has."""
+    """Warn about each sequence of the schema `live` that is behind its copy in the schema `loaded`.
+
+    A live sequence is not replaced. If it was recreated, it would repeat values that the restored table has.
+    """
     for name in names:
         # Galera's members are up to one step apart
         behind = server.plain(
@@ -135,8 +187,10 @@ def warn_of_sequences(
 def warn_of_incoming(
     context: EngineContext, server: Server, manifest: Manifest, table: Table, keys: Sequence[Key]
 ) -> None:
-    """Name the keys into `table` that other tables have lost, as they must before a DROP TABLE, or that have
-    followed a RENAME. A restore of one table alters no other.
+    """Warn about the snapshot's foreign keys into `table` that other tables no longer have.
+
+    Such keys are dropped before a DROP TABLE, or have followed a RENAME. They are not recreated, because
+    restoring one table alters no other table.
     """
     try:
         texts = list(_lost_keys(context, server, manifest, table, keys))
@@ -147,39 +201,57 @@ def warn_of_incoming(
 
 
 def _lost_keys(
-    context: EngineContext, server: Server, manifest: Manifest, table: Table, own: Sequence[Key]
+    context: EngineContext, server: Server, manifest: Manifest, table: Table, same_schema: Sequence[Key]
 ) -> Iterator[str]:
-    """Of a key from another schema, the manifest knows neither its definition nor its parent."""
-    catalog, fold = catalog_of(manifest), str.lower if server.lower_case else str
-    far = [key for key in catalog.get("crossings", ()) if key["schema"] != table[0] == key["target"]]
-    if not (keys := [*own, *(Key(key["schema"], key["table"], key["key"], "") for key in far)]):
+    """Yield a message for each foreign key into `table` that is gone or now refers to another table.
+
+    Keys from other schemas are taken from the manifest, which has neither their definition nor their parent.
+    """
+    restored_schema, restored_table = table
+    catalog = catalog_of(manifest)
+    keys = list(same_schema)
+    for crossing in catalog.get("crossings", ()):
+        if crossing["schema"] != restored_schema and crossing["target"] == restored_schema:
+            keys.append(Key(crossing["schema"], crossing["table"], crossing["key"], clause=""))
+    if not keys:
         return
-    parents, schemas = read_parents(context, server), read_schemas(context, server)
+    parents = read_parents(context, server)
+    schemas = read_schemas(context, server)
     for key in keys:
-        schema, child = fold(key.schema), fold(key.table)
-        parent = parents.get((schema, child, key.name))
-        right = [table[1]] if key.clause else catalog["schemas"][table[0]]["tables"]
+        schema = _folded(server, key.schema)
+        child = _folded(server, key.table)
         if schema not in schemas or child not in schemas[schema].tables:
             continue
-        if parent and parent[0] == fold(table[0]) and parent[1] in map(fold, right):
-            continue
-        text = f"foreign key {key.name} of {schema}.{child} "
-        text += f"now refers to {'.'.join(parent)}" if parent else "is gone"
-        if key.clause:
-            yield f"{text}; to have it as in the snapshot: {f'{key.drop}; ' if parent else ''}{key.add}"
-        else:
-            yield (
-                f"{text}, and may have referred to {table[1]}; hasteward export with --database {key.schema}"
-                f" --table {key.table} shows it"
-            )
+        candidates = [restored_table] if key.clause else catalog["schemas"][restored_schema]["tables"]
+        expected = {(_folded(server, restored_schema), _folded(server, name)) for name in candidates}
+        parent = parents.get((schema, child, key.name))
+        if parent not in expected:
+            yield f"foreign key {key.name} of {schema}.{child} " + _describe_loss(key, parent, restored_table)
+
+
+def _describe_loss(key: Key, parent: Table | None, restored_table: str) -> str:
+    """Say what became of a foreign key, and how to get it back. `parent` is what it refers to now, if any."""
+    state = f"now refers to {'.'.join(parent)}" if parent else "is gone"
+    if key.clause:
+        fix = f"{key.drop}; {key.add}" if parent else key.add
+        return f"{state}; to have it as in the snapshot: {fix}"
+    return (
+        f"{state}, and may have referred to {restored_table}; hasteward export with --database {key.schema}"
+        f" --table {key.table} shows it"
+    )
 
 
 def warn_of_orphans(context: EngineContext, server: Server, table: Table) -> None:
-    """The other tables have moved on since the backup, and a server does not check rows that exist."""
+    """Warn about rows that violate a foreign key from or to the restored `table`.
+
+    The other tables have changed since the backup, and the server does not check existing rows.
+    """
     try:
         links = read_links(context, server, table)
         schemas = read_schemas(context, server, *{link.target for link in links}) if links else {}
-        texts = [text for link in links for text in _orphans(context, server, link, schemas)]
+        texts: list[str] = []
+        for link in links:
+            texts += _orphans(context, server, link, schemas)
     except HastewardError as error:
         texts = [f"the rows of {table[1]} were not checked against foreign keys: {error.message}"]
     for text in texts:
@@ -189,7 +261,9 @@ def warn_of_orphans(context: EngineContext, server: Server, table: Table) -> Non
 def _orphans(
     context: EngineContext, server: Server, link: Link, schemas: Mapping[str, Schema]
 ) -> Iterator[str]:
-    key, parent = f"foreign key {link.key} of {link.schema}.{link.table}", f"{link.target}.{link.parent}"
+    """Yield a message if a foreign key's parent table is missing, or if rows have no parent row."""
+    key = f"foreign key {link.key} of {link.schema}.{link.table}"
+    parent = f"{link.target}.{link.parent}"
     if link.target not in schemas or link.parent not in schemas[link.target].tables:
         yield f"{key} refuses new rows until table {parent} is restored too"
         return

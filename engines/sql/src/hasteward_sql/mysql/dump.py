@@ -1,4 +1,4 @@
-"""Dumps a server: shows the plan, has the sections written, and says what they hold and lack."""
+"""Dumps a server: shows the plan, writes the sections, and reports what the dump holds and lacks."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ from hasteward_sql import SIZED
 from hasteward_sql.formatting import counted, human
 from hasteward_sql.mysql.accounts import untouched
 from hasteward_sql.mysql.attempts import Attempts, Flag, Saved
-from hasteward_sql.mysql.catalog import MARK, Schema
+from hasteward_sql.mysql.catalog import MARK, Crossing, Schema
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.dumper import check_program, ignored, rounded_columns
 from hasteward_sql.mysql.gaps import table_gaps
@@ -55,9 +55,10 @@ def dump(
     announce: Flag = None,
     binlog_lock: bool = False,
 ) -> DumpProof:
-    """Show the plan, then write every section to `sink`.
+    """Show the plan, then write every section of a server's dump to `sink`, holding the server's lock.
 
-    `binlog_lock` allows a `write_pause`. The other keywords are as in `DumpOptions`.
+    `binlog_lock` allows a short pause of writes, to find the binary log position. `announce` is called with
+    the schemas to dump, and `flag_incomplete` with the schemas that a restore has left incomplete.
     """
     selection = selection or Selection()
     with naming_locks(context, server), locked(context, server, reading=True) as held:
@@ -78,25 +79,27 @@ def dump(
 def _write(
     context: EngineContext, server: Server, sink: DumpSink, source: Source, flag: Flag, *, binlog_lock: bool
 ) -> DumpProof:
+    """Write the approved dump to `sink`, warn about its gaps, and return its sections and catalog."""
     context.reporter.emit(PhaseStarted("dump", f"dumping {counted(len(source.schemas), 'schema')}"))
     context.reporter.emit(Progress("dump", 0, about=sum(schema.size for schema in source.schemas.values())))
     writer = SectionWriter(context, sink, server.algorithm)
-    done = Attempts(context, server, writer, source, flag, binlog_lock=binlog_lock)
-    done.run()
-    write_grants(writer, done.opening.accounts)
-    _warn(context, server, done.source, done.saved.values())
-    catalog = _catalog(context, server, done)
-    _name_rounded(context, server, [saved.schema for saved in done.saved.values()], catalog)
+    attempts = Attempts(context, server, writer, source, flag, binlog_lock=binlog_lock)
+    attempts.run()
+    write_grants(writer, attempts.opening.accounts)
+    _report_gaps(context, server, attempts.source, attempts.saved.values())
+    catalog = _catalog(context, server, attempts)
+    _report_rounded_columns(context, server, [saved.schema for saved in attempts.saved.values()], catalog)
     if server.found.get(LOGGED) == "ON":
-        text = done.record_position(catalog)
+        text = attempts.record_position(catalog)
         is_too_busy = "--binlog-lock" in catalog.get("no_position", "")
         context.reporter.emit(Warned("dump.no_position", text) if is_too_busy else StepDone("dump", text))
     return DumpProof(server.where, server.version, writer.sections, dict(catalog))
 
 
-def _name_rounded(
+def _report_rounded_columns(
     context: EngineContext, server: Server, schemas: Iterable[Schema], catalog: Catalog
 ) -> None:
+    """Warn about the FLOAT columns whose values the dump may round, and record them in `catalog`."""
     for name, columns in rounded_columns(context, server, schemas).items():
         catalog["schemas"][name]["rounded"] = columns
         text = (
@@ -107,7 +110,10 @@ def _name_rounded(
 
 
 def _plan(cluster: ClusterRef, server: Server, source: Source) -> Plan:
-    steps = [Step("write the statements that make the accounts, roles and grants")] * server.sees_accounts
+    """Return the plan of a dump: a step for each schema, and notes on consistency and on what is left out."""
+    steps = []
+    if server.sees_accounts:
+        steps.append(Step("write the statements that make the accounts, roles and grants"))
     steps += [Step(f"dump schema {name} ({human(schema.size)})") for name, schema in source.schemas.items()]
     reason = why_separately(server, source)
     notes = [f"each schema in its own transaction: {reason}" if reason else "all schemas in one transaction"]
@@ -124,9 +130,13 @@ def _plan(cluster: ClusterRef, server: Server, source: Source) -> Plan:
     )
 
 
-def _warn(context: EngineContext, server: Server, source: Source, dumps: Iterable[Saved]) -> None:
-    if poor := [name for rows in source.marks.values() for name in untouched(context, server, rows)]:
-        text = f"an unfinished restore has left these accounts without their grants: {', '.join(poor)}"
+def _report_gaps(context: EngineContext, server: Server, source: Source, dumps: Iterable[Saved]) -> None:
+    """Report what the dump lacks: grants, objects that changed meanwhile, rows and tables."""
+    accounts = []
+    for marks in source.marks.values():
+        accounts += untouched(context, server, marks)
+    if accounts:
+        text = f"an unfinished restore has left these accounts without their grants: {', '.join(accounts)}"
         context.reporter.emit(Warned("dump.accounts", text))
     for saved in dumps:
         schema = saved.schema
@@ -139,36 +149,47 @@ def _warn(context: EngineContext, server: Server, source: Source, dumps: Iterabl
         if empty := ignored(server, schema, only_rows=True):
             text = f"an option file (ignore-table-data) leaves out rows of {schema.name}: {', '.join(empty)}"
             context.reporter.emit(Warned("dump.without_rows", text))
-        for gap in () if server.scratch else table_gaps(server, saved, source.selection.exclude_table_data):
+        if server.scratch:
+            continue
+        for gap in table_gaps(server, saved, source.selection.exclude_table_data):
             context.reporter.emit(gap)
 
 
-def _catalog(context: EngineContext, server: Server, done: Attempts) -> Catalog:
-    accounts = done.opening.accounts
-    crossings = [key for saved in done.saved.values() for key in saved.crossings]
-    crossings += [key for key in done.source.crossings if key.schema not in done.saved]
+def _catalog(context: EngineContext, server: Server, attempts: Attempts) -> Catalog:
+    """Return the engine's part of the manifest for a finished dump."""
+    accounts = attempts.opening.accounts
+    crossings: list[Crossing] = []
+    for saved in attempts.saved.values():
+        crossings += saved.crossings
+    crossings += [key for key in attempts.source.crossings if key.schema not in attempts.saved]
     return {
         "flavour": server.flavour.value,
         "lower_case_table_names": server.lower_case,
         "time_zone": server.zone,
-        "one_moment": done.one_moment,
-        "schemas": {name: _entry(server, saved) for name, saved in done.saved.items()},
-        "without_rows": {name: saved.empty for name, saved in done.saved.items() if saved.empty},
+        "one_moment": attempts.one_moment,
+        "schemas": {name: _schema_entry(server, saved) for name, saved in attempts.saved.items()},
+        "without_rows": {name: saved.empty for name, saved in attempts.saved.items() if saved.empty},
         "crossings": [
-            {"schema": one.schema, "table": one.table, "key": one.key, "target": one.target}
-            for one in crossings
+            {
+                "schema": crossing.schema,
+                "table": crossing.table,
+                "key": crossing.key,
+                "target": crossing.target,
+            }
+            for crossing in crossings
         ],
         "accounts": [account.name for account in accounts],
         "rights": {account.name: shown_rights(account.grants) for account in accounts},
-        "servers": list(done.opening.servers),
-        "excluded": done.source.excluded,
+        "servers": list(attempts.opening.servers),
+        "excluded": attempts.source.excluded,
         "galera": server.galera,
         "tablespaces": read_tablespaces(context, server),
         "setup": read_setup(context, server),
     }
 
 
-def _entry(server: Server, saved: Saved) -> SchemaEntry:
+def _schema_entry(server: Server, saved: Saved) -> SchemaEntry:
+    """Return a dumped schema's entry in the manifest. It has no counts if objects changed meanwhile."""
     schema = saved.schema
     entry: SchemaEntry = {
         "charset": schema.charset,
@@ -189,5 +210,6 @@ def _entry(server: Server, saved: Saved) -> SchemaEntry:
     if schema.loading:
         entry["incomplete"] = True
     if saved.spans:
-        entry["head"], entry["spans"] = saved.spans["head"], saved.spans["spans"]
+        entry["head"] = saved.spans["head"]
+        entry["spans"] = saved.spans["spans"]
     return entry

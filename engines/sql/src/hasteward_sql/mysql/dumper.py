@@ -1,4 +1,4 @@
-"""The options for the installed dump program, what it cannot write, and what its option files tell it."""
+"""Builds the options of the installed dump program, and finds what it would omit or write wrongly."""
 
 from __future__ import annotations
 
@@ -24,19 +24,24 @@ _SWITCHED_OFF = re.compile(
 _WHERE = re.compile(rb"^where +(?!\(No default value\))\S", re.MULTILINE)
 _IGNORED = re.compile(rb"^ignore-table([-_]data)?=(.*?) ?$", re.MULTILINE)
 _OWN = of_users("TABLE_SCHEMA")
-#: Bytes of options that fit into the URL of an exec beside the wrapper, and half of what Linux allows.
-_IN_URL, _IN_KERNEL = 800, 1024 * 1024
+#: bytes of options that fit into the URL of an exec beside the wrapper
+_URL_BYTES = 800
+#: half of the bytes that Linux allows for arguments
+_ARGUMENT_BYTES = 1024 * 1024
 #: what the kernel needs for each argument besides its text
 _POINTER = 9
-#: Runs "$@" with the further words in the first line of its input. The rest of that is the option file.
+#: Runs "$@" with more arguments from the first line of standard input. The other lines are the option file.
 _MORE_WORDS = 'IFS= read -r w; eval "exec \\"\\$@\\" $(printf %b "$w")"'
 _NOT_PLAIN = re.compile(rb"[^ -\[\]-~]")
 
 
 def command(server: Server, options: Sequence[str]) -> tuple[list[str], str]:
-    """The dump program's command line and standard input, which carries `options` if they are many."""
+    """Return the dump program's command line and standard input.
+
+    Options that are too long for the URL of a Kubernetes exec are sent on standard input.
+    """
     words = shlex.join(options).encode()
-    if len(words) <= _IN_URL:
+    if len(words) <= _URL_BYTES:
         return server.dump_words(options), server.feed
     line = as_line(shlex.join(options))
     return ["sh", "-c", _MORE_WORDS, "sh", *server.dump_words([])], f"{line}\n{server.feed}"
@@ -44,89 +49,125 @@ def command(server: Server, options: Sequence[str]) -> tuple[list[str], str]:
 
 def as_line(text: str) -> str:
     """Return one line of ASCII that ``printf %b`` turns into `text`."""
-    return _NOT_PLAIN.sub(lambda found: b"\\0%03o" % ord(found[0]), text.encode()).decode()
+    return _NOT_PLAIN.sub(lambda match: b"\\0%03o" % ord(match[0]), text.encode()).decode()
 
 
 def fits(options: Iterable[str]) -> bool:
-    """Whether a program can be started with them."""
-    return sum(len(option.encode()) + _POINTER for option in options) <= _IN_KERNEL
+    """Return whether the options are safely within the kernel's limit for a command line."""
+    return sum(len(option.encode()) + _POINTER for option in options) <= _ARGUMENT_BYTES
 
 
-def _shared(server: Server) -> list[str]:
-    """Options for every dump, as far as the installed dump program has them."""
+def _common_options(server: Server) -> list[str]:
+    """Return the options for every dump, as far as the installed dump program supports them."""
     wanted = ("--set-gtid-purged=OFF", "--column-statistics=0")
-    found = [each for each in wanted if each[2:].partition("=")[0].encode() in server.dumper_help]
-    return [*against_option_files(server), *found, "--skip-dump-date", "--no-tablespaces", "--skip-add-locks"]
+    supported = [option for option in wanted if option[2:].partition("=")[0].encode() in server.dumper_help]
+    return [
+        *against_option_files(server),
+        *supported,
+        "--skip-dump-date",
+        "--no-tablespaces",
+        "--skip-add-locks",
+    ]
 
 
-def _without_views(schemas: Sequence[Schema]) -> list[str]:
-    """Options that skip our own tables, and views and unreadable tables, which would abort the dump.
+def _ignore_options(schemas: Sequence[Schema]) -> list[str]:
+    """Return --ignore-table for our own tables, and for views and unreadable tables, which abort a dump.
 
-    The option ignores case, so for a view ``Orders`` it would also skip the table ``orders``.
+    The option ignores case, so it is not given for a view ``Orders`` beside a table ``orders``.
     """
-    tables = {f"{schema.name}.{name}".lower() for schema in schemas for name in schema.tables}
-    skipped = [f"{schema.name}.{name}" for schema in schemas for name in (*schema.views, *schema.unread)]
-    skipped = [name for name in skipped if name.lower() not in tables]
+    tables: set[str] = set()
+    undumpable = []
+    ours = []
     for schema in schemas:
-        skipped += [f"{schema.name}.{name}" for name in (*schema.standins, *[MARK] * schema.loading)]
-    return [f"--ignore-table={name}" for name in skipped]
+        tables.update(f"{schema.name}.{name}".lower() for name in schema.tables)
+        undumpable += [f"{schema.name}.{name}" for name in (*schema.views, *schema.unread)]
+        ours += [f"{schema.name}.{name}" for name in schema.standins]
+        if schema.loading:
+            ours.append(f"{schema.name}.{MARK}")
+    skipped = [name for name in undumpable if name.lower() not in tables]
+    return [f"--ignore-table={name}" for name in skipped + ours]
 
 
-def _for_tables(server: Server) -> list[str]:
-    return [*_shared(server), "--single-transaction", "--quick", "--skip-triggers", "--skip-add-drop-table"]
+def _base_table_options(server: Server) -> list[str]:
+    """Return the basic options for dumping tables: in one transaction, streamed, and without triggers."""
+    return [
+        *_common_options(server),
+        "--single-transaction",
+        "--quick",
+        "--skip-triggers",
+        "--skip-add-drop-table",
+    ]
 
 
 def skips_rows(server: Server) -> bool:
-    """Whether it can dump some tables without their rows. MySQL's needs a run with `definitions_options`."""
+    """Return whether the dump program can leave out the rows of single tables.
+
+    MySQL's program cannot, and needs a second run with `definitions_options`.
+    """
     return b"--ignore-table-data" in server.dumper_help
 
 
 def tables_options(
     server: Server, schemas: Sequence[Schema], empty: Mapping[str, Sequence[str]], more: Sequence[str] = ()
 ) -> list[str]:
-    """Dump tables in one transaction, without LOCK TABLES, triggers, views and the rows of `empty`."""
+    """Return the options that dump the tables of `schemas` in one transaction, without triggers and views.
+
+    `empty` has the tables whose rows are left out, by schema. `more` has additional options.
+    """
     names = [schema.name for schema in schemas]
     skip = "--ignore-table-data" if skips_rows(server) else "--ignore-table"
-    skipped = [f"{skip}={name}.{table}" for name in names for table in empty.get(name, ())]
-    skipped += _without_views(schemas)
-    return [*_for_tables(server), *more, *skipped, "--no-create-db", "--databases", "--", *names]
+    skipped = []
+    for name in names:
+        skipped += [f"{skip}={name}.{table}" for table in empty.get(name, ())]
+    skipped += _ignore_options(schemas)
+    return [*_base_table_options(server), *more, *skipped, "--no-create-db", "--databases", "--", *names]
 
 
 def definitions_options(server: Server, schema: str, tables: Sequence[str]) -> list[str]:
-    """Dump these tables without their rows."""
-    return [*_for_tables(server), "--no-data", "--", schema, *tables]
+    """Return the options that dump these tables without their rows."""
+    return [*_base_table_options(server), "--no-data", "--", schema, *tables]
 
 
 def programs_options(server: Server, schema: Schema) -> list[str]:
-    """Dump triggers, routines and events."""
+    """Return the options that dump only the triggers, routines and events of a schema."""
     # with --opt, MariaDB's program sets an SQL mode that MySQL no longer has
     only = ["--skip-opt", "--create-options", "--no-data", "--no-create-info", "--no-create-db"]
     kinds = ["--triggers", "--routines", "--events"]
-    return [*_shared(server), *only, *kinds, *_without_views([schema]), "--", schema.name]
+    return [*_common_options(server), *only, *kinds, *_ignore_options([schema]), "--", schema.name]
 
 
 def against_option_files(server: Server) -> list[str]:
-    """Options that take back what option files have set; the program's help shows that."""
-    return [
-        *(f"--{name.decode()}=0" for name in _SWITCHED_ON.findall(server.dumper_help)),
-        *(f"--{name.decode()}=1" for name in _SWITCHED_OFF.findall(server.dumper_help)),
-        *(["--where=1"] if _WHERE.search(server.dumper_help) else []),
-    ]
+    """Return options that override harmful settings of option files, which the program's --help shows."""
+    options = [f"--{name.decode()}=0" for name in _SWITCHED_ON.findall(server.dumper_help)]
+    options += [f"--{name.decode()}=1" for name in _SWITCHED_OFF.findall(server.dumper_help)]
+    if _WHERE.search(server.dumper_help):
+        options.append("--where=1")
+    return options
 
 
 def ignored(server: Server, schema: Schema, *, only_rows: bool) -> list[str]:
-    """The tables that option files leave out, wholly or `only_rows`. No option takes that back."""
-    found = _IGNORED.findall(server.dumper_help)
-    names = {name.decode(errors="replace").lower() for rows, name in found if bool(rows) == only_rows}
+    """Return the tables that option files list under ignore-table, or with `only_rows` ignore-table-data.
+
+    No command-line option can override these settings.
+    """
+    settings = _IGNORED.findall(server.dumper_help)
+    names = {
+        name.decode(errors="replace").lower()
+        for data_suffix, name in settings
+        if bool(data_suffix) == only_rows
+    }
     return [name for name in schema.tables if f"{schema.name}.{name}".lower() in names]
 
 
 def check_ignored(server: Server, schemas: Iterable[Schema]) -> None:
     """Refuse if the dump program would skip tables of these schemas, and their triggers with them."""
-    if found := [f"{one.name}.{name}" for one in schemas for name in ignored(server, one, only_rows=False)]:
+    hidden = []
+    for schema in schemas:
+        hidden += [f"{schema.name}.{name}" for name in ignored(server, schema, only_rows=False)]
+    if hidden:
         raise Refused(
             f"an option file (ignore-table) hides tables and their triggers from {server.dumper}:"
-            f" {', '.join(found)}",
+            f" {', '.join(hidden)}",
             hint="take ignore-table out of my.cnf and give it on the command line of your own dumps",
             code="dump.ignored_tables",
         )
@@ -153,16 +194,16 @@ def check_program(context: EngineContext, server: Server) -> None:
 
 
 def without_history(context: EngineContext, server: Server, schemas: Iterable[Schema]) -> set[str]:
-    """The schemas whose system-versioned tables cannot be dumped with their history.
+    """Return the schemas whose system-versioned tables cannot be dumped with their history.
 
     If the dump program is asked for history, it fails at a transaction-precise table.
     """
     names = {schema.name for schema in schemas if schema.versioned}
     if not names or b"dump-history" not in server.dumper_help:
         return names
-    counting = "DATA_TYPE = 'bigint' AND GENERATION_EXPRESSION = 'ROW START'"
+    precise = "DATA_TYPE = 'bigint' AND GENERATION_EXPRESSION = 'ROW START'"
     sql = (
-        f"SELECT DISTINCT {shown('TABLE_SCHEMA')} FROM information_schema.COLUMNS WHERE {_OWN} AND {counting}"  # noqa: S608 - words of ours
+        f"SELECT DISTINCT {shown('TABLE_SCHEMA')} FROM information_schema.COLUMNS WHERE {_OWN} AND {precise}"  # noqa: S608 - words of ours
     )
     return names & {str(name) for (name,) in server.rows(context, sql)}
 
@@ -170,7 +211,7 @@ def without_history(context: EngineContext, server: Server, schemas: Iterable[Sc
 def rounded_columns(
     context: EngineContext, server: Server, schemas: Iterable[Schema]
 ) -> dict[str, list[str]]:
-    """The columns whose values a dump may round, by schema.
+    """Return the columns whose values a dump may round, by schema.
 
     A server prints a FLOAT with six digits, unless its type says how many, and no option of the dump program
     changes that.
@@ -179,8 +220,8 @@ def rounded_columns(
     names = ", ".join(map(shown, ("TABLE_SCHEMA", "TABLE_NAME", "COLUMN_NAME")))
     kind = "DATA_TYPE = 'float' AND NUMERIC_SCALE IS NULL AND IFNULL(GENERATION_EXPRESSION, '') = ''"
     sql = f"SELECT {names} FROM information_schema.COLUMNS WHERE {_OWN} AND {kind}"  # noqa: S608 - words of ours
-    found: dict[str, list[str]] = {}
+    columns: dict[str, list[str]] = {}
     for schema, table, column in sorted(tuple(map(str, row)) for row in server.rows(context, sql)):
         if table in tables.get(schema, ()):
-            found.setdefault(schema, []).append(f"{table}.{column}")
-    return found
+            columns.setdefault(schema, []).append(f"{table}.{column}")
+    return columns

@@ -25,16 +25,19 @@ _ENABLED = {"ENABLED": True, "DISABLED": False}
 
 @dataclass(frozen=True, slots=True)
 class Events:
-    """Whether each event is `enabled`, by schema; one that no server could tell of is missing.
+    """Whether each event is `enabled`, by schema. An event whose state no server knows is missing.
 
-    `stranded` are the schemas with events that a peer runs, while the scheduler of this server is off.
+    `stranded` has the schemas with events that a peer runs, while the scheduler of this server is off.
     """
 
     enabled: Mapping[str, Mapping[str, bool]] = field(default_factory=dict)
     stranded: frozenset[str] = frozenset()
 
     def notes(self, server: Server, replaced: Iterable[Schema]) -> list[str]:
-        """For the plan of a swap, which creates all events through `server`."""
+        """Return a note for each replaced schema whose events would stop running.
+
+        A swap creates all events through `server`, so from then on only its scheduler runs them.
+        """
         return [
             f"events of {schema.name} move to {server.where}, whose event_scheduler is off: switch it on"
             for schema in replaced
@@ -43,27 +46,39 @@ class Events:
 
 
 def read_events(context: EngineContext, server: Server, peers: Sequence[Server]) -> Events:
-    """Ask `server`, and its `peers` for what it cannot tell."""
+    """Read which events are enabled. Ask the `peers` too if `server` has an event only by replication.
+
+    A peer that does not answer is ignored.
+    """
     rows = server.rows(context, _QUERY)
-    scheduling = any(scheduler == "ON" for *_, scheduler in rows)
-    for peer in peers if any(status not in _ENABLED for _, _, status, _ in rows) else ():
-        answer = attempt(peer.where, partial(peer.rows, short(context), _QUERY))
-        rows += answer.value if isinstance(answer, Known) else []
+    is_scheduler_on = any(scheduler == "ON" for _, _, _, scheduler in rows)
+    if any(status not in _ENABLED for _, _, status, _ in rows):
+        for peer in peers:
+            answer = attempt(peer.where, partial(peer.rows, short(context), _QUERY))
+            if isinstance(answer, Known):
+                rows += answer.value
     enabled: dict[str, dict[str, bool]] = {}
-    for schema, name, status, _ in rows:
+    running = set()
+    for schema, name, status, scheduler in rows:
         if status in _ENABLED:
             enabled.setdefault(str(schema), {}).setdefault(str(name), _ENABLED[status])
-    running = frozenset(str(schema) for schema, _, *state in rows if state == ["ENABLED", "ON"])
-    return Events(enabled, frozenset() if scheduling else running)
+        if status == "ENABLED" and scheduler == "ON":
+            running.add(str(schema))
+    return Events(enabled, stranded=frozenset() if is_scheduler_on else frozenset(running))
 
 
 def live_events(context: EngineContext, server: Server, schemas: Iterable[Schema]) -> Events:
-    """`read_events`, if these schemas have any."""
-    return read_events(context, server, server.peers) if any(one.events for one in schemas) else Events()
+    """Read which events are enabled in the cluster. No server is asked if `schemas` have no events."""
+    if not any(schema.events for schema in schemas):
+        return Events()
+    return read_events(context, server, server.peers)
 
 
 def idle_scheduler(context: EngineContext, server: Server, manifest: Manifest) -> tuple[str, ...]:
-    """A line for the result if the source may have run its events, and `server` runs none."""
+    """Return a line for the result's list of what is switched off, if the server's event scheduler is off.
+
+    There is no line if the scheduler of the backup's source is known to have been off too.
+    """
     ran = catalog_of(manifest).get("setup", {}).get("scheduler", True)
     if not ran or server.rows(context, f"SELECT {shown('@@event_scheduler')}")[0][0] == "ON":
         return ()
@@ -72,14 +87,20 @@ def idle_scheduler(context: EngineContext, server: Server, manifest: Manifest) -
 
 
 def live_definitions(context: EngineContext, server: Server, schema: Schema) -> tuple[bytes, bytes]:
-    """`read_definitions`, with each event as the cluster has it."""
+    """Dump the programs and the views of a live schema, with each event enabled as it is in the cluster."""
     programs, views = read_definitions(context, server, schema)
-    if server.peers and (enabled := live_events(context, server, [schema]).enabled.get(schema.name)):
+    if not server.peers:
+        return programs, views
+    enabled = live_events(context, server, [schema]).enabled.get(schema.name)
+    if enabled:
         programs = Rewrite(enabled=enabled).apply(programs).text
     return programs, views
 
 
 def how_to_enable(schema: str, name: str, definer: User | None) -> str:
-    """The event and the statement. Without a definer, whoever alters an event becomes its definer."""
+    """Return a line for the user with the statement that enables an event.
+
+    The statement names the definer, because otherwise whoever runs it becomes the definer.
+    """
     owner = f"DEFINER={account(*definer)} " if definer else ""
     return f"event {schema}.{name}: ALTER {owner}EVENT {qualified(schema, name)} ENABLE"

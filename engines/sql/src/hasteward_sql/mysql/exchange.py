@@ -1,9 +1,14 @@
-"""Moves the live tables of schemas out and others in, so that no write passes a table without its triggers.
+"""Swaps the live tables of schemas for other tables, so that no write reaches a table without its triggers.
 
 A table with triggers can be renamed only inside its schema, and MariaDB has no lock that outlasts a RENAME.
-So one RENAME, which waits for all locks and changes all or nothing, swaps the other tables and parks these
-under names of ours. There they lose their triggers, and the incoming tables get theirs before they get their
-names. It is one script, which the client finishes even if we are killed; otherwise `settle` does.
+So the swap has three steps:
+
+1. One atomic RENAME waits for all locks. It swaps the tables without triggers, and parks the others under
+   temporary names.
+2. The outgoing parked tables lose their triggers, and all parked tables move to their new schemas.
+3. The incoming parked tables get their triggers, and then their real names.
+
+The steps are one script, which the client finishes even if hasteward is killed. Otherwise `settle` does.
 """
 
 from __future__ import annotations
@@ -11,6 +16,7 @@ from __future__ import annotations
 import json
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
+from itertools import chain
 
 from hasteward import EngineContext, RunFailed
 from hasteward_sql.mysql.activate import alter_like_sql, loadable
@@ -25,17 +31,20 @@ from hasteward_sql.mysql.state import mark, rename_swap_flag
 
 #: row of the marker table that lists the parked tables
 PARKED = "parked"
-_OUT, _IN = "hasteward_out_{}", "hasteward_in_{}"
+#: the temporary names of outgoing and incoming tables, numbered by their position in that list
+_OUT = "hasteward_out_{}"
+_IN = "hasteward_in_{}"
 #: a parked table has a constraint with the name of an incoming one
 _NAME_TAKEN = ("ERROR 1025", "ERROR 1050", "ERROR 1826", "ERROR 3822")
-_NOTHING = Schema("", "", "")
+_NO_SCHEMA = Schema("", "", "")
 
 
 @dataclass(frozen=True, slots=True)
 class Move:
-    """The tables of `live` go to `target`; those of `source`, which have `programs`, take their place.
+    """One schema's swap: the tables of `live` go to `target`, and the tables of `source` take their place.
 
-    `journal` is the schema that records it: the target of a swap, and the source of its reversal.
+    `programs` has the triggers of the incoming tables. `journal` is the schema that records the move: the
+    target of a swap, and the source of its reversal.
     """
 
     live: str
@@ -45,59 +54,138 @@ class Move:
     programs: bytes = b""
 
 
-def _to(source: str, table: str, target: str, name: str = "") -> str:
+@dataclass(frozen=True, slots=True)
+class _Parking:
+    """The `tables` that have a temporary name during a swap. Each mapping gives that name by real name."""
+
+    tables: list[str]
+    outgoing: dict[str, str]
+    #: these are parked in their own schema first, where nobody can hold them up any more
+    incoming: dict[str, str]
+    #: the incoming tables that get triggers
+    triggered: dict[str, str]
+
+
+@dataclass(frozen=True, slots=True)
+class _MoveScript:
+    """The SQL of one `Move`. The `first_renames` of all moves are joined into one statement."""
+
+    record_parked: str
+    first_renames: list[str]
+    rest: bytes
+
+
+def _rename_clause(source: str, table: str, target: str, name: str = "") -> str:
+    """Return the clause of RENAME TABLE that moves `table` to the schema `target`, as `name` if given."""
     return f"{qualified(source, table)} TO {qualified(target, name or table)}"
 
 
-def _rename(parts: Sequence[str]) -> list[str]:
+def _rename_sql(parts: Sequence[str]) -> list[str]:
+    """Return one atomic RENAME TABLE with these clauses, or no statement if there are none."""
     return [f"RENAME TABLE {', '.join(parts)}"] if parts else []
 
 
-def _drop_triggers(schema: Schema, tables: Iterable[str]) -> list[str]:
+def _drop_triggers_sql(schema: Schema, tables: Iterable[str]) -> list[str]:
+    """Return the statements that drop all triggers on these tables of a schema."""
     chosen = set(tables)
     names = [name for name, table in schema.trigger_tables.items() if table in chosen]
     return [f"DROP TRIGGER IF EXISTS {qualified(schema.name, name)}" for name in names]
 
 
-def _parts(
-    server: Server, move: Move, schemas: Mapping[str, Schema], *, all_late: bool
-) -> tuple[str, list[str], bytes]:
-    """What records the parked tables, the parts of the first RENAME, and what follows it."""
-    live, source = schemas[move.live], schemas[move.source] if move.source else _NOTHING
-    programs, outgoing, incoming = loadable(server, move.programs), set(live.content), set(source.content)
-    named = {name: name.lower() if server.lower_case else name for name in trigger_tables(programs).values()}
-    # one that has triggers already cannot come at all, and the first RENAME must be the one that fails
-    incoming -= set(source.trigger_tables.values())
-    leaving, coming = outgoing & set(live.trigger_tables.values()), incoming & set(named.values())
-    parked = sorted(leaving | (incoming if all_late else coming))
-    out = {name: _OUT.format(number) for number, name in enumerate(parked) if name in leaving}
-    # these are parked in their own schema first, where nobody can hold them up any more
-    late = {name: _IN.format(number) for number, name in enumerate(parked) if name in incoming}
-    staged = {name: other for name, other in late.items() if name in coming}
-    first = [_to(live.name, name, move.target) for name in live.content if name not in out]
-    first += [_to(live.name, name, live.name, other) for name, other in out.items()]
-    first += [_to(live.name, MARK, move.target, INCOMPLETE)] if live.loading else []
-    first += [_to(source.name, INCOMPLETE, live.name, MARK)] if INCOMPLETE in source.tables else []
-    first += [_to(source.name, name, live.name) for name in source.content if name not in late]
-    first += [_to(source.name, name, source.name, other) for name, other in late.items()]
-    first.append(rename_swap_flag(move.journal, back=move.journal == move.source))
-    second = [_to(live.name, other, move.target, name) for name, other in out.items()]
-    second += [_to(source.name, other, live.name, staged.get(name, name)) for name, other in late.items()]
-    rest = script([*_drop_triggers(live, out), *_rename(second)])
-    if staged:
-        third = [_to(live.name, other, live.name, name) for name, other in staged.items()]
+def _move_script(server: Server, move: Move, schemas: Mapping[str, Schema], *, park_all: bool) -> _MoveScript:
+    """Build the SQL for one schema's swap. `park_all` also parks incoming tables without triggers."""
+    live = schemas[move.live]
+    source = schemas[move.source] if move.source else _NO_SCHEMA
+    programs = loadable(server, move.programs)
+    local_names = {
+        name: name.lower() if server.lower_case else name for name in trigger_tables(programs).values()
+    }
+    parking = _choose_parked(live, source, set(local_names.values()), park_all=park_all)
+
+    second_renames = [
+        _rename_clause(live.name, temporary, move.target, name)
+        for name, temporary in parking.outgoing.items()
+    ]
+    for name, temporary in parking.incoming.items():
+        second_renames.append(
+            _rename_clause(source.name, temporary, live.name, parking.triggered.get(name, name))
+        )
+    rest = script(_drop_triggers_sql(live, parking.outgoing) + _rename_sql(second_renames))
+    if parking.triggered:
         rest += script([*alter_like_sql(live, source), use(live.name)])
-        early = triggers_on(programs, {word: staged[name] for word, name in named.items() if name in staged})
-        created = trigger_tables(early)
-        rest += early + b"\n" + script(["SET NAMES utf8mb4"])
-        # a trigger that the RENAME would garble is left to `activate`
-        lacking = {
-            named[word] for trigger, word in trigger_tables(programs).items() if trigger not in created
-        }
-        for name in sorted(lacking & staged.keys()):
-            rest += script(close_parked_sql(live.name, name, staged[name]))
-        rest += script(_rename(third))
-    return mark(move.journal, PARKED, json.dumps(parked).encode()), first, rest
+        rest += _unpark_with_triggers_sql(live.name, programs, local_names, parking.triggered)
+    return _MoveScript(
+        record_parked=mark(move.journal, PARKED, json.dumps(parking.tables).encode()),
+        first_renames=_first_renames(move, live, source, parking),
+        rest=rest,
+    )
+
+
+def _choose_parked(live: Schema, source: Schema, getting_triggers: set[str], *, park_all: bool) -> _Parking:
+    """Give temporary names to the `live` tables that have triggers and the `source` tables that get some.
+
+    With `park_all`, every table of `source` gets a temporary name.
+    """
+    # A table that has triggers already cannot leave `source`. Unparked, it makes the first RENAME fail,
+    # before anything has changed.
+    movable = set(source.content) - set(source.trigger_tables.values())
+    leaving = set(live.content) & set(live.trigger_tables.values())
+    arriving = movable if park_all else movable & getting_triggers
+    tables = sorted(leaving | arriving)
+    incoming = {name: _IN.format(number) for number, name in enumerate(tables) if name in movable}
+    return _Parking(
+        tables=tables,
+        outgoing={name: _OUT.format(number) for number, name in enumerate(tables) if name in leaving},
+        incoming=incoming,
+        triggered={name: temporary for name, temporary in incoming.items() if name in getting_triggers},
+    )
+
+
+def _first_renames(move: Move, live: Schema, source: Schema, parking: _Parking) -> list[str]:
+    """Return the clauses of the atomic RENAME that swaps or parks every table and flips the swap flag."""
+    renames = [
+        _rename_clause(live.name, name, move.target) for name in live.content if name not in parking.outgoing
+    ]
+    renames += [
+        _rename_clause(live.name, name, live.name, temporary) for name, temporary in parking.outgoing.items()
+    ]
+    # the marker of an incomplete schema travels with its tables
+    if live.loading:
+        renames.append(_rename_clause(live.name, MARK, move.target, INCOMPLETE))
+    if INCOMPLETE in source.tables:
+        renames.append(_rename_clause(source.name, INCOMPLETE, live.name, MARK))
+    renames += [
+        _rename_clause(source.name, name, live.name)
+        for name in source.content
+        if name not in parking.incoming
+    ]
+    renames += [
+        _rename_clause(source.name, name, source.name, temporary)
+        for name, temporary in parking.incoming.items()
+    ]
+    renames.append(rename_swap_flag(move.journal, back=move.journal == move.source))
+    return renames
+
+
+def _unpark_with_triggers_sql(
+    schema: str, programs: bytes, local_names: Mapping[str, str], parked: Mapping[str, str]
+) -> bytes:
+    """Return the script that creates the triggers of parked tables, and then gives these their real names.
+
+    `local_names` maps the table names in `programs` to the server's spelling, and `parked` maps that to the
+    temporary name. A trigger that the RENAME would garble is left to `activate`; its table gets a barrier.
+    """
+    temporary_names = {dumped: parked[name] for dumped, name in local_names.items() if name in parked}
+    triggers = triggers_on(programs, temporary_names)
+    sql = triggers + b"\n" + script(["SET NAMES utf8mb4"])
+    created = trigger_tables(triggers)
+    incomplete = {
+        local_names[table] for trigger, table in trigger_tables(programs).items() if trigger not in created
+    }
+    for name in sorted(incomplete & parked.keys()):
+        sql += script(close_parked_sql(schema, name, parked[name]))
+    renames = [_rename_clause(schema, temporary, schema, name) for name, temporary in parked.items()]
+    return sql + script(_rename_sql(renames))
 
 
 def exchange(
@@ -109,48 +197,61 @@ def exchange(
     *,
     seconds: int = 0,
 ) -> None:
-    """Run the script. Whether it fails or not, the swap flags tell what has happened, and `settle`
-    follows. The first RENAME waits `seconds` for a lock.
+    """Swap the tables of all `moves` in one script, whose first RENAME waits `seconds` for its locks.
+
+    If that RENAME fails because the name of a constraint is taken, it is tried again with all incoming tables
+    parked. Whether the script fails or not, the swap flags tell what has happened, and `settle` must follow.
     """
-    swapped = {move.live for move in moves}
-    children = {(key.schema, key.table) for key in crossings if key.target in swapped}
-    # Changes nothing, but waits for the lock that `settle` needs, while the swap can still be given up.
-    probes = [
-        f"ALTER TABLE {qualified(schema, table)} ENABLE KEYS"
-        for schema, table in sorted(children)
-        if schema not in swapped and not is_ours(schema)
-    ]
+    probes = _lock_probes_sql({move.live for move in moves}, crossings)
     what = f"the swap of {', '.join(move.live for move in moves)}"
-    for all_late in (False, True):
-        marks, firsts, rests = zip(
-            *(_parts(server, move, schemas, all_late=all_late) for move in moves), strict=True
-        )
-        rename = _rename([part for first in firsts for part in first])
-        before = script([session_sql(context, seconds), *marks, *probes])
-        line = before.count(b"\n") + 1
+    for park_all in (False, True):
+        parts = [_move_script(server, move, schemas, park_all=park_all) for move in moves]
+        records = [part.record_parked for part in parts]
+        preparation = script([session_sql(context, seconds), *records, *probes])
+        first_rename = _rename_sql(list(chain.from_iterable(part.first_renames for part in parts)))
+        chunks = [preparation, script([*first_rename, session_sql(context)])]
+        chunks += [part.rest for part in parts]
         context.check_lease()
         try:
-            server.load(
-                context, [before, script([*rename, session_sql(context)]), *rests], what=what, short=True
-            )
+            server.load(context, chunks, what=what, short=True)
         except RunFailed as error:
-            taken = f" at line {line}:" in error.message and any(
-                code in error.message for code in _NAME_TAKEN
-            )
-            if all_late or not taken:
+            if park_all or not _is_name_taken(error, line=preparation.count(b"\n") + 1):
                 raise
         else:
             return
 
 
+def _lock_probes_sql(swapped: set[str], crossings: Iterable[Crossing]) -> list[str]:
+    """Return a no-op ALTER for each table of another schema that has a foreign key into a `swapped` schema.
+
+    It waits for the lock that `settle` needs to drop the key, while the swap can still be given up.
+    """
+    children = {(key.schema, key.table) for key in crossings if key.target in swapped}
+    return [
+        f"ALTER TABLE {qualified(schema, table)} ENABLE KEYS"
+        for schema, table in sorted(children)
+        if schema not in swapped and not is_ours(schema)
+    ]
+
+
+def _is_name_taken(error: RunFailed, *, line: int) -> bool:
+    """Return whether the RENAME in this `line` of a script failed because a constraint's name is in use."""
+    return f" at line {line}:" in error.message and any(code in error.message for code in _NAME_TAKEN)
+
+
 def settle(
     context: EngineContext, server: Server, moves: Mapping[Move, Mapping[str, bytes]]
 ) -> dict[str, Schema]:
-    """After the first RENAME: do what the script has left, and drop the foreign keys that have followed the
-    outgoing tables. `moves` have the marker rows of their journals. Returns all schemas.
+    """Finish swaps whose first RENAME has succeeded, and return all schemas of the server.
+
+    Tables that are still parked get their names, and the foreign keys that have followed the outgoing tables
+    are dropped. `moves` maps each move to the marker rows of its journal.
     """
     schemas, crossings = read_all(context, server)
-    if rest := [sql for move, marks in moves.items() for sql in _rest_sql(move, marks, schemas)]:
+    rest = []
+    for move, marks in moves.items():
+        rest += _finish_parked_sql(move, marks, schemas)
+    if rest:
         server.run(context, session_sql(context), *rest, what="giving parked tables their names")
         schemas, crossings = read_all(context, server)
     targets = {move.target for move in moves}
@@ -163,22 +264,28 @@ def settle(
     return schemas
 
 
-def _rest_sql(move: Move, marks: Mapping[str, bytes], schemas: Mapping[str, Schema]) -> list[str]:
-    """If somebody has taken the name of a parked table, the RENAME fails, and both tables stay."""
+def _finish_parked_sql(move: Move, marks: Mapping[str, bytes], schemas: Mapping[str, Schema]) -> list[str]:
+    """Return the statements that finish an interrupted swap for the tables that still have temporary names.
+
+    If somebody has taken the real name of a parked table, the RENAME fails, and both tables stay.
+    """
     if PARKED not in marks:
         return []
-    live, parked = schemas[move.live], list(enumerate(json.loads(marks[PARKED])))
-    out = {_OUT.format(number): name for number, name in parked if _OUT.format(number) in live.tables}
-    parts = [_to(live.name, other, move.target, name) for other, name in out.items()]
-    source = schemas.get(move.source, _NOTHING)
-    closing, naming = [], []
-    for number, name in parked:
-        incoming = _IN.format(number)
-        if incoming in source.tables:
-            parts.append(_to(source.name, incoming, live.name))
-        if incoming in source.tables or incoming in live.tables:
-            closing += close_parked_sql(live.name, name, incoming)  # it may lack triggers until `activate`
-            naming.append(_to(live.name, incoming, live.name, name))
+    live = schemas[move.live]
+    source = schemas.get(move.source, _NO_SCHEMA)
+    parked = list(enumerate(json.loads(marks[PARKED])))
+    outgoing = {_OUT.format(number): name for number, name in parked if _OUT.format(number) in live.tables}
+    incoming = {_IN.format(number): name for number, name in parked}
+    moves = [_rename_clause(live.name, temporary, move.target, name) for temporary, name in outgoing.items()]
+    barriers = []
+    final_names = []
+    for temporary, name in incoming.items():
+        if temporary in source.tables:
+            moves.append(_rename_clause(source.name, temporary, live.name))
+        if temporary in source.tables or temporary in live.tables:
+            barriers += close_parked_sql(live.name, name, temporary)  # it may lack triggers until `activate`
+            final_names.append(_rename_clause(live.name, temporary, live.name, name))
+    drops = _drop_triggers_sql(live, outgoing)
     # a trigger that was added in our schema at the last moment would keep its table out for good
-    strays = _drop_triggers(source, (_IN.format(number) for number, _ in parked))
-    return [*_drop_triggers(live, out), *strays, *_rename(parts), *closing, *_rename(naming)]
+    drops += _drop_triggers_sql(source, incoming)
+    return drops + _rename_sql(moves) + barriers + _rename_sql(final_names)

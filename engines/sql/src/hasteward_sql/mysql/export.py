@@ -13,23 +13,34 @@ from hasteward_sql.mysql.scanner import Chunks
 
 
 def export(source: RestoreSource, sink: DumpSink, options: ExportOptions) -> bool:
-    """Implements the hook. A table names no schema, so it can be replayed into any."""
+    """Write the selected schemas or table to `sink` as SQL. Return False if `options` select nothing.
+
+    The SQL of a single table names no schema, so it can be loaded into any schema.
+    """
     if not options:
         return False
     schemas = check_source(source.manifest, options.databases)
+    chunks: Chunks
     if options.table:
         check_table(reconciled(source, schemas)[0].manifest, schemas[0], options.table)
-    for data in _table(source, schemas[0], options.table) if options.table else _schemas(source, schemas):
+        chunks = _read_table(source, schemas[0], options.table)
+    else:
+        chunks = _read_schemas(source, schemas)
+    for data in chunks:
         sink.write(data)
     return True
 
 
-def _schemas(source: RestoreSource, names: list[str]) -> Chunks:
-    keys = [f"{kind}:{name}" for name in names for kind in ("schema", "tables", "programs", "views")]
-    for _, chunks in source.read(["header", *keys]):
+def _read_schemas(source: RestoreSource, names: list[str]) -> Chunks:
+    """Yield the dump's header and all sections of these schemas."""
+    keys = ["header"]
+    for name in names:
+        keys += [f"{kind}:{name}" for kind in ("schema", "tables", "programs", "views")]
+    for _, chunks in source.read(keys):
         yield from chunks
 
 
-def _table(source: RestoreSource, schema: str, table: str) -> Iterator[bytes]:
+def _read_table(source: RestoreSource, schema: str, table: str) -> Iterator[bytes]:
+    """Yield the definition and the rows of one table from the dump of its schema."""
     for _, chunks in source.read([f"tables:{schema}"]):
         yield from only_table(checked_head(chunks, mend=True), table)

@@ -19,11 +19,15 @@ from hasteward_sql.mysql.manifest import catalog_of
 def with_barriers(
     context: EngineContext, server: Server, source: RestoreSource, items: Sequence[Item]
 ) -> tuple[Item, ...]:
-    """Return `items`, with barriers for those that are loaded under their live names and need some."""
+    """Return `items`, with write barriers for the schemas that are loaded under their live names.
+
+    An application can reach such a schema during the load. It must not write before the triggers and counters
+    are in place, nor while the schema may still be loaded a second time.
+    """
     exposed = [item for item in items if item.names.in_place]
     if server.scratch or not exposed:
         return tuple(items)
-    triggered = _triggered(server, source, exposed)
+    triggered = _read_triggered_tables(server, source, exposed)
     parents = read_parents(context, server).values()
     has_sequences = any(entry.get("sequences") for entry in catalog_of(source.manifest)["schemas"].values())
     barriers = {}
@@ -46,15 +50,22 @@ def triggered_tables(server: Server, programs: bytes) -> set[str]:
     return {table.lower() if server.lower_case else table for table in tables}
 
 
-def _triggered(server: Server, source: RestoreSource, items: Sequence[Item]) -> dict[str, set[str]]:
-    """Triggers follow the rows in a dump, so it is read twice unless its manifest lists their tables."""
+def _read_triggered_tables(
+    server: Server, source: RestoreSource, items: Sequence[Item]
+) -> dict[str, set[str]]:
+    """Return the tables that have triggers in the snapshot, by schema.
+
+    If the manifest does not list them, this costs an extra read of the dump, where triggers follow the rows.
+    """
     triggered = {}
     unlisted = []
     for item in items:
         tables = item.entry.get("triggered", ())
         triggered[item.name] = {table.lower() if server.lower_case else table for table in tables}
-        if not tables and (item.entry.get("counts") or {}).get("triggers", 1):
+        counts = item.entry.get("counts") or {}
+        if not tables and counts.get("triggers", 1):  # without a count, there may be triggers
             unlisted.append(f"programs:{item.name}")
-    for section, chunks in source.read(unlisted) if unlisted else ():
-        triggered[section.name] = triggered_tables(server, b"".join(map(bytes, chunks)))
+    if unlisted:
+        for section, chunks in source.read(unlisted):
+            triggered[section.name] = triggered_tables(server, b"".join(map(bytes, chunks)))
     return triggered

@@ -11,13 +11,13 @@ from hasteward_sql.mysql.quoting import identifier, quoted
 
 _OPTIONS = ("Host", "Db", "Username", "Password", "Socket", "Owner")
 #: either allows CREATE SERVER
-_CREATES = ("SUPER", "FEDERATED ADMIN")
+_CREATE_PRIVILEGES = ("SUPER", "FEDERATED ADMIN")
 #: column names that differ from the keywords of the statement
 _KEYWORDS = {"Db": "DATABASE", "Username": "USER"}
 
 
 def read_servers(context: EngineContext, server: Server) -> dict[str, str]:
-    """The statements that create each remote server. They contain passwords."""
+    """Return the SQL that creates each remote server (CREATE SERVER), by name. It contains passwords."""
     if not server.sees_accounts:
         return {}
     columns = ("Server_name", "Wrapper", "Port", *_OPTIONS)
@@ -25,11 +25,13 @@ def read_servers(context: EngineContext, server: Server) -> dict[str, str]:
         context, f"SELECT {', '.join(map(shown, columns))} FROM mysql.servers ORDER BY Server_name"
     )
     return {
-        str(name): _create(str(name), str(wrapper), str(port), rest) for name, wrapper, port, *rest in rows
+        str(name): _create_sql(str(name), str(wrapper), str(port), rest)
+        for name, wrapper, port, *rest in rows
     }
 
 
-def _create(name: str, wrapper: str, port: str, values: Collection[str | None]) -> str:
+def _create_sql(name: str, wrapper: str, port: str, values: Collection[str | None]) -> str:
+    """Return the SQL that recreates a remote server. `values` are its `_OPTIONS` columns in mysql.servers."""
     options = [
         f"{_KEYWORDS.get(option, option).upper()} {quoted(value)}"
         for option, value in zip(_OPTIONS, values, strict=True)
@@ -41,8 +43,8 @@ def _create(name: str, wrapper: str, port: str, values: Collection[str | None]) 
 
 
 def missing_servers(context: EngineContext, server: Server, names: Collection[str]) -> list[str]:
-    """The `names` that this server lacks; none if the user could not create them."""
-    if not names or not server.privileges.has_any(_CREATES):
+    """Return the remote servers among `names` that are missing; [] if the user cannot list or create them."""
+    if not names or not server.privileges.has_any(_CREATE_PRIVILEGES) or not server.sees_accounts:
         return []
-    have = read_servers(context, server) if server.sees_accounts else names
-    return [name for name in names if name not in have]
+    existing = read_servers(context, server)
+    return [name for name in names if name not in existing]

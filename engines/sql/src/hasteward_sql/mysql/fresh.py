@@ -1,7 +1,8 @@
 """Restores a missing or empty schema, which needs no swap.
 
-It is loaded under a name of ours where that gives the same result, and otherwise under its own. From its
-first table until it is complete, it holds our marker table. Others may use it then, so it is never dropped.
+The schema is loaded under a temporary name where that gives the same result, and otherwise under its own
+name. From its first table until it is complete, it holds our marker table. Applications may use the schema
+during that time, so it is never dropped once it has content.
 """
 
 from __future__ import annotations
@@ -19,27 +20,30 @@ from hasteward_sql.mysql.quoting import identifier, qualified, use
 from hasteward_sql.mysql.sections import schema_options_sql
 from hasteward_sql.mysql.state import Stage, mark, mark_table, origin_sql, text_of, unmark_sql
 
-#: a table of another storage engine, such as MERGE or FEDERATED, may need one of another schema
+#: a table of another storage engine, such as MERGE or FEDERATED, may need a table of another schema
 _SELF_CONTAINED = {"innodb", "myisam", "aria", "memory", "csv", "archive"}
 
 
 def is_linked(manifest: Manifest, schema: str) -> bool:
-    """Whether foreign keys lead into or out of this schema."""
+    """Return whether the snapshot has foreign keys that lead into or out of this schema."""
     return any(schema in {key["schema"], key["target"]} for key in catalog_of(manifest).get("crossings", ()))
 
 
 def self_contained(entry: SchemaEntry) -> bool:
-    """Whether the tables of this schema of a manifest hold their own rows."""
+    """Return whether all tables of a dumped schema hold their own rows, unlike MERGE or FEDERATED tables."""
     return {str(engine).lower() for engine in entry["tables"].values()} <= _SELF_CONTAINED
 
 
 def stands_alone(manifest: Manifest, schema: str, entry: SchemaEntry) -> bool:
-    """Whether no definition of a table names a schema, as a key or a default from a sequence does."""
+    """Return whether a schema's tables can be loaded under any name, independently of other schemas.
+
+    Foreign keys between schemas, defaults from sequences, and tables such as MERGE may all name a schema.
+    """
     return self_contained(entry) and not is_linked(manifest, schema) and not entry.get("sequences")
 
 
 def check_empty(schemas: Mapping[str, Schema], names: Iterable[str]) -> None:
-    """Refuse if somebody has filled one of these since the plan."""
+    """Raise Refused if any of the schemas `names`, empty or missing in the plan, has content now."""
     if filled := [name for name in names if name in schemas and not schemas[name].empty]:
         raise Refused(
             f"schema {', '.join(filled)} was empty or missing and now has content",
@@ -49,16 +53,17 @@ def check_empty(schemas: Mapping[str, Schema], names: Iterable[str]) -> None:
 
 
 def marked_sql(context: EngineContext, schemas: Mapping[str, Schema], name: str, options: str) -> list[str]:
-    """The statements that create the schema, or alter it if it is among `schemas`, and mark it."""
+    """Return the statements that create a schema, or alter an empty one, and mark it as being loaded.
+
+    The mark records whether the restore created the schema, because only then may a failed run drop it.
+    """
     check_empty(schemas, [name])
-    there = schemas.get(name)
-    made = mark(name, "made", b"0" if there else b"1")
-    return [
-        f"{'ALTER' if there else 'CREATE'} DATABASE {identifier(name)} {options}",
-        use(name),
-        *([] if there and there.loading else [mark_table(name), made]),
-        *origin_sql(context, name, name),
-    ]
+    existing = schemas.get(name)
+    statements = [f"{'ALTER' if existing else 'CREATE'} DATABASE {identifier(name)} {options}", use(name)]
+    if existing is None or not existing.loading:
+        statements += [mark_table(name), mark(name, "made", b"0" if existing else b"1")]
+    statements += origin_sql(context, name, name)
+    return statements
 
 
 def publish(
@@ -67,25 +72,31 @@ def publish(
     loaded: Mapping[str, str],
     triggered: Mapping[str, Collection[str]],
 ) -> None:
-    """Move the tables that were `loaded` for these schemas into them. The `triggered` ones get
-    `barriers` before they get their names.
+    """Move loaded tables into their empty or missing live schemas, and drop the temporary schemas.
+
+    `loaded` maps each live schema to its temporary schema. The `triggered` tables lack their triggers so far,
+    so they get write barriers before they get their real names.
     """
     if not loaded:
         return
-    schemas, statements, moves = read_schemas(context, server), [session_sql(context)], list[str]()
-    closing: list[str] = []
-    naming: list[str] = []
+    schemas = read_schemas(context, server)
+    statements = [session_sql(context)]
+    moves: list[str] = []
+    barriers: list[str] = []
+    final_names: list[str] = []
     for live, new in loaded.items():
         statements += marked_sql(context, schemas, live, schema_options_sql(schemas[new]))
         for table in schemas[new].content:
             arriving = table
             if table in triggered[live]:
                 arriving = barrier_name(table)
-                closing += close_parked_sql(live, table, arriving)
-                naming.append(f"{qualified(live, arriving)} TO {qualified(live, table)}")
+                barriers += close_parked_sql(live, table, arriving)
+                final_names.append(f"{qualified(live, arriving)} TO {qualified(live, table)}")
             moves.append(f"{qualified(new, table)} TO {qualified(live, arriving)}")
-    statements += [f"RENAME TABLE {', '.join(moves)}"] if moves else []
-    statements += [*closing, f"RENAME TABLE {', '.join(naming)}"] if naming else []
+    if moves:
+        statements.append(f"RENAME TABLE {', '.join(moves)}")
+    if final_names:
+        statements += [*barriers, f"RENAME TABLE {', '.join(final_names)}"]
     statements += [f"DROP DATABASE {identifier(new)}" for new in loaded.values()]
     context.check_lease()
     server.run(context, *statements, what=f"moving the tables into {', '.join(loaded)}")
@@ -96,14 +107,22 @@ def make_live(context: EngineContext, server: Server, names: Sequence[str]) -> N
     if not names:
         return
     context.check_lease()
-    whole = [sql for name in names for sql in (use(name), mark(name, "stage", Stage.WHOLE.value.encode()))]
-    unmark = [sql for name in names for sql in unmark_sql(name)]
-    server.run(context, "BEGIN", *whole, "COMMIT", *unmark, what="making the new schemas live")
+    mark_complete = []
+    unmark = []
+    for name in names:
+        mark_complete += [use(name), mark(name, "stage", Stage.WHOLE.value.encode())]
+        unmark += unmark_sql(name)
+    server.run(context, "BEGIN", *mark_complete, "COMMIT", *unmark, what="making the new schemas live")
 
 
 def give_up(context: EngineContext, server: Server, schema: Schema) -> None:
-    """After a failure: take back what this run has done to a marked schema if that is still empty."""
-    marks, name = read_marks(context, server, schema.name), schema.name
+    """Clean up a schema that this run has failed to load under its live name.
+
+    An empty schema is dropped if the restore created it, and otherwise loses its mark. A schema with content
+    stays, with a warning, because applications may have written to it.
+    """
+    name = schema.name
+    marks = read_marks(context, server, name)
     if text_of(marks, "run") not in {context.run.id, ""}:
         return
     if not schema.empty:

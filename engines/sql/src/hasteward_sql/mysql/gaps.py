@@ -37,31 +37,43 @@ WHERE CHANNEL_NAME <> 'group_replication_recovery'
 
 
 def table_gaps(server: Server, saved: Saved, patterns: Sequence[str]) -> Iterator[Gap]:
-    """Those of one schema, without the tables that `patterns` or an option file exclude."""
-    schema, name = saved.schema, saved.schema.name
-    excluded = {table for pattern in patterns for _, table in matching([schema], pattern, unread=True)}
-    excluded.update(ignored(server, schema, only_rows=True))
+    """Yield a gap for each table of a dumped schema that is unreadable, not transactional or lacks history.
+
+    Tables whose rows `patterns` or an option file exclude are not reported.
+    """
+    schema = saved.schema
+    name = schema.name
+    excluded = set(ignored(server, schema, only_rows=True))
+    for pattern in patterns:
+        excluded.update(table for _, table in matching([schema], pattern, unread=True))
 
     def gap(code: str, table: str, cause: str, remedy: str) -> Gap:
-        subject, hint = f"{name}.{table}", or_without_rows(remedy, name, table)
+        subject = f"{name}.{table}"
+        hint = or_without_rows(remedy, name, table)
         missing = table in schema.unread
         return Gap(code, f"table {subject} {cause}", subject, missing=missing, database=name, hint=hint)
 
     for table in sorted(schema.unread.keys() - excluded):
         cause = f"cannot be read and is not in the backup: {schema.unread[table]}"
         yield gap("dump.unread_table", table, cause, "repair, restore or drop it")
-    for table in sorted({*schema.unsafe} - excluded):
+    for table in sorted(set(schema.unsafe) - excluded):
         cause = f"is not transactional ({schema.tables[table]}), and may be dumped in the middle of a change"
         yield gap("dump.no_transactions", table, cause, f"ALTER TABLE {qualified(name, table)} ENGINE=InnoDB")
-    for table in () if saved.history else sorted({*schema.versioned} - excluded):
+    if saved.history:
+        return
+    for table in sorted(set(schema.versioned) - excluded):
         remedy = "use mariadb-dump 10.11 or newer, and keep transaction-precise tables out of its schema"
         yield gap("dump.versioned", table, "is system-versioned, and is saved without its history", remedy)
 
 
 def report_staleness(context: EngineContext, server: Server) -> None:
     """Emit a gap if the server is a replica that does not follow its source."""
-    mariadb = server.flavour is Flavour.MARIADB
-    replicas = "ALL SLAVES" if mariadb else "REPLICA" if server.release >= _RENAMED else "SLAVE"
+    if server.flavour is Flavour.MARIADB:
+        replicas = "ALL SLAVES"
+    elif server.release >= _RENAMED:
+        replicas = "REPLICA"
+    else:
+        replicas = "SLAVE"
     channels = _rows(context, server, f"SHOW {replicas} STATUS")
     if channels is None:
         _report_without_privilege(context, server)
@@ -76,7 +88,10 @@ def report_staleness(context: EngineContext, server: Server) -> None:
 
 
 def _report_without_privilege(context: EngineContext, server: Server) -> None:
-    """A login that may only dump can see that replication has stopped, but not why, nor its lag."""
+    """Report what a user who may not run SHOW REPLICA STATUS can learn about a stale replica.
+
+    Such a user can see that replication has stopped, but neither the reason nor the lag.
+    """
     mariadb = server.flavour is Flavour.MARIADB
     needs = f"{server.user} needs {'SLAVE MONITOR' if mariadb else 'REPLICATION CLIENT'}"
     rows = _rows(context, server, _MARIADB_STATE if mariadb else _MYSQL_STATE)
@@ -93,7 +108,10 @@ def _report_without_privilege(context: EngineContext, server: Server) -> None:
 
 
 def _rows(context: EngineContext, server: Server, sql: str) -> list[dict[str, str]] | None:
-    """The rows by column name, because the order differs between versions. None if the query fails."""
+    """Return the rows of a query as dictionaries, or None if it fails.
+
+    Columns are found by name, because their order differs between versions.
+    """
     options = [*server.asking(), "--batch", "--column-names"]
     argv = server.words(server.client, [*options, "-e", sql], password_file="/dev/stdin")  # noqa: S106 - a path
     answer = capture(context, server.place, argv, feed=server.feed)
@@ -104,8 +122,12 @@ def _rows(context: EngineContext, server: Server, sql: str) -> list[dict[str, st
 
 
 def staleness(channel: Mapping[str, str]) -> Iterator[Gap]:
-    """Judge a row of SHOW SLAVE STATUS. Its error texts quote rows, so only their numbers are told."""
-    what, delay = f"replication from {channel['Master_Host']}", int(channel["SQL_Delay"])
+    """Yield gaps if a row of SHOW SLAVE STATUS shows delayed, failing, stopped or lagging replication.
+
+    Only the numbers of errors are reported, because their texts quote rows.
+    """
+    what = f"replication from {channel['Master_Host']}"
+    delay = int(channel["SQL_Delay"])
     threads = {channel["Slave_IO_Running"], channel["Slave_SQL_Running"]}
     behind = channel["Seconds_Behind_Master"]
     if delay > LAG_SECONDS:

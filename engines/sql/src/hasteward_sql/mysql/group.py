@@ -18,12 +18,11 @@ class Group(Protocol):
 
 def check_replicated(entries: Mapping[str, SchemaEntry], options: RestoreOptions) -> list[str]:
     """Refuse tables that are not InnoDB: Galera does not replicate their rows. Returns notes for the plan."""
-    lost = [
-        f"{schema}.{table} ({engine})"
-        for schema, entry in entries.items()
-        for table, engine in dict(entry.get("tables", {})).items()
-        if engine and engine != "InnoDB"
-    ]
+    lost = []
+    for schema, entry in entries.items():
+        for table, engine in dict(entry.get("tables", {})).items():
+            if engine and engine != "InnoDB":
+                lost.append(f"{schema}.{table} ({engine})")
     if not lost:
         return []
     if options.force:

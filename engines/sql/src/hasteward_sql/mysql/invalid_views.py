@@ -22,17 +22,20 @@ _TRIES = 60
 
 
 def revive(context: EngineContext, server: Server, schema: str, invalid: Mapping[str, str]) -> None:
-    """Create the `invalid` views; report each that fails."""
+    """Create views that refer to missing tables, by creating placeholder tables and dropping them again.
+
+    `invalid` maps each view to its CREATE statement. A view that still fails causes a warning.
+    """
     for name, create in invalid.items():
-        made: dict[tuple[str, str], set[str]] = {}
+        placeholders: dict[tuple[str, str], set[str]] = {}
         reason = ""
         try:
             for _ in range(_TRIES):
-                reason = _create(context, server, schema, create)
-                if not reason or not _add_placeholder(context, server, made, reason):
+                reason = _try_create(context, server, schema, create)
+                if not reason or not _add_placeholder(context, server, placeholders, reason):
                     break
         finally:
-            drops = [f"DROP TABLE IF EXISTS {qualified(*table)}" for table in made]
+            drops = [f"DROP TABLE IF EXISTS {qualified(*table)}" for table in placeholders]
             if drops:
                 server.run(context, *drops, what=f"dropping the placeholders for view {name}")
         if reason:
@@ -40,8 +43,8 @@ def revive(context: EngineContext, server: Server, schema: str, invalid: Mapping
             context.reporter.emit(Warned("restore.views", text))
 
 
-def _create(context: EngineContext, server: Server, schema: str, create: str) -> str:
-    """Create the view. Returns the server's error, or ""."""
+def _try_create(context: EngineContext, server: Server, schema: str, create: str) -> str:
+    """Try to create or replace a view. Return the server's error, or "" on success."""
     statement = create.replace("CREATE ", "CREATE OR REPLACE ", 1)
     try:
         server.run(context, use(schema), statement, what="a view")
@@ -51,29 +54,33 @@ def _create(context: EngineContext, server: Server, schema: str, create: str) ->
 
 
 def _add_placeholder(
-    context: EngineContext, server: Server, made: dict[tuple[str, str], set[str]], reason: str
+    context: EngineContext, server: Server, placeholders: dict[tuple[str, str], set[str]], reason: str
 ) -> bool:
-    """Create the table or column that the error names. Returns False if that does not help."""
-    if found := _NO_TABLE.search(reason):
-        table = (found[1], found[2])
-        if table in made:
+    """Create the table or column that the error `reason` reports missing. Return whether a retry may help.
+
+    `placeholders` has the tables created so far with their columns, and is updated. A missing column is added
+    to every placeholder.
+    """
+    if missing := _NO_TABLE.search(reason):
+        table = (missing[1], missing[2])
+        if table in placeholders:
             return False
         columns = f"({identifier(PLACEHOLDER[:9])} INT) COMMENT = '{PLACEHOLDER}'"
         statements = [use(table[0]), f"CREATE TABLE {qualified(*table)} {columns}"]
-        made[table] = set()
-    elif found := _NO_COLUMN.search(reason):
-        without = [table for table, columns in made.items() if found[1] not in columns]
+        placeholders[table] = set()
+    elif missing := _NO_COLUMN.search(reason):
+        lacking = [table for table, columns in placeholders.items() if missing[1] not in columns]
         statements = []
-        for table in without:
-            statements += [use(table[0]), f"ALTER TABLE {qualified(*table)} ADD {identifier(found[1])} INT"]
-            made[table].add(found[1])
+        for table in lacking:
+            statements += [use(table[0]), f"ALTER TABLE {qualified(*table)} ADD {identifier(missing[1])} INT"]
+            placeholders[table].add(missing[1])
     else:
         return False
     try:
         if statements:
             server.run(context, *statements, what="creating placeholders for a view")
     except RunFailed as error:
-        if _EXISTS in error.message:  # somebody has just made the real one
-            made.popitem()
+        if _EXISTS in error.message:  # somebody has just created the real table, which must not be dropped
+            placeholders.popitem()
         return False
     return bool(statements)

@@ -24,29 +24,43 @@ _VIEWS = (
 
 
 def list_kept(context: EngineContext, server: Server) -> tuple[KeptData, ...]:
-    """The cluster's schemas with names of ours, and those of users that are marked as loading."""
-    return _listed(read_survey(context, server))
+    """List what restores have left in this cluster: replaced, leftover and incomplete schemas."""
+    return _kept_data(read_survey(context, server))
 
 
-def _listed(survey: Survey) -> tuple[KeptData, ...]:
+def _kept_data(survey: Survey) -> tuple[KeptData, ...]:
+    """Describe each schema that a restore has left, unless it belongs to another cluster on this server."""
     listed = []
     for name, marks in survey.marks.items():
         schema = survey.schemas[name]
         kind = KeptKind.LEFTOVER if name.startswith(NEW_PREFIX) else KeptKind.REPLACED
-        live, table = text_of(marks, "live"), text_of(marks, "table")
+        live = text_of(marks, "live")
         if schema.loading:
-            live, kind = name, KeptKind.INCOMPLETE
+            live = name
+            kind = KeptKind.INCOMPLETE
         subject = survey.restores.subjects.get(text_of(marks, "run"))
         if not survey.share.owns(live or _former_name(name), subject):
             continue
-        of = f"table {live}.{table}" if table else f"schema {live}" if live else "a restore"
+        origin = _describe_origin(live, text_of(marks, "table"))
         size = sum(schema.sizes[table] for table in schema.content)
-        listed.append(KeptData(name, of, text_of(marks, "run"), text_of(marks, "job"), kind, size))
+        listed.append(KeptData(name, origin, text_of(marks, "run"), text_of(marks, "job"), kind, size))
     return tuple(listed)
 
 
+def _describe_origin(schema: str, table: str) -> str:
+    """Say which table or schema some kept data comes from. Both names may be empty."""
+    if table:
+        return f"table {schema}.{table}"
+    if schema:
+        return f"schema {schema}"
+    return "a restore"
+
+
 def _former_name(name: str) -> str:
-    """A kept schema that has lost its marks still tells by its name whose it was."""
+    """Return "shop" for a kept schema ``hasteward_old_20260102T030405Z_shop``; "" for any other name.
+
+    This identifies a kept schema that has lost its marker table.
+    """
     match = _KEPT_NAME.fullmatch(name)
     return match["live"] if match else ""
 
@@ -54,7 +68,10 @@ def _former_name(name: str) -> str:
 def discard(
     context: EngineContext, server: Server, chosen: Sequence[KeptData], *, grouped: bool = False
 ) -> None:
-    """Drop these schemas; of an incomplete one only our marks. `grouped` is as in `restore`."""
+    """Drop the `chosen` kept schemas. An incomplete live schema only loses its marks and write barriers.
+
+    `grouped` says that the caller checks the other Galera members.
+    """
     try:
         check_primary(context, server, force=False, grouped=grouped)
     except Refused as error:
@@ -62,10 +79,10 @@ def discard(
         raise
     with locked(context, server) as held:
         survey = read_survey(held, server)
-        require_listed(chosen, _listed(survey))
+        require_listed(chosen, _kept_data(survey))
         check_unneeded(held, server, survey, chosen)
         end_orphans(held, server.place)
-        # some runs are known only by what they have kept
+        # write the record first, because some runs are known only by what they have kept
         Recorder(held, server, survey).unchanged()
         for data in chosen:
             held.check_lease()
@@ -85,7 +102,7 @@ def check_unneeded(
     """Raise Refused if an interrupted swap, a live foreign key or a live view needs any of `chosen`."""
     # each of the server's clusters can have an interrupted swap
     for run in interrupted_runs(survey.kept, survey.loading):
-        runs = {run, *(kept.run for kept in survey.kept if kept.of == run)}
+        runs = {run} | {kept.run for kept in survey.kept if kept.of == run}
         if needed := [data.name for data in chosen if data.run in runs]:
             raise Refused(
                 f"an interrupted swap still needs {', '.join(needed)}; nothing was discarded",
@@ -100,8 +117,14 @@ def check_unneeded(
                 hint="drop that key, or let it refer to a live table",
                 code="discard.needed",
             )
+    if dropped:
+        _check_unused_by_views(context, server, dropped)
+
+
+def _check_unused_by_views(context: EngineContext, server: Server, dropped: set[str]) -> None:
+    """Raise Refused if a live view uses any of the schemas that are about to be `dropped`."""
     # the server stores a view with every name quoted and qualified
-    for schema, view, query in server.rows(context, _VIEWS) if dropped else ():
+    for schema, view, query in server.rows(context, _VIEWS):
         used = sorted(name for name in dropped if f"{identifier(name)}." in str(query))
         if used and not is_ours(str(schema)):
             raise Refused(

@@ -26,7 +26,9 @@ from hasteward_sql.mysql.state import mark
 #: row of the marker table, with a `_Baseline`
 _BASELINE = "baseline"
 #: limits for counting rows, which must not delay a restore
-_COUNTED_TABLES, _COUNTED_ROWS, _TABLES_IN_A_QUERY = 200, 100_000, 25
+_COUNTED_TABLES = 200
+_COUNTED_ROWS = 100_000
+_TABLES_IN_A_QUERY = 25
 #: a query has to fit into the URL of an exec
 _SCHEMAS_IN_A_QUERY = 20
 #: MySQL would answer from a cache that is up to a day old
@@ -35,23 +37,29 @@ _UNCACHED = "SET time_zone = '+00:00' /*!80003 , information_schema_stats_expiry
 
 @dataclass(frozen=True, slots=True)
 class _Baseline:
-    """By table, when it was last `changed` and how many `rows` it had, right after its swap."""
+    """When each table was last `changed`, and how many `rows` it had, right after the swap."""
 
     changed: Mapping[str, str]
     rows: Mapping[str, int]
 
 
 def record_baselines(context: EngineContext, server: Server, names: Sequence[str]) -> None:
-    """Record the state of schemas that were just set aside. After a failure, only their times tell."""
+    """Record the state of schemas that were just set aside, so that later writes to them can be detected.
+
+    A failure is ignored; writes are then detected only by the tables' change times.
+    """
     for start in range(0, len(names), _SCHEMAS_IN_A_QUERY):
         with contextlib.suppress(HastewardError):
             _record_together(context, server, names[start : start + _SCHEMAS_IN_A_QUERY])
 
 
 def _record_together(context: EngineContext, server: Server, names: Sequence[str]) -> None:
-    """Starting a client takes longer than these queries, so the schemas share them."""
-    found = read_schemas(context, server, *names)
-    schemas = [found[name] for name in names if name in found and found[name].content]
+    """Store in each schema's marker table its tables' change times and its smallest tables' row counts.
+
+    The schemas share the queries, because starting a client takes longer than running them.
+    """
+    existing = read_schemas(context, server, *names)
+    schemas = [existing[name] for name in names if name in existing and existing[name].content]
     if not schemas:
         return
     smallest = {}
@@ -68,8 +76,9 @@ def _record_together(context: EngineContext, server: Server, names: Sequence[str
 
 
 def in_use(context: EngineContext, server: Server, chosen: Sequence[KeptData]) -> dict[str, str]:
-    """Return why kept schemas must not be discarded unasked, by name."""
-    survey, session_counts = read_survey(context, server), sessions(context, server)
+    """Return a reason for each chosen schema that has sessions or new writes, and so needs --force."""
+    survey = read_survey(context, server)
+    session_counts = sessions(context, server)
     used = {}
     for name in (data.name for data in chosen):
         if name not in survey.schemas:
@@ -95,6 +104,10 @@ def in_use(context: EngineContext, server: Server, chosen: Sequence[KeptData]) -
 def _written_tables(
     context: EngineContext, server: Server, schema: Schema, marks: Mapping[str, bytes]
 ) -> list[str]:
+    """Return the tables of a kept schema that were created or written to after it was set aside.
+
+    Change times and row counts are compared with the recorded baseline. Without a baseline only times count.
+    """
     changed = _change_times(context, server, [schema.name])[schema.name]
     if MARK not in changed:
         return []
@@ -119,7 +132,10 @@ def _written_tables(
 def _change_times(
     context: EngineContext, server: Server, schemas: Sequence[str]
 ) -> dict[str, dict[str, str]]:
-    """By schema and table, as ``2026-01-02 03:04:05``; "" if unknown. The marker table always has a time."""
+    """Return when each table was last changed, by schema and table: ``2026-01-02 03:04:05``, or "".
+
+    The marker table always has a time, if only the time of its creation.
+    """
     columns = ", ".join(map(shown, ("TABLE_SCHEMA", "TABLE_NAME", "UPDATE_TIME", "CREATE_TIME")))
     names = ", ".join(map(literal, schemas))
     select = (
@@ -135,8 +151,10 @@ def _change_times(
 def _count_rows(
     context: EngineContext, server: Server, tables: Mapping[str, Sequence[str]]
 ) -> dict[str, dict[str, int]]:
-    """Count the rows of `tables`, which are by schema."""
-    names = [(schema, table) for schema in tables for table in tables[schema]]
+    """Count the rows of `tables`, which are listed by schema. Each count stops at `_COUNTED_ROWS`."""
+    names = []
+    for schema, schema_tables in tables.items():
+        names += [(schema, table) for table in schema_tables]
     statements = [
         f"SELECT COUNT(*) FROM (SELECT 1 FROM {qualified(schema, table)} LIMIT {_COUNTED_ROWS}) counted;"
         for schema, table in names

@@ -1,8 +1,8 @@
-"""Foreign keys between schemas. RENAME TABLE would break them, because a key follows the table and not its
-name.
+"""Carries foreign keys between schemas across a swap.
 
-So they are dropped before the swap and added again afterwards, by the same names. A kept schema refers only
-to other kept tables: an old key must not block changes to a live table.
+RENAME TABLE would break them, because a key follows the table and not its name. So they are dropped before
+the swap and added again afterwards, under the same names. A kept schema refers only to other kept tables: an
+old key must not block changes to a live table.
 """
 
 from __future__ import annotations
@@ -21,7 +21,8 @@ from hasteward_sql.mysql.quoting import encoded, identifier, qualified
 from hasteward_sql.mysql.scanner import NAME_STR, Chunks, clauses, unquoted, with_clauses
 
 #: rows of the marker table: keys of the schema's own tables, and keys of other schemas that refer to it
-OWN, INCOMING = "keys", "incoming"
+OWN = "keys"
+INCOMING = "incoming"
 #: keys refer to this schema, which never exists, while their table waits beside the live schemas
 _NOWHERE = f"{NEW_PREFIX}nowhere"
 _KEY = (
@@ -46,76 +47,85 @@ class Key:
 
     @property
     def drop(self) -> str:
-        """The statement that drops it."""
+        """The statement that drops this foreign key."""
         return f"ALTER TABLE {qualified(self.schema, self.table)} DROP FOREIGN KEY {identifier(self.name)}"
 
     @property
     def add(self) -> str:
-        """The statement that adds it."""
+        """The statement that adds this foreign key."""
         return f"ALTER TABLE {qualified(self.schema, self.table)} ADD {self.clause}"
 
 
 def involving(crossings: Iterable[Crossing], schema: str) -> list[Crossing]:
-    """Keys that start or end in `schema`. Those of schemas created by a restore are handled already."""
-    return [one for one in crossings if schema in {one.schema, one.target} and not is_ours(one.schema)]
+    """Return the foreign keys from or to `schema`. Keys of a restore's own schemas are handled already."""
+    return [key for key in crossings if schema in {key.schema, key.target} and not is_ours(key.schema)]
 
 
 def crossings_of(manifest: Manifest, schema: str) -> list[Crossing]:
-    """Keys of a schema that refer to other schemas, by the manifest."""
+    """Return the foreign keys from `schema` to other schemas, as the manifest lists them."""
     stored = catalog_of(manifest).get("crossings", [])
-    found = (Crossing(one["schema"], one["table"], one["key"], one["target"]) for one in stored)
-    return [one for one in found if one.schema == schema]
+    crossings = (Crossing(key["schema"], key["table"], key["key"], key["target"]) for key in stored)
+    return [key for key in crossings if key.schema == schema]
 
 
 def read_parents(context: EngineContext, server: Server) -> dict[tuple[str, str, str], tuple[str, str]]:
-    """By schema, table and name of every foreign key: the schema and the table that it refers to."""
+    """Map (schema, table, name) of every foreign key to the (schema, table) that it refers to."""
     rows = sorted(tuple(map(str, row)) for row in server.rows(context, _KEYS))
     return {(schema, table, key): (target, parent) for schema, table, key, target, parent in rows}
 
 
 def read_keys(context: EngineContext, server: Server, crossings: Sequence[Crossing]) -> list[Key]:
-    """The definitions of these keys, from SHOW CREATE TABLE."""
-    found: list[Key] = []
-    for schema, table in dict.fromkeys((one.schema, one.table) for one in crossings):
-        lines = _lines(context, server, schema, table)
-        indexes = _indexes(lines)
-        for one in crossings:
-            begin = f"CONSTRAINT {identifier(one.key)} FOREIGN KEY "
-            if (one.schema, one.table) == (schema, table):
-                own = (line for line in lines if line.startswith(begin))
-                found += [Key(schema, table, one.key, line, indexes) for line in own]
-    return found
+    """Read the definitions of these foreign keys, with one SHOW CREATE TABLE for each table."""
+    keys: list[Key] = []
+    for schema, table in dict.fromkeys((crossing.schema, crossing.table) for crossing in crossings):
+        lines = _read_clauses(context, server, schema, table)
+        indexes = _index_names(lines)
+        for crossing in crossings:
+            prefix = f"CONSTRAINT {identifier(crossing.key)} FOREIGN KEY "
+            if (crossing.schema, crossing.table) == (schema, table):
+                matching = (line for line in lines if line.startswith(prefix))
+                keys += [Key(schema, table, crossing.key, line, indexes) for line in matching]
+    return keys
 
 
-def _lines(context: EngineContext, server: Server, schema: str, table: str) -> list[str]:
+def _read_clauses(context: EngineContext, server: Server, schema: str, table: str) -> list[str]:
+    """Return the definitions of a table's columns, indexes and constraints, from SHOW CREATE TABLE."""
     create = server.table(context, f"SHOW CREATE TABLE {qualified(schema, table)}")[0][1]
     return [clause.decode(errors="surrogateescape") for clause in clauses(encoded(create))[1]]
 
 
-def _indexes(lines: Iterable[str]) -> list[str]:
-    found = (re.match(f"KEY ({NAME_STR})", line) for line in lines)
-    return [unquoted(match[1]) for match in found if match]
+def _index_names(lines: Iterable[str]) -> list[str]:
+    """Return the names of the plain indexes (``KEY name (...)``) among the clauses of a CREATE TABLE."""
+    matches = (re.match(f"KEY ({NAME_STR})", line) for line in lines)
+    return [unquoted(match[1]) for match in matches if match]
 
 
 def serialized(keys: Iterable[Key]) -> bytes:
-    """The keys as the marker table stores them."""
+    """Return foreign keys as JSON, for a row of the marker table."""
     return json.dumps([astuple(key) for key in keys]).encode()
 
 
 def add_keys(
     context: EngineContext, server: Server, marks: Sequence[tuple[Mapping[str, bytes], str]]
 ) -> None:
-    """Add the missing keys that these marker rows list; report each that the server refuses."""
-    keys = [Key(*each) for rows, part in marks for each in json.loads(rows.get(part, b"[]"))]
+    """Add the recorded foreign keys that are missing, and warn about each key that the server refuses.
+
+    Each entry of `marks` has the rows of a marker table, and the name of the row that lists the keys.
+    """
+    keys = []
+    for rows, part in marks:
+        keys += [Key(*fields) for fields in json.loads(rows.get(part, b"[]"))]
     if not keys:
         return
-    have = {(one.schema, one.table, one.key) for one in read_crossings(context, server)}
+    existing = {
+        (crossing.schema, crossing.table, crossing.key) for crossing in read_crossings(context, server)
+    }
     for key in keys:
-        if (key.schema, key.table, key.name) in have:
+        if (key.schema, key.table, key.name) in existing:
             continue
         try:
             server.run(context, "SET foreign_key_checks = 0", key.add, what=f"foreign key {key.name}")
-            _name_index(context, server, key)
+            _restore_index_name(context, server, key)
         except RunFailed as error:
             text = (
                 f"foreign key {key.name} of {key.schema}.{key.table} could not be added again:"
@@ -124,13 +134,14 @@ def add_keys(
             context.reporter.emit(Warned("restore.foreign_key", text))
 
 
-def _name_index(context: EngineContext, server: Server, key: Key) -> None:
-    """Restore the name of an index that the server created for a key: it gets the key's name when created
-    again.
+def _restore_index_name(context: EngineContext, server: Server, key: Key) -> None:
+    """Give the index of a re-added foreign key its former name.
+
+    The server names an index that it creates for a key after that key.
     """
     if not key.indexes or key.name in key.indexes:
         return
-    now = _indexes(_lines(context, server, key.schema, key.table))
+    now = _index_names(_read_clauses(context, server, key.schema, key.table))
     gone = [name for name in key.indexes if name not in now]
     if key.name in now and len(gone) == 1:
         rename = f"RENAME INDEX {identifier(key.name)} TO {identifier(gone[0])}"
@@ -139,8 +150,9 @@ def _name_index(context: EngineContext, server: Server, key: Key) -> None:
 
 
 def redirect_keys(chunks: Chunks, targets: Collection[str]) -> Iterator[bytes]:
-    """Make keys of a dump that refer to the schemas `targets` refer to no schema, so they do not affect live
-    rows.
+    """Return a dump whose foreign keys into the schemas `targets` refer to a nonexistent schema instead.
+
+    The loaded tables then cannot block changes to live rows while they wait for the swap.
     """
 
     def redirected(clause: bytes) -> bytes:
@@ -149,22 +161,27 @@ def redirect_keys(chunks: Chunks, targets: Collection[str]) -> Iterator[bytes]:
             return clause
         return clause[: key.start(1)] + identifier(_NOWHERE).encode() + clause[key.end(1) :]
 
-    return with_definitions(chunks, lambda create: with_clauses(create, map(redirected, clauses(create)[1])))
+    def with_redirected_keys(create: bytes) -> bytes:
+        _, definitions, _ = clauses(create)
+        return with_clauses(create, map(redirected, definitions))
+
+    return with_definitions(chunks, with_redirected_keys)
 
 
 def drop_waiting_keys(
     context: EngineContext, server: Server, waiting: str, live: str, stored: Sequence[Crossing]
 ) -> bytes:
-    """Drop the redirected keys in the schema `waiting`; returns them with their real target, for the marker
-    table.
+    """Drop the foreign keys that `redirect_keys` has changed in the loaded schema `waiting`.
+
+    Return them for the marker table, with their real targets from `stored`, to be added to `live` later.
     """
-    keys = read_keys(context, server, [replace(one, schema=waiting) for one in stored])
-    target = {(one.table, one.key): one.target for one in stored}
-    right = []
+    keys = read_keys(context, server, [replace(crossing, schema=waiting) for crossing in stored])
+    target = {(crossing.table, crossing.key): crossing.target for crossing in stored}
+    real_keys = []
     for key in keys:
-        there = f" REFERENCES {identifier(target[key.table, key.name])}."
-        clause = key.clause.replace(f" REFERENCES {identifier(_NOWHERE)}.", there)
-        right.append(replace(key, schema=live, clause=clause))
+        reference = f" REFERENCES {identifier(target[key.table, key.name])}."
+        clause = key.clause.replace(f" REFERENCES {identifier(_NOWHERE)}.", reference)
+        real_keys.append(replace(key, schema=live, clause=clause))
     if keys:
         server.run(context, *(key.drop for key in keys), what=f"dropping the foreign keys of {live}")
-    return serialized(right)
+    return serialized(real_keys)

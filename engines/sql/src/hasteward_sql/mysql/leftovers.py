@@ -1,4 +1,4 @@
-"""Names and removes what runs have left under names of ours."""
+"""Lists and removes the temporary schemas that interrupted runs have left."""
 
 from __future__ import annotations
 
@@ -17,7 +17,10 @@ from hasteward_sql.mysql.state import begun, obsolete, text_of, unmark_sql, whol
 
 
 def leftover_steps(survey: Survey, restored: Collection[str] = ()) -> list[Step]:
-    """What `finish_interrupted` will do, for a plan that changes the schemas `restored`."""
+    """Return the plan's steps for cleaning up after interrupted runs, as `finish_interrupted` will do.
+
+    Leftovers of the server's other clusters are spared, unless they concern the schemas `restored`.
+    """
     spared = survey.of_other_clusters(restored)
     steps = []
     for kept in survey.kept:
@@ -35,7 +38,10 @@ def leftover_steps(survey: Survey, restored: Collection[str] = ()) -> list[Step]
 
 
 def survey_again(context: EngineContext, server: Server, planned: Survey) -> Survey:
-    """Read with the lock what a plan has read without. Refused if another run has worked in between."""
+    """Read the state of restores again, now under the lock. Refuse if another run has changed it.
+
+    `planned` is the state that the plan was made from, which was read without the lock.
+    """
     survey = read_survey(context, server)
     survey.restores.require_unchanged(planned.restores)
     if not set(leftover_steps(survey)) <= set(leftover_steps(planned)):
@@ -44,28 +50,33 @@ def survey_again(context: EngineContext, server: Server, planned: Survey) -> Sur
 
 
 def drop_ours(context: EngineContext, server: Server, name: str) -> None:
-    """The only way in which a schema with tables is dropped.
+    """Drop a schema that a restore has created. No other function drops a schema that has tables.
 
-    MariaDB drops them one by one, so a kept schema first loses the marks that let an undo take it for whole.
+    A schema that was being loaded takes its unused new accounts and its parked table with it. A kept schema
+    first loses its marks: MariaDB drops tables one by one, and an undo must not take the rest for complete.
     """
     if not is_ours(name):
         raise ValueError(name)
     if name.startswith(NEW_PREFIX):
         marks = read_marks(context, server, name)
-        first = drop_sql(untouched(context, server, marks))
+        preparation = drop_sql(untouched(context, server, marks))
         if "table" in marks:
-            first.append(f"DROP TABLE IF EXISTS {qualified(text_of(marks, 'live'), parked_name(name))}")
+            preparation.append(f"DROP TABLE IF EXISTS {qualified(text_of(marks, 'live'), parked_name(name))}")
         end_statements(context, server, [name])
     else:
-        first = unmark_sql(name)
+        preparation = unmark_sql(name)
     drop = f"DROP DATABASE IF EXISTS {identifier(name)}"
-    server.run(context, "SET SESSION foreign_key_checks = 0", *first, drop, what=f"dropping {name}")
+    server.run(context, "SET SESSION foreign_key_checks = 0", *preparation, drop, what=f"dropping {name}")
 
 
 def remove_leftovers(
     context: EngineContext, server: Server, schemas: Mapping[str, Schema], spared: Collection[str] = ()
 ) -> list[str]:
-    """Call it when no swap is half done. Returns messages."""
+    """Clean up after interrupted runs, and return messages about it. No swap may be half done.
+
+    Placeholders, half-loaded temporary schemas and unneeded empty kept schemas are dropped. A schema that was
+    completely restored under its own name is made live. `spared` schemas only lose their placeholders.
+    """
     messages = []
     for name, schema in schemas.items():
         drop_placeholders(context, server, schema)
@@ -75,7 +86,7 @@ def remove_leftovers(
             context.check_lease()
             server.run(context, *unmark_sql(name), what=f"making {name} live")
             messages.append(f"schema {name} is live; an interrupted run had restored it")
-        # without a marker table, only an empty one is certainly ours
+        # without a marker table, only an empty schema is certainly ours
         elif name.startswith(NEW_PREFIX) and (MARK in schema.tables or schema.empty):
             context.check_lease()
             drop_ours(context, server, name)

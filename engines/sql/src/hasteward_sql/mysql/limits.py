@@ -1,4 +1,4 @@
-"""What a user who is no superuser cannot restore, as in a managed service. Nothing is changed here."""
+"""Checks the privileges of a user who is not a superuser, as in a managed service. Nothing is changed."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from hasteward_sql.mysql.rights import check_each_schema, check_routines, check_
 from hasteward_sql.mysql.sections import read_definitions
 from hasteward_sql.mysql.settings import LOGGED
 
-_FOR_KIND = {
+_PRIVILEGES_BY_KIND = {
     "views": ("CREATE VIEW",),
     "triggers": ("TRIGGER",),
     "routines": ("CREATE ROUTINE", "ALTER ROUTINE"),
@@ -42,45 +42,71 @@ def check_restore(
     items: Sequence[Item],
     options: RestoreOptions,
 ) -> list[str]:
-    """Refuse what the user cannot do. Returns notes for the plan."""
+    """Raise Refused if the user lacks a privilege that restoring `items` needs. Return notes for the plan."""
     _check_incoming_functions(context, server, source, items)
     if server.privileges.unlimited:
         return []
-    kinds = {item.name: _kinds(item) for item in items}
-    needs: dict[str, list[str]] = {}
+    check_each_schema(server, _needed_by_schema(server, items, options))
+    replaced = []
+    ours = []
     for item in items:
-        names = item.names
-        wanted = [right for kind in kinds[item.name] for right in _FOR_KIND[kind]]
-        ours = [names.old] if options.only_adds and options.keep_old else []
-        needs |= {name: [*FOR_TABLES, *wanted] for name in (names.live, names.new, *ours)}
-        if not (names.fresh or item.table):
-            needs[names.live] += needed_to_replace(server, item.live)
-    check_each_schema(server, needs)
-    replaced = [item for item in items if not (item.names.fresh or item.table)]
-    whole = [item.name for item in items if kinds[item.name] and not item.table]
-    keys = [f"{part}:{name}" for name in whole for part in ("programs", "views")]
-    stored = (b"".join(map(bytes, chunks)) for _, chunks in (source.read(keys) if keys else ()))
-    incoming = chain(stored, (item.belongings.triggers for item in items if item.belongings))
-    moved = [name for item in replaced for name in (item.names.new, item.names.old)]
-    live = [item.live for item in replaced]
-    notes = check_swap(context, server, live, ours=moved, incoming=incoming, force=options.force)
+        if not (item.names.fresh or item.table):
+            replaced.append(item.live)
+            ours += [item.names.new, item.names.old]
+    incoming = _incoming_definitions(source, items)
+    notes = check_swap(context, server, replaced, ours=ours, incoming=incoming, force=options.force)
     return notes + key_notes(context, server, [item.names.live for item in items])
 
 
+def _needed_by_schema(server: Server, items: Sequence[Item], options: RestoreOptions) -> dict[str, list[str]]:
+    """Return the privileges that restoring `items` needs on each live and temporary schema."""
+    needs: dict[str, list[str]] = {}
+    for item in items:
+        names = item.names
+        privileges = list(FOR_TABLES)
+        for kind in _object_kinds(item):
+            privileges += _PRIVILEGES_BY_KIND[kind]
+        schemas = [names.live, names.new]
+        if options.only_adds and options.keep_old:
+            schemas.append(names.old)
+        needs |= {schema: list(privileges) for schema in schemas}
+        if not (names.fresh or item.table):
+            needs[names.live] += needed_to_replace(server, item.live)
+    return needs
+
+
+def _incoming_definitions(source: RestoreSource, items: Sequence[Item]) -> Iterable[bytes]:
+    """Return the SQL of the programs and views that `items` create. The dump is read only on iteration."""
+    keys = []
+    for item in items:
+        if _object_kinds(item) and not item.table:
+            keys += [f"{part}:{item.name}" for part in ("programs", "views")]
+    sections = source.read(keys) if keys else ()
+    of_schemas = (b"".join(map(bytes, chunks)) for _, chunks in sections)
+    of_tables = (item.belongings.triggers for item in items if item.belongings)
+    return chain(of_schemas, of_tables)
+
+
 def _distrusts_creators(context: EngineContext, server: Server) -> bool:
-    """Whether the binary log restricts who creates triggers and functions, and which functions."""
+    """Return whether the server has a binary log and log_bin_trust_function_creators is off.
+
+    It then restricts who may create triggers and functions, and which functions.
+    """
     return server.found.get(LOGGED) == "ON" and server.rows(context, f"SELECT {shown(_LOGGED)}") == [("1",)]
 
 
 def _check_incoming_functions(
     context: EngineContext, server: Server, source: RestoreSource, items: Sequence[Item]
 ) -> None:
-    """Refuse before the load what the server would refuse after it, even from a superuser.
+    """Raise Refused if the binary log forbids creating a function of the snapshot, even for a superuser.
 
-    This reads the dump. Where the live schema has routines, `check_functions` judges by these instead.
+    The server would refuse it only after the long load. This check reads the dump, so where the live schema
+    has routines, `check_functions` judges by these routines instead.
     """
     keys = [
-        f"programs:{item.name}" for item in items if "routines" in _kinds(item) and not item.live.routines
+        f"programs:{item.name}"
+        for item in items
+        if "routines" in _object_kinds(item) and not item.live.routines
     ]
     if not keys or not _distrusts_creators(context, server):
         return
@@ -120,14 +146,19 @@ def key_notes(context: EngineContext, server: Server, schemas: Collection[str]) 
     if any(privilege == "REFERENCES" for privilege, _ in wanted) and not server.privileges.wildcards:
         # no pattern covers the schemas that a restore loads into
         grants += [
-            f"GRANT {right} ON *.* TO {server.grantee}" for right in server.privileges.lacks(["REFERENCES"])
+            f"GRANT {privilege} ON *.* TO {server.grantee}"
+            for privilege in server.privileges.lacks(["REFERENCES"])
         ]
     return [f"a restore may fail at foreign keys without: {'; '.join(grants)}"] if grants else []
 
 
 def needed_for_programs(schema: Schema) -> list[str]:
     """Return the privileges that it takes to create the views and programs of a schema."""
-    return [right for kind, rights in _FOR_KIND.items() if schema.counts[kind] for right in rights]
+    needed: list[str] = []
+    for kind, privileges in _PRIVILEGES_BY_KIND.items():
+        if schema.counts[kind]:
+            needed += privileges
+    return needed
 
 
 def needed_to_replace(server: Server, schema: Schema) -> list[str]:
@@ -135,12 +166,12 @@ def needed_to_replace(server: Server, schema: Schema) -> list[str]:
     return [*needed_for_programs(schema), *FOR_TABLES, *needed_to_see(server)]
 
 
-def _kinds(item: Item) -> list[str]:
-    """The kinds of objects besides tables that the snapshot has, or may have."""
+def _object_kinds(item: Item) -> list[str]:
+    """Return the kinds of objects besides tables that `item` restores. An uncounted kind is included."""
     if item.table:
         return ["triggers"] if item.belongings and item.belongings.triggers else []
     counts = item.entry.get("counts") or {}
-    return [kind for kind in _FOR_KIND if counts.get(kind, 1)]
+    return [kind for kind in _PRIVILEGES_BY_KIND if counts.get(kind, 1)]
 
 
 def check_swap(
@@ -152,27 +183,33 @@ def check_swap(
     incoming: Iterable[bytes],
     force: bool,
 ) -> list[str]:
-    """The same for schemas that are `replaced` with the help of `ours`, and `incoming` programs and views."""
+    """Raise Refused if the user cannot swap the `replaced` schemas. Return notes for the plan.
+
+    `ours` are the temporary and kept schemas of the swap. The user must be able to create the `incoming`
+    programs and views, and also the live ones, in case the swap is reverted.
+    """
     if server.privileges.unlimited:
         return []
     check_each_schema(server, {schema.name: needed_to_replace(server, schema) for schema in replaced})
     # a view is created there to try a definer
     check_schemas(server, [*FOR_TABLES, "CREATE VIEW"], filter(is_ours, ours))
     check_routines(context, server, replaced)
-    notes = _unseen(server) if replaced else []
-    logged = server.privileges.lacks(["SUPER"]) and _distrusts_creators(context, server)
-    if server.sets_definers and not logged and not _lacks_system_user(server):
+    notes = _visibility_notes(server) if replaced else []
+    restricted_by_binlog = server.privileges.lacks(["SUPER"]) and _distrusts_creators(context, server)
+    if server.sets_definers and not restricted_by_binlog and not _lacks_system_user(server):
         return notes
-    live = [text for schema in replaced for text in read_definitions(context, server, schema)]
+    live: list[bytes] = []
+    for schema in replaced:
+        live += read_definitions(context, server, schema)
     texts = [*incoming, *live]
     # a user who cannot name other definers creates the incoming programs as its own
     check_system_users(context, server, _definers(texts if server.sets_definers else live))
-    check_logged_programs(context, server, {kind for text in texts for kind in kinds_in(text)})
+    check_logged_programs(context, server, set(chain.from_iterable(map(kinds_in, texts))))
     return notes + check_definers(server, _definers(texts), force=force)
 
 
 def may_create_triggers(context: EngineContext, server: Server, schema: str) -> bool:
-    """Whether privileges and the binary log let the user create triggers in `schema`."""
+    """Return whether privileges and the binary log let the user create triggers in `schema`."""
     if server.privileges.lacks(["TRIGGER"], schema):
         return False
     return not server.privileges.lacks(["SUPER"]) or not _distrusts_creators(context, server)
@@ -190,7 +227,8 @@ def check_logged_programs(context: EngineContext, server: Server, kinds: set[str
         )
 
 
-def _unseen(server: Server) -> list[str]:
+def _visibility_notes(server: Server) -> list[str]:
+    """Return notes on the grants and foreign keys that a swap may break because the user cannot see them."""
     notes = []
     if not server.sees_accounts:
         notes.append(
@@ -202,21 +240,27 @@ def _unseen(server: Server) -> list[str]:
 
 
 def _definers(texts: Iterable[bytes]) -> set[User]:
-    return {definer for text in texts for definer in definers_in(text)}
+    """Return all definers of these dumped programs and views."""
+    return set(chain.from_iterable(map(definers_in, texts)))
 
 
-def _others(server: Server, definers: set[User]) -> set[User]:
+def _other_definers(server: Server, definers: set[User]) -> set[User]:
+    """Return the definers other than the connected user."""
     return {definer for definer in definers if definer != server.privileges.account}
 
 
 def _lacks_system_user(server: Server) -> bool:
-    has_them = server.flavour is Flavour.MYSQL and server.release >= _SYSTEM_USERS_SINCE
-    return has_them and not server.privileges.has_any(["SYSTEM_USER"])
+    """Return whether the server knows the SYSTEM_USER privilege and the user does not have it."""
+    has_system_users = server.flavour is Flavour.MYSQL and server.release >= _SYSTEM_USERS_SINCE
+    return has_system_users and not server.privileges.has_any(["SYSTEM_USER"])
 
 
 def check_system_users(context: EngineContext, server: Server, definers: set[User]) -> None:
-    """In MySQL only a system user can create or drop the programs of one. The swap would stop halfway."""
-    others = _others(server, definers)
+    """Raise Refused if a definer may be a MySQL system user, and the connected user is not.
+
+    Only a system user can create or drop a system user's programs, so the swap would stop halfway.
+    """
+    others = _other_definers(server, definers)
     if not others or not _lacks_system_user(server):
         return
     if server.sees_accounts:
@@ -234,8 +278,12 @@ def check_system_users(context: EngineContext, server: Server, definers: set[Use
 
 
 def check_definers(server: Server, definers: set[User], *, force: bool) -> list[str]:
-    """A program gets the rights of its definer, so changing that needs consent."""
-    others = _others(server, definers)
+    """Raise Refused if the user cannot create objects for these definers. With `force`, return a note.
+
+    The user then becomes the definer. That needs consent, because a program runs with its definer's
+    privileges.
+    """
+    others = _other_definers(server, definers)
     if server.sets_definers or not others:
         return []
     names = some_of(sorted(account_name(*definer) for definer in others))

@@ -5,7 +5,8 @@ from __future__ import annotations
 import contextlib
 from collections.abc import Callable, Collection, Generator, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from functools import partial, reduce
+from functools import partial
+from itertools import chain
 
 from hasteward import (
     EngineContext,
@@ -58,13 +59,15 @@ from hasteward_sql.mysql.state import mark, mark_table, origin_sql
 from hasteward_sql.mysql.swap import Names
 
 #: bytes of the files in which indexes are sorted, for each byte of rows in the dump
-_SORTED = 3
+_SORT_SPACE_FACTOR = 3
 
 
 @dataclass(frozen=True, slots=True)
 class Item:
-    """One schema to restore, or only its `table`: `name` in the snapshot, `entry` its part of the manifest's
-    catalog. `rewrite` changes its programs and views.
+    """One schema to restore, or only its `table`.
+
+    `name` is the schema's name in the snapshot, and `entry` its part of the manifest. `names` has its names
+    on the server, and `live` is what the server has now. `rewrite` changes its programs and views.
     """
 
     name: str
@@ -103,83 +106,112 @@ class Loading:
 def load(
     context: EngineContext, server: Server, source: RestoreSource, items: Sequence[Item], loading: Loading
 ) -> None:
-    """Load everything, then compare the tables with the manifest."""
+    """Load the accounts and `items` of a snapshot, then check the loaded tables against the manifest.
+
+    If the client rejects the sandbox command, or the dump selects a schema, the load starts again without
+    those lines.
+    """
     open_journal(context, server, loading.accounts)
     try:
-        _read(context, server, source, items, loading)
+        _load_sections(context, server, source, items, loading)
     except (RunFailed, SelectsSchemaError) as error:
         if not isinstance(error, SelectsSchemaError) and not rejects_sandbox(error):
             raise
         remove_loaded(context, server, items)
         loading.plain = True
-        _read(context, server, source, items, loading)
+        _load_sections(context, server, source, items, loading)
     for item in items:
-        if leaving := _leaving(source, item):
+        if deferred := _deferred_keys(source, item):
             names = item.names
-            body = drop_waiting_keys(context, server, names.new, names.live, leaving)
+            body = drop_waiting_keys(context, server, names.new, names.live, deferred)
             server.run(context, mark(names.new, OWN, body), what=f"keeping the keys of {names.live}")
-    found = read_schemas(context, server)
-    check_movable(context, server, [found[item.names.new] for item in items if not item.names.in_place])
-    loading.checks = [_compare(context, server, item, found[item.names.new]) for item in items]
+    schemas = read_schemas(context, server)
+    check_movable(context, server, [schemas[item.names.new] for item in items if not item.names.in_place])
+    loading.checks = [_verify_tables(context, server, item, schemas[item.names.new]) for item in items]
     catalog = catalog_of(source.manifest)
-    # a drill compares its server with the dump
-    for item in items if catalog.get("galera") and not server.scratch else ():
-        recorded = catalog.get("next_values", {}).get(item.name, {})
-        advance(context, server, found[item.names.new], item.names.live, recorded)
+    # a restore test compares its server with the dump, so there the sequences stay as they were dumped
+    if catalog.get("galera") and not server.scratch:
+        for item in items:
+            recorded = catalog.get("next_values", {}).get(item.name, {})
+            advance(context, server, schemas[item.names.new], item.names.live, recorded)
     zone = str(catalog.get("time_zone") or "")
     recompute(context, server, [item.names.new for item in items], zone)
 
 
 def remove_loaded(context: EngineContext, server: Server, items: Sequence[Item]) -> None:
-    """Remove what this run has loaded under names of ours."""
-    found = read_schemas(context, server)
+    """Clean up after a failed load: drop the temporary schemas, and unmark live schemas that are empty."""
+    schemas = read_schemas(context, server)
     for names in (item.names for item in items):
-        if names.fresh and names.live in found and found[names.live].loading:
-            give_up(context, server, found[names.live])
-        if not names.in_place and names.new in found:
+        if names.fresh and names.live in schemas and schemas[names.live].loading:
+            give_up(context, server, schemas[names.live])
+        if not names.in_place and names.new in schemas:
             drop_ours(context, server, names.new)
 
 
-def _read(
+def _load_sections(
     context: EngineContext, server: Server, source: RestoreSource, items: Sequence[Item], loading: Loading
 ) -> None:
+    """Read the dump once: create accounts and remote servers, load tables, and save programs and views."""
     by_name = {item.name: item for item in items}
-    whole = [item.name for item in items if not item.table]
-    keys = [f"tables:{name}" for name in by_name]
-    keys += [f"{kind}:{name}" for name in whole for kind in ("programs", "views")]
-    keys += [f"account:{name}" for name in loading.accounts if name not in loading.made]
-    keys += [f"server:{name}" for name in missing_servers(context, server, loading.servers)]
-    creates: dict[str, str] = {}
-    with _loader(context, server, source, items, plain=loading.plain) as loader:
+    keys = _section_keys(context, server, items, loading)
+    pending_accounts: dict[str, str] = {}
+    with _running_loader(context, server, source, items, plain=loading.plain) as loader:
         for section, chunks in source.read(keys):
             context.check_lease()
             if section.kind == "account":
-                creates[section.name] = _text(chunks).decode()
+                pending_accounts[section.name] = _join_chunks(chunks).decode()
                 continue
             if section.kind == "server":
-                server.load(context, [_text(chunks)], what=f"server {section.name}", short=True)
+                server.load(context, [_join_chunks(chunks)], what=f"server {section.name}", short=True)
                 continue
-            loading.made |= make_accounts(context, server, creates)
-            creates = {}
+            # the accounts precede the schemas in a dump, and are created together
+            loading.made |= make_accounts(context, server, pending_accounts)
+            pending_accounts = {}
             item = by_name[section.name]
             if section.kind == "tables":
-                loader.tables(item, section, chunks)
+                loader.load_tables(item, section, chunks)
                 continue
             texts = loading.definitions.setdefault(item.names.live, {})
-            texts[section.kind] = _rewritten(context, item, _text(chunks), loading)
-    if rows := [
-        mark(item.names.new, part, body)
-        for item in items
-        if not (item.names.fresh or item.table)
-        for part, body in loading.definitions.pop(item.names.live).items()
-    ]:
+            texts[section.kind] = _rewritten(context, item, _join_chunks(chunks), loading)
+    _store_definitions(context, server, items, loading)
+
+
+def _section_keys(
+    context: EngineContext, server: Server, items: Sequence[Item], loading: Loading
+) -> list[str]:
+    """Return the dump's sections to read: for `items`, and for the missing accounts and remote servers."""
+    keys = [f"tables:{item.name}" for item in items]
+    for item in items:
+        if not item.table:
+            keys += [f"{kind}:{item.name}" for kind in ("programs", "views")]
+    keys += [f"account:{name}" for name in loading.accounts if name not in loading.made]
+    keys += [f"server:{name}" for name in missing_servers(context, server, loading.servers)]
+    return keys
+
+
+def _store_definitions(
+    context: EngineContext, server: Server, items: Sequence[Item], loading: Loading
+) -> None:
+    """Move the programs and views of each schema to be swapped from memory into its marker table.
+
+    A later run can then finish an interrupted swap.
+    """
+    statements = []
+    for item in items:
+        if not (item.names.fresh or item.table):
+            definitions = loading.definitions.pop(item.names.live)
+            statements += [mark(item.names.new, part, body) for part, body in definitions.items()]
+    if statements:
         context.check_lease()
-        server.run(context, *rows, what="keeping the programs and views")
+        server.run(context, *statements, what="keeping the programs and views")
 
 
 @dataclass(slots=True)
 class _Loader:
-    """Starts the pieces of one schema after the other. `spans` are those to use, by schema."""
+    """Hands the tables of one schema after another to the workers, which load them in parallel pieces.
+
+    `spans` says where the dump of each schema is cut.
+    """
 
     context: EngineContext
     server: Server
@@ -190,38 +222,42 @@ class _Loader:
     #: only in these schemas may sessions be ended
     created: set[str]
     #: the schemas that the server had before
-    there: Collection[str]
+    existing: Collection[str]
     #: small schemas share a session up to so many bytes, because starting one takes longer than their rows
-    shared: int
+    batch_bytes: int
     waiting: list[tuple[Item, bytes]] = field(default_factory=list)
     begun: list[Pieces] = field(default_factory=list)
     #: the last schema that is loaded while no other is
-    alone: Pieces | None = None
+    last_exclusive: Pieces | None = None
 
-    def tables(self, item: Item, section: Section, chunks: SectionBytes) -> None:
-        """Create the schema, and load its tables and rows. A small one may wait for `flush`."""
-        server, alone = self.server, not stands_alone(self.source.manifest, item.name, item.entry)
-        steps = _adapters(server, self.source, item, plain=self.plain)
-        adapt = partial(reduce, lambda given, step: step(given), steps)
-        small = section.length <= self.shared and not (alone or self.spans[item.name])
-        if not small or section.length + sum(len(data) for _, data in self.waiting) > self.shared:
+    def load_tables(self, item: Item, section: Section, chunks: SectionBytes) -> None:
+        """Create a schema and start loading its tables. Small schemas are batched until `flush`."""
+        exclusive = not stands_alone(self.source.manifest, item.name, item.entry)
+        adapters = _adapters(self.server, self.source, item, plain=self.plain)
+        adapt = partial(_apply_adapters, adapters)
+        spans = self.spans[item.name]
+        is_small = section.length <= self.batch_bytes and not exclusive and not spans
+        waiting_bytes = sum(len(data) for _, data in self.waiting)
+        if not is_small or waiting_bytes + section.length > self.batch_bytes:
             self.flush()
-        if small:
-            self.waiting.append((item, _text(adapt(checked_head(chunks, mend=self.plain)))))
+        if is_small:
+            data = _join_chunks(adapt(checked_head(chunks, mend=self.plain)))
+            self.waiting.append((item, data))
             return
-        pieces = self._begin([item], adapt, alone=alone)
-        if spans := self.spans[item.name]:
+        pieces = self._begin([item], adapt, exclusive=exclusive)
+        if spans:
             pieces.cut(chunks, item.entry["head"], spans, length=section.length)
-        elif server.algorithm == section.algorithm and not steps:
+        elif self.server.algorithm == section.algorithm and not adapters:
+            # the bytes are sent unchanged, so the manifest has their digest already
             pieces.whole(checked_head(chunks.fed(), mend=False), known=section.fed_digest)
         else:
             pieces.whole(checked_head(chunks, mend=self.plain), known="")
 
     def flush(self) -> None:
-        """Start the small schemas that wait."""
+        """Start loading the small schemas that are waiting, together in one session."""
         waiting, self.waiting = self.waiting, []
         if waiting:
-            pieces = self._begin([item for item, _ in waiting], iter, alone=False)
+            pieces = self._begin([item for item, _ in waiting], iter, exclusive=False)
             pieces.together([(item.names.live, item.names.new, data) for item, data in waiting])
 
     def name_rejected(self, items: Sequence[Item]) -> None:
@@ -235,7 +271,8 @@ class _Loader:
 
     def reload_rejected(self, items: Sequence[Item]) -> None:
         """Load the schemas with a rejected object again, without such objects."""
-        by_schema, salvage = {item.names.new: item for item in items}, self._salvage(items)
+        by_schema = {item.names.new: item for item in items}
+        salvage = self._salvage(items)
         for pieces in self.begun:
             for schema, rejection in pieces.rejected.items():
                 item = by_schema[schema]
@@ -246,40 +283,54 @@ class _Loader:
         salvage.add_foreign_keys()
 
     def _salvage(self, items: Sequence[Item]) -> Salvage:
+        """Return the helper that finds and skips rejected objects in the loaded schemas of `items`."""
         return Salvage(self.context, self.server, {item.names.new: item.names.live for item in items})
 
     def _read_again(self, item: Item) -> Generator[bytes | memoryview]:
+        """Read a schema's tables from the snapshot a second time, adapted as for the first load."""
         for _, stored in self.source.read([f"tables:{item.name}"]):
-            chunks: Chunks = checked_head(stored, mend=True)
-            for adapt in _adapters(self.server, self.source, item, plain=self.plain):
-                chunks = adapt(chunks)
-            yield from chunks
+            chunks = checked_head(stored, mend=True)
+            adapters = _adapters(self.server, self.source, item, plain=self.plain)
+            yield from _apply_adapters(adapters, chunks)
 
-    def _begin(self, items: Sequence[Item], adapt: Callable[[Chunks], Chunks], *, alone: bool) -> Pieces:
-        before = self.begun if alone else [self.alone] if self.alone else []
-        after = [piece for one in before for piece in one.last]
+    def _begin(self, items: Sequence[Item], adapt: Callable[[Chunks], Chunks], *, exclusive: bool) -> Pieces:
+        """Schedule the creation of the schemas of `items`, and return the `Pieces` that will load them.
+
+        An `exclusive` load waits for all earlier loads, and all later loads wait for it.
+        """
+        wait_for = []
+        for earlier in self.begun:
+            if exclusive or earlier is self.last_exclusive:
+                wait_for += earlier.last
         name = some_of([item.names.live for item in items])
-        pieces = Pieces(self.context, self.server, self.workers, name, items[0].names.new, adapt, after)
+        pieces = Pieces(self.context, self.server, self.workers, name, items[0].names.new, adapt, wait_for)
         self.begun.append(pieces)
-        self.alone = pieces if alone else self.alone
-        pieces.then(partial(self._create, items, name))
+        if exclusive:
+            self.last_exclusive = pieces
+        pieces.then(partial(self._create_schemas, items, name))
         return pieces
 
-    def _create(self, items: Sequence[Item], name: str) -> None:
-        context, server = self.context, self.server
-        # one that was not there is created, which fails if somebody has done that since
-        empty = [item.names.live for item in items if item.names.in_place and item.names.live in self.there]
-        found = read_schemas(context, server) if empty else {}
-        schemas = {live: found[live] for live in empty if live in found}
-        # these select their schema, by which filters of replication would judge what follows
-        in_order = sorted(items, key=lambda item: item.names.in_place)
-        statements = [sql for item in in_order for sql in _create_sql(context, item, schemas)]
-        server.run(context, *statements, what=f"creating a schema for {name}")
+    def _create_schemas(self, items: Sequence[Item], name: str) -> None:
+        """Create and mark the schemas that `items` are loaded into. `name` describes them in messages."""
+        # A schema that was missing gets CREATE DATABASE, which fails if somebody has created it meanwhile.
+        reused = [
+            item.names.live for item in items if item.names.in_place and item.names.live in self.existing
+        ]
+        current = read_schemas(self.context, self.server) if reused else {}
+        schemas = {live: current[live] for live in reused if live in current}
+        statements = []
+        # In-place schemas come last: they run USE, by which replication filters would judge what follows.
+        for item in sorted(items, key=lambda item: item.names.in_place):
+            statements += _create_sql(self.context, item, schemas)
+        self.server.run(self.context, *statements, what=f"creating a schema for {name}")
         self.created.update(item.names.new for item in items)
 
 
 def _require_closed(server: Server, item: Item) -> None:
-    """A second load drops the tables of the first, so no application may have been able to write to them."""
+    """Raise RunFailed if an application could have written to a schema that has to be loaded again.
+
+    The second load drops the tables of the first, and would lose those writes.
+    """
     if item.barriers is None or item.barriers.closes_schema:
         return
     schema = item.names.live
@@ -293,24 +344,16 @@ def _require_closed(server: Server, item: Item) -> None:
 
 
 @contextlib.contextmanager
-def _loader(
+def _running_loader(
     context: EngineContext, server: Server, source: RestoreSource, items: Sequence[Item], *, plain: bool
 ) -> Iterator[_Loader]:
-    """At the end of the block, all pieces have ended well."""
-    worth = len(items) > 1 or any(item.entry.get("spans") and not item.table for item in items)
-    room = read_room(context, server) if worth and context.tuning.parallel != 1 else Room()
-    spans = _spans(server, source.manifest, items, room)
-    keys = {f"tables:{item.name}" for item in items}
-    size = sum(one.length for one in source.manifest.sections if one.key in keys)
-    work = size + sum(index_work(span) for each in spans.values() for span in each)
-    shared = min(short_bytes(room.sessions), size // room.sessions) if len(items) > 1 else 0
-    there = read_schemas(context, server)
-    created: set[str] = set()
-    stop = partial(end_statements, context, server, created)
-    workers = Workers(context, room.sessions, stop=stop, work=work, about=size)
-    loader = _Loader(context, server, source, workers, spans, plain, created, there, shared)
+    """Yield a loader with running workers, and wait at the end of the block until all tables are loaded.
+
+    If the server rejects an object, the error names it; if skipping is allowed, its schema is loaded again.
+    """
+    loader = _build_loader(context, server, source, items, plain=plain)
     try:
-        with workers:
+        with loader.workers:
             yield loader
             loader.flush()
     except RunFailed as error:
@@ -320,89 +363,139 @@ def _loader(
     loader.reload_rejected(items)
 
 
-def _spans(server: Server, manifest: Manifest, items: Sequence[Item], room: Room) -> dict[str, list[Span]]:
-    """The spans that are worth cutting, with the indexes that are built after the rows.
+def _build_loader(
+    context: EngineContext, server: Server, source: RestoreSource, items: Sequence[Item], *, plain: bool
+) -> _Loader:
+    """Return a loader with as many workers as the server has capacity for, if the work can be divided."""
+    is_divisible = len(items) > 1 or any(item.entry.get("spans") and not item.table for item in items)
+    room = read_room(context, server) if is_divisible and context.tuning.parallel != 1 else Room()
+    spans = _choose_spans(server, source.manifest, items, room)
+    keys = {f"tables:{item.name}" for item in items}
+    size = sum(section.length for section in source.manifest.sections if section.key in keys)
+    work = size + sum(index_work(span) for span in chain.from_iterable(spans.values()))
+    batch_bytes = min(short_bytes(room.sessions), size // room.sessions) if len(items) > 1 else 0
+    existing = read_schemas(context, server)
+    created: set[str] = set()
+    stop = partial(end_statements, context, server, created)
+    workers = Workers(context, room.sessions, stop=stop, work=work, about=size)
+    return _Loader(
+        context,
+        server,
+        source,
+        workers,
+        spans,
+        plain=plain,
+        created=created,
+        existing=existing,
+        batch_bytes=batch_bytes,
+    )
 
-    In Galera none are: the whole cluster would take no write for as long as one is built.
+
+def _choose_spans(
+    server: Server, manifest: Manifest, items: Sequence[Item], room: Room
+) -> dict[str, list[Span]]:
+    """Choose the parts of each schema's dump that are loaded separately: in parallel, or with late indexes.
+
+    Indexes are built after the rows as far as there is disk space to sort them. In Galera they never are,
+    because the whole cluster accepts no write while an index is built.
     """
-    found: dict[str, list[Span]] = {}
+    chosen: dict[str, list[Span]] = {}
     space = None if server.galera else room.sort_space
     for item in items:
-        found[item.name] = []
-        for span in (Span(*numbers) for numbers in (() if item.table else item.entry.get("spans", ()))):
-            needed = span.size * _SORTED
+        chosen[item.name] = []
+        if item.table:
+            continue
+        for numbers in item.entry.get("spans", ()):
+            span = Span(*numbers)
+            needed = span.size * _SORT_SPACE_FACTOR
             if span.indexes and space is not None and needed <= space and not is_linked(manifest, item.name):
-                found[item.name].append(span)
+                chosen[item.name].append(span)
                 space -= needed
             elif room.sessions > 1:
-                found[item.name].append(replace(span, indexes=0))
-    return found
+                chosen[item.name].append(replace(span, indexes=0))
+    return chosen
 
 
-def _text(chunks: Chunks) -> bytes:
+def _join_chunks(chunks: Chunks) -> bytes:
     return b"".join(bytes(chunk) for chunk in chunks)
 
 
 def _rewritten(context: EngineContext, item: Item, text: bytes, loading: Loading) -> bytes:
+    """Apply the item's rewrite, if any, to dumped programs or views.
+
+    Record the events that end up disabled, and warn about programs that may still use the old schema name.
+    """
     if item.rewrite is None:
         return text
-    live, done = item.names.live, item.rewrite.apply(text)
-    for name, definer in done.events.items():
+    live = item.names.live
+    result = item.rewrite.apply(text)
+    for name, definer in result.events.items():
         loading.switched_off[live, name] = how_to_enable(live, name, definer)
-    if done.events and not item.rewrite.switch_off:
-        said = f"events of {live} stay off, because nothing tells whether they ran: {', '.join(done.events)}"
-        context.reporter.emit(Warned("restore.events", said))
-    if done.unsure:
-        said = f"these programs of {live} may still use schema {item.name}: {', '.join(done.unsure)}"
-        context.reporter.emit(Warned("restore.old_name", said))
-    return done.text
+    if result.events and not item.rewrite.switch_off:
+        events = ", ".join(result.events)
+        warning = f"events of {live} stay off, because nothing tells whether they ran: {events}"
+        context.reporter.emit(Warned("restore.events", warning))
+    if result.unsure:
+        warning = f"these programs of {live} may still use schema {item.name}: {', '.join(result.unsure)}"
+        context.reporter.emit(Warned("restore.old_name", warning))
+    return result.text
 
 
 def _create_sql(context: EngineContext, item: Item, schemas: Mapping[str, Schema]) -> list[str]:
-    names, entry = item.names, item.entry
-    comment, encrypted = str(entry.get("comment") or ""), entry.get("encrypted")
-    kind = schema_options_sql(
+    """Return the statements that create and mark the schema to load `item` into, with its dumped options."""
+    names = item.names
+    entry = item.entry
+    comment = str(entry.get("comment") or "")
+    encrypted = entry.get("encrypted")
+    options = schema_options_sql(
         Schema(names.new, entry["charset"], entry["collation"], comment=comment, encrypted=encrypted)
     )
     if names.in_place:
-        return marked_sql(context, schemas, names.live, kind)
-    create = f"CREATE DATABASE {identifier(names.new)} {kind}"
+        return marked_sql(context, schemas, names.live, options)
+    create = f"CREATE DATABASE {identifier(names.new)} {options}"
     return [create, mark_table(names.new), *origin_sql(context, names.new, names.live)]
 
 
-def _leaving(source: RestoreSource, item: Item) -> list[Crossing]:
-    """Foreign keys into other schemas that are added after the swap."""
+def _deferred_keys(source: RestoreSource, item: Item) -> list[Crossing]:
+    """Return the item's foreign keys into other schemas that are added only after its swap, if it has one."""
     return [] if item.names.fresh or item.table else crossings_of(source.manifest, item.name)
 
 
 def _adapters(
     server: Server, source: RestoreSource, item: Item, *, plain: bool
 ) -> list[Callable[[Chunks], Chunks]]:
-    """What changes the dump on its way to the server, in this order."""
+    """Return the filters that change an item's dump on its way to the server, in the order to apply them."""
     steps: list[Callable[[Chunks], Chunks]] = [strip_first_sandbox] if plain else []
     if item.belongings:
         steps.append(partial(item.belongings.find_incoming, table=(item.name, item.table)))
     if item.table:
         steps.append(partial(only_table, table=item.table, sequences=item.entry.get("sequences", ())))
-    if change := _change(server, item):
+    if change := _definition_editor(server, item):
         steps.append(partial(with_definitions, change=change))
-    if leaving := _leaving(source, item):
-        steps.append(partial(redirect_keys, targets={one.target for one in leaving}))
+    if deferred := _deferred_keys(source, item):
+        steps.append(partial(redirect_keys, targets={key.target for key in deferred}))
     if server.galera:
         steps.append(with_autocommit)
     if server.omissions.allowed and server.flavour is Flavour.MYSQL:
         # through its change buffer, MySQL may admit a duplicate into a unique index
         steps.append(with_unique_checks)
-    was = release(source.manifest.server_version)
-    if item.entry.get("versioned") and needs_new_row_end(was, server.release):
+    dumped_release = release(source.manifest.server_version)
+    if item.entry.get("versioned") and needs_new_row_end(dumped_release, server.release):
         steps.append(with_new_row_end)
     if item.barriers:
         steps.append(item.barriers.added_to)
     return steps
 
 
-def _change(server: Server, item: Item) -> Callable[[bytes], bytes] | None:
-    """What changes in the definitions of tables that get a new name or a new schema."""
+def _apply_adapters(adapters: Sequence[Callable[[Chunks], Chunks]], chunks: Chunks) -> Chunks:
+    """Pass a dump through each of the filters in turn."""
+    for adapt in adapters:
+        chunks = adapt(chunks)
+    return chunks
+
+
+def _definition_editor(server: Server, item: Item) -> Callable[[bytes], bytes] | None:
+    """Return the function that edits CREATE TABLE for a single table or a renamed schema, or None."""
     if item.belongings:
         return item.belongings.take_from
     if item.table:
@@ -412,25 +505,32 @@ def _change(server: Server, item: Item) -> Callable[[bytes], bytes] | None:
     return None
 
 
-def _compare(context: EngineContext, server: Server, item: Item, loaded: Schema) -> str:
-    have, wanted = sorted(loaded.content), sorted(local_names(server, item.entry["tables"]))
-    if have != wanted:
-        differ = ", ".join(sorted(set(have) ^ set(wanted)))
+def _verify_tables(context: EngineContext, server: Server, item: Item, loaded: Schema) -> str:
+    """Raise Unproven unless `loaded` has exactly the snapshot's tables. Report and return a summary."""
+    actual = sorted(loaded.content)
+    expected = sorted(local_names(server, item.entry["tables"]))
+    if actual != expected:
+        differ = ", ".join(sorted(set(actual) ^ set(expected)))
         raise Unproven(f"the tables of {item.names.live} differ from the snapshot: {differ}")
-    _warn(context, server, item, loaded)
-    text = f"{item.names.live}: {counted(len(have), 'table')}, digest verified on the server"
+    _warn_of_differences(context, server, item, loaded)
+    text = f"{item.names.live}: {counted(len(actual), 'table')}, digest verified on the server"
     context.reporter.emit(StepDone("restore", text))
     return text
 
 
-def _warn(context: EngineContext, server: Server, item: Item, loaded: Schema) -> None:
-    """Name the tables that are not as they were. A server replaces an engine that it lacks by its default."""
-    tables, live = item.entry["tables"], item.names.live
-    engines = zip(local_names(server, tables), tables.values(), strict=True)
-    if other := [
-        f"{name} ({was}, now {now})" for name, was in engines if (now := loaded.tables[name]) != was
-    ]:
-        text = f"the server lacks the storage engine of tables of {live}: {', '.join(other)}"
+def _warn_of_differences(context: EngineContext, server: Server, item: Item, loaded: Schema) -> None:
+    """Warn about loaded tables with another storage engine, without their rows, or with rounded values.
+
+    A server replaces a storage engine that it lacks with its default engine.
+    """
+    tables = item.entry["tables"]
+    live = item.names.live
+    converted = []
+    for name, engine in zip(local_names(server, tables), tables.values(), strict=True):
+        if loaded.tables[name] != engine:
+            converted.append(f"{name} ({engine}, now {loaded.tables[name]})")
+    if converted:
+        text = f"the server lacks the storage engine of tables of {live}: {', '.join(converted)}"
         context.reporter.emit(Warned("restore.engine", text))
     if empty := item.entry.get("without_rows"):
         text = f"the snapshot has no rows of these tables of {live} (ignore-table-data): {', '.join(empty)}"

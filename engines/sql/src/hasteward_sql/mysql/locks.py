@@ -16,9 +16,9 @@ from hasteward_sql.mysql.client import Flavour, Row, Server, shown
 from hasteward_sql.mysql.quoting import batches, qualified, text_literal
 
 _TIMED_OUT = "Lock wait timeout exceeded"
-_ABOUT = ("ID", "USER", "HOST", "COMMAND", "TIME", "SUBSTRING_INDEX(TRIM(INFO), CHAR(32), 1)")
+_COLUMNS = ("ID", "USER", "HOST", "COMMAND", "TIME", "SUBSTRING_INDEX(TRIM(INFO), CHAR(32), 1)")
 _SESSIONS = (
-    f"SELECT {', '.join(map(shown, _ABOUT))}"
+    f"SELECT {', '.join(map(shown, _COLUMNS))}"
     " FROM information_schema.PROCESSLIST WHERE ID <> CONNECTION_ID() AND {} TIME DESC LIMIT 5"
 )
 #: queries for the ids of the sessions that hold a lock on a table
@@ -46,15 +46,19 @@ def naming_locks(context: EngineContext, server: Server) -> Iterator[None]:
     except (RunFailed, Unproven) as error:
         if error.code != "proof.no_trailer" and _TIMED_OUT not in error.message:
             raise
-        named = None
+        lock_error = None
         with contextlib.suppress(RunFailed, Unproven):
-            named = _explained(short(context), server)
-        if named is None:
+            lock_error = _lock_error(short(context), server)
+        if lock_error is None:
             raise
-        raise named from error
+        raise lock_error from error
 
 
-def _explained(context: EngineContext, server: Server) -> HastewardError | None:
+def _lock_error(context: EngineContext, server: Server) -> HastewardError | None:
+    """Return an error that names a locked table and who holds it, or None if no table is locked.
+
+    If the server does not list its locks, the error names likely sessions and says how to get the list.
+    """
     locked = _locked_table(context, server)
     if locked is None:
         return None
@@ -64,15 +68,20 @@ def _explained(context: EngineContext, server: Server) -> HastewardError | None:
             ids = query.format(*map(text_literal, locked))
             if rows := server.rows(context, _SESSIONS.format(f"ID IN ({ids}) ORDER BY")):
                 return RunFailed(
-                    f"{waited}, which is held by {_sessions(rows)}",
+                    f"{waited}, which is held by {_describe_sessions(rows)}",
                     hint=f"run it again when that has ended; in the server, KILL {rows[0][0]} ends it",
                     code="dump.locked",
                 )
-    if not any(re.match(r"GRANT .*(ALL PRIVILEGES|PROCESS).* ON \*\.\*", one) for one in server.grants):
-        who, how = "", f"GRANT PROCESS ON *.* to {server.user}, and this message names the session"
+    if not any(re.match(r"GRANT .*(ALL PRIVILEGES|PROCESS).* ON \*\.\*", grant) for grant in server.grants):
+        who = ""
+        how = f"GRANT PROCESS ON *.* to {server.user}, and this message names the session"
     else:
         rows = server.rows(context, _SESSIONS.format(_LIKELY.format(text_literal(locked[0]))))
-        who = f"; the server does not tell who holds it, but it may be {_sessions(rows)}" if rows else ""
+        who = (
+            f"; the server does not tell who holds it, but it may be {_describe_sessions(rows)}"
+            if rows
+            else ""
+        )
         how = "with performance_schema=ON, this message names the session"
         if server.flavour is Flavour.MARIADB:
             how = "after INSTALL SONAME 'metadata_lock_info' in the server, this message names the session"
@@ -80,30 +89,39 @@ def _explained(context: EngineContext, server: Server) -> HastewardError | None:
 
 
 def _locked_table(context: EngineContext, server: Server) -> tuple[str, str] | None:
-    """The first table that cannot be read for a second. Listing only names does not open the tables."""
+    """Return the first table that stays locked against reading for a second, or None.
+
+    Listing only the names does not open the tables. Each probe prints its index first, so the last number in
+    the output shows where the client has stopped.
+    """
     listed = server.rows(
         context,
         f"SELECT {shown('TABLE_SCHEMA')}, {shown('TABLE_NAME')} FROM information_schema.TABLES"
         " WHERE TABLE_SCHEMA NOT IN ('information_schema', 'performance_schema') AND TABLE_TYPE <> 'VIEW'",
     )
     tables = [(str(schema), str(name)) for schema, name in listed]
-    tries = [f"SELECT {at}; SELECT 1 FROM {qualified(*one)} LIMIT 0" for at, one in enumerate(tables)]
-    at = 0
-    while batch := next(batches(tries[at:]), None):
+    probes = [
+        f"SELECT {index}; SELECT 1 FROM {qualified(*table)} LIMIT 0" for index, table in enumerate(tables)
+    ]
+    probed = 0
+    while batch := next(batches(probes[probed:]), None):
         answer = server.attempt(context, "; ".join(["SET SESSION lock_wait_timeout = 1", *batch]))
         if not answer.stdout:
             break
         # the client stops at the first error, which may also be that of a damaged table
-        at = int(answer.stdout.split()[-1]) + 1
+        probed = int(answer.stdout.split()[-1]) + 1
         if _TIMED_OUT in answer.stderr:
-            return tables[at - 1]
+            return tables[probed - 1]
     return None
 
 
-def _sessions(rows: list[Row]) -> str:
-    """Of a statement only the first word is shown: the rest may hold data or passwords."""
-    return ", ".join(
-        f"session {number} of {user}@{host}"
-        f" ({'idle' if state == 'Sleep' else (verb or str(state)).upper()} for {time} s)"
-        for number, user, host, state, time, verb in rows
-    )
+def _describe_sessions(rows: list[Row]) -> str:
+    """Describe rows of the process list for a message.
+
+    Only the first word of a statement is shown, because the rest may hold data or passwords.
+    """
+    descriptions = []
+    for number, user, host, state, time, verb in rows:
+        activity = "idle" if state == "Sleep" else (verb or str(state)).upper()
+        descriptions.append(f"session {number} of {user}@{host} ({activity} for {time} s)")
+    return ", ".join(descriptions)

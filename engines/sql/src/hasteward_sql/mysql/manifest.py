@@ -44,7 +44,7 @@ class SchemaEntry(SpansEntry):
 
 
 class CrossingEntry(TypedDict):
-    """See `Crossing`."""
+    """The foreign key `key` of `schema`.`table`, which refers to the schema `target`."""
 
     schema: str
     table: str
@@ -113,7 +113,7 @@ class DoubtEntry(TypedDict):
 
 
 class Catalog(TypedDict):
-    """What `dump` records."""
+    """What a manifest records about the dumped server and its schemas."""
 
     flavour: str
     schemas: dict[str, SchemaEntry]
@@ -148,34 +148,35 @@ class Catalog(TypedDict):
 
 
 def may_have_events(entry: SchemaEntry) -> bool:
-    """False only if they were counted."""
-    return bool((entry.get("counts") or {}).get("events", 1))
+    """Return whether a dumped schema has events, or may have some because they were not counted."""
+    counts = entry.get("counts") or {}
+    return bool(counts.get("events", 1))
 
 
 def tables_without_rows(catalog: Catalog, schema: str) -> set[str]:
-    """The tables whose rows the selection or an option file has left out."""
+    """Return the tables of a schema whose rows the selection or an option file has left out of the dump."""
     by_selection = catalog.get("without_rows", {}).get(schema, ())
     by_option_file = catalog["schemas"][schema].get("without_rows", ())
     return {*by_selection, *by_option_file}
 
 
 def lacks_rows(catalog: Catalog) -> bool:
-    """Whether the rows of any table were left out."""
+    """Return whether the rows of any table were left out of the dump."""
     return any(tables_without_rows(catalog, schema) for schema in catalog["schemas"])
 
 
 def has_position(catalog: Catalog) -> bool:
-    """Whether `position_of` can be asked."""
+    """Return whether the dump has a position in the binary log, which point-in-time recovery needs."""
     return "binlog" in catalog or "conditional_binlog" in catalog
 
 
 def position_of(catalog: Catalog) -> BinlogPosition:
-    """Where a replay onto this dump begins."""
+    """Return the position in the binary log at which a replay onto this dump begins."""
     if "conditional_binlog" in catalog:
         return catalog["conditional_binlog"]["position"]
     return catalog["binlog"]
 
 
 def catalog_of(manifest: Manifest) -> Catalog:
-    """The catalog of a manifest in this engine's format."""
+    """Return the engine's part of a manifest as a typed dictionary, without validating it."""
     return cast("Catalog", manifest.catalog)

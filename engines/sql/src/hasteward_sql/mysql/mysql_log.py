@@ -27,7 +27,7 @@ class LogEnd:
 
     @classmethod
     def parse(cls, line: str) -> LogEnd:
-        """Read the client's answer to `status_sql`."""
+        """Parse a tab-separated row of SHOW BINARY LOG STATUS: file, offset, filters and GTIDs."""
         file, offset, *_filters, gtids = line.split("\t")
         return cls(file, int(offset), gtids.replace("\\n", ""))
 
@@ -52,7 +52,7 @@ def omits_replicated(context: EngineContext, server: Server) -> bool:
 
 
 def position_obstacle(context: EngineContext, server: Server) -> str:
-    """Return why no dump of this server can get a position, or "" if one can."""
+    """Return why no dump of this MySQL server can get a binary log position; "" if nothing prevents it."""
     if server.release < OLDEST:
         return "that needs MySQL 8.0 or newer"
     if not server.privileges.has_any(["REPLICATION CLIENT", "SUPER"]):

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Collection, Mapping, Sequence
+from itertools import chain
 
 from hasteward_sql.mysql.catalog import account_name
 from hasteward_sql.mysql.privileges import matches
@@ -16,30 +17,44 @@ _ROLES = re.compile(r"GRANT (`.*`) TO ")
 def needed_accounts(
     rights: Mapping[str, Sequence[str]], schemas: Collection[str], definers: Collection[str]
 ) -> set[str]:
-    """Those with rights on `schemas`, directly or by a role; the `definers`; and the roles of all these.
+    """Return the accounts to restore together with `schemas`. `rights` has the grants of each account.
 
-    Rights on the whole server do not count: accounts for replication, backups and monitoring have them.
+    These are the accounts with privileges on the schemas, directly or through a role, the `definers`, and all
+    their roles. Global privileges do not count: accounts for replication, backups and monitoring have them.
     """
-    roles = {name: {role for line in grants for role in _roles(line)} for name, grants in rights.items()}
+    roles = {name: set(chain.from_iterable(map(_granted_roles, grants))) for name, grants in rights.items()}
     needed = {name for name, grants in rights.items() if any(_is_on(line, schemas) for line in grants)}
-    while more := {name for name in rights if roles[name] & needed} - needed:
-        needed |= more
+    while role_members := {name for name in rights if roles[name] & needed} - needed:
+        needed |= role_members
     needed |= set(definers)
-    while more := {role for name in needed for role in roles.get(name, ())} - needed:
-        needed |= more
+    unvisited = list(needed)
+    while unvisited:
+        new_roles = roles.get(unvisited.pop(), set()) - needed
+        needed |= new_roles
+        unvisited.extend(new_roles)
     return needed
 
 
 def _is_on(grant: str, schemas: Collection[str]) -> bool:
-    if not (on := _ON.match(grant)):
+    """Return whether a GRANT is on any of `schemas`, or on an object in them.
+
+    Only in a grant on a whole schema (``ON `shop%`.*``) is the name a pattern.
+    """
+    target = _ON.match(grant)
+    if target is None:
         return False
-    name = unquoted(on[1])
-    return any(matches(name, schema) for schema in schemas) if on[2] else name in schemas
+    name = unquoted(target[1])
+    is_pattern = bool(target[2])
+    return any(matches(name, schema) for schema in schemas) if is_pattern else name in schemas
 
 
-def _roles(grant: str) -> list[str]:
-    """Whoever creates a role of MariaDB becomes its admin, and need not use it."""
-    if not (granted := _ROLES.match(grant)) or grant.endswith(" WITH ADMIN OPTION"):
+def _granted_roles(grant: str) -> list[str]:
+    """Return the roles that a line such as ``GRANT `reader` TO `app`@`%` `` grants.
+
+    Roles WITH ADMIN OPTION do not count: whoever creates a role in MariaDB gets that, and need not use it.
+    """
+    granted = _ROLES.match(grant)
+    if granted is None or grant.endswith(" WITH ADMIN OPTION"):
         return []
-    names = re.finditer(rf"({NAME_STR})(?:@({NAME_STR}))?", granted[1])
-    return [account_name(unquoted(name[1]), name[2] and unquoted(name[2])) for name in names]
+    names = re.findall(rf"({NAME_STR})(?:@({NAME_STR}))?", granted[1])
+    return [account_name(unquoted(user), unquoted(host) if host else None) for user, host in names]

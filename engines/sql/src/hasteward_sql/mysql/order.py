@@ -1,6 +1,7 @@
 # ruff: noqa: S608 - words of ours
-"""The order of the schemas in a dump. A view, or a default from a sequence, is only created if what it names
-in another schema is there already.
+"""Orders the schemas in a dump by their dependencies.
+
+A view, or a default from a sequence, can be created only if what it uses in another schema exists already.
 """
 
 from __future__ import annotations
@@ -15,7 +16,7 @@ from hasteward_sql.mysql.catalog import Schema, of_users
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.scanner import NAME_STR, unquoted
 
-#: by name, the names that it needs
+#: for each name, the names that it depends on
 Needs = Mapping[str, Collection[str]]
 
 _QUALIFIED = re.compile(rf"({NAME_STR})(?:\.({NAME_STR}))?")
@@ -31,55 +32,62 @@ class Uses:
     defaults: Needs = field(default_factory=dict)
 
     def in_order(self, names: Iterable[str]) -> list[str]:
-        """Defaults have the last word: a restore tries views again, but not tables."""
+        """Return the schemas, each after the schemas that it uses.
+
+        In a conflict, column defaults win over views: a restore retries views, but not tables.
+        """
         return needed_first(needed_first(names, self.views), self.defaults)
 
 
 def needed_first(names: Iterable[str], needs: Needs) -> list[str]:
-    """Each of `names` after those that it needs, unless they need each other; otherwise as they are."""
-    waiting, done = dict.fromkeys(names), []
+    """Sort `names` so that each follows the names that it needs, except in a cycle. Ties keep their order."""
+    waiting = dict.fromkeys(names)
+    ordered = []
 
     def add(name: str) -> None:
         if name in waiting:
             del waiting[name]
             for other in needs.get(name, ()):
                 add(other)
-            done.append(name)
+            ordered.append(name)
 
     for name in list(waiting):
         add(name)
-    return done
+    return ordered
 
 
 def read_uses(context: EngineContext, server: Server, schemas: Mapping[str, Schema]) -> Uses:
-    """Among these schemas."""
+    """Read which of these schemas depend on each other through views or column defaults."""
     if len(schemas) == 1 or server.scratch:
         return Uses()
     views: Needs = {}
     if any(schema.views for schema in schemas.values()):
         with contextlib.suppress(RunFailed, Unproven):  # too long an answer must not cost the backup
-            views = _named(context, server, schemas, "VIEWS", "VIEW_DEFINITION")
+            views = _read_dependencies(context, server, schemas, "VIEWS", "VIEW_DEFINITION")
     if any(schema.sequences for schema in schemas.values()):
-        return Uses(views, _named(context, server, schemas, "COLUMNS", "COLUMN_DEFAULT"))
+        return Uses(views, _read_dependencies(context, server, schemas, "COLUMNS", "COLUMN_DEFAULT"))
     return Uses(views)
 
 
-def _named(
+def _read_dependencies(
     context: EngineContext, server: Server, schemas: Mapping[str, Schema], table: str, column: str
 ) -> Needs:
+    """Map each schema to the schemas whose objects it names in this `column` of information_schema.`table`.
+
+    Only definitions that seem to name another schema are fetched.
+    """
     foreign = f"REPLACE({column}, CONCAT('`', TABLE_SCHEMA, '`.'), '') REGEXP '{_WITH_SCHEMA}'"
     query = (
         f"SELECT TABLE_SCHEMA, {column} FROM information_schema.{table}"
         f" WHERE {of_users('TABLE_SCHEMA')} AND {foreign}"
     )
     # the alias of a table may be the name of a schema too
-    objects = {
-        (schema.name, name)
-        for schema in schemas.values()
-        for name in (*schema.tables, *(name for _, name in schema.unmovable))
-    }
+    objects: set[tuple[str, str]] = set()
+    for schema in schemas.values():
+        objects.update((schema.name, name) for name in schema.tables)
+        objects.update((schema.name, name) for _, name in schema.unmovable)
     needs: dict[str, set[str]] = {}
-    for user, text in server.table(context, query):
-        named = {(unquoted(first), unquoted(second)) for first, second in _QUALIFIED.findall(text)}
-        needs.setdefault(user, set()).update(schema for schema, _ in named & objects)
-    return {user: sorted(used) for user, used in needs.items()}
+    for dependent, definition in server.table(context, query):
+        named = {(unquoted(first), unquoted(second)) for first, second in _QUALIFIED.findall(definition)}
+        needs.setdefault(dependent, set()).update(schema for schema, _ in named & objects)
+    return {dependent: sorted(used) for dependent, used in needs.items()}
