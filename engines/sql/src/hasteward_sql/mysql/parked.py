@@ -1,8 +1,9 @@
 # ruff: noqa: S608 - every name and value goes through quoting.py
-"""One table that waits in a live schema under a name of ours, to get or to lose its triggers and keys.
+"""Parks a table in a live schema under a temporary name, while its triggers and keys are added or dropped.
 
-A table with triggers cannot be renamed into another schema, and a foreign key follows its table. Its name
-there tells which schema of ours it belongs to: its home.
+This is needed because a table with triggers cannot be renamed into another schema, and a foreign key follows
+its table through a rename. The temporary name identifies the table's "home": the hasteward schema that it
+comes from or goes to.
 """
 
 from __future__ import annotations
@@ -21,45 +22,58 @@ from hasteward_sql.mysql.quoting import encoded, literal, qualified
 from hasteward_sql.mysql.state import MOVING, text_of
 
 PARKED_PREFIX = "hasteward_parked_"
-#: a schema and a table
+#: The name of a schema, and the name of a table in it.
 Table = tuple[str, str]
 _COLUMNS = (
-    *("TABLE_SCHEMA", "TABLE_NAME", "CONSTRAINT_NAME", "REFERENCED_TABLE_SCHEMA", "REFERENCED_TABLE_NAME"),
-    *("COLUMN_NAME", "REFERENCED_COLUMN_NAME"),
+    "TABLE_SCHEMA",
+    "TABLE_NAME",
+    "CONSTRAINT_NAME",
+    "REFERENCED_TABLE_SCHEMA",
+    "REFERENCED_TABLE_NAME",
+    "COLUMN_NAME",
+    "REFERENCED_COLUMN_NAME",
 )
 
 
 @dataclass(frozen=True, slots=True)
 class Link(Crossing):
-    """A foreign key to the table `parent`, with its pairs of columns."""
+    """A foreign key to the table `parent`. `columns` pairs each child column with its parent column."""
 
     parent: str
     columns: tuple[tuple[str, str], ...]
 
 
 def read_links(context: EngineContext, server: Server, table: Table) -> list[Link]:
-    """The foreign keys that start or end at this table."""
+    """Return the foreign keys in which `table` is the child or the parent."""
     rows = server.rows(
         context,
         f"SELECT {', '.join(map(shown, _COLUMNS))} FROM information_schema.KEY_COLUMN_USAGE"
         f" WHERE {of_users('TABLE_SCHEMA')} AND REFERENCED_TABLE_NAME IS NOT NULL AND {literal(table[1])}"
         " IN (CAST(TABLE_NAME AS BINARY), CAST(REFERENCED_TABLE_NAME AS BINARY)) ORDER BY 1, 2, 3",
     )
-    keys = groupby(([*map(str, row)] for row in rows), lambda row: row[:5])
-    return [
-        Link(schema, child, key, target, parent, tuple((own, other) for *_, own, other in columns))
-        for (schema, child, key, target, parent), columns in keys
-        if table in {(schema, child), (target, parent)}
-    ]
+    text_rows = [list(map(str, row)) for row in rows]
+    links = []
+    # A key has one row for each of its columns. The first five values identify the key.
+    for (schema, child, key, parent_schema, parent), key_rows in groupby(text_rows, lambda row: row[:5]):
+        if table in {(schema, child), (parent_schema, parent)}:
+            columns = tuple((column, parent_column) for *_, column, parent_column in key_rows)
+            links.append(Link(schema, child, key, parent_schema, parent, columns))
+    return links
 
 
 def parked_name(home: str) -> str:
-    """Short, because the server derives the names of constraints from it."""
+    """Return the temporary name that the table of the schema `home` has while it is in a live schema.
+
+    The name is a short hash, because the server derives the names of constraints from it.
+    """
     return f"{PARKED_PREFIX}{hashlib.sha256(encoded(home)).hexdigest()[:8]}"
 
 
 def without_parked(schema: Schema, parked: Collection[str]) -> Schema:
-    """The schema as a dump has it: a table that a killed restore has `parked` is no data of the user."""
+    """Return `schema` without the `parked` tables and their triggers, as a dump should contain it.
+
+    A table that a killed restore has left under a temporary name is not user data.
+    """
     triggers = {name: table for name, table in schema.trigger_tables.items() if table not in parked}
     return replace(
         schema,
@@ -73,23 +87,25 @@ def without_parked(schema: Schema, parked: Collection[str]) -> Schema:
 
 
 def send_home(context: EngineContext, server: Server, home: str, marks: Mapping[str, bytes]) -> None:
-    """Move the parked table of the kept schema `home` there, tied to nothing. Safe to repeat.
+    """Drop the triggers and foreign keys of a parked table, and move it into the kept schema `home`.
 
-    Keys of other tables then refer to its name in the live schema again, as they do after DROP TABLE.
+    `marks` are the rows of the marker table of `home`. Afterwards, foreign keys of other tables refer to the
+    table's original name in the live schema, as they do after DROP TABLE. The call is safe to repeat.
     """
-    live, name = text_of(marks, "live"), parked_name(home)
+    live = text_of(marks, "live")
+    parked = parked_name(home)
     schema = read_schemas(context, server, live).get(live)
     context.check_lease()
-    if schema is not None and name in {*schema.tables, *schema.unread}:
-        triggers = [trigger for trigger, table in schema.trigger_tables.items() if table == name]
-        links = read_links(context, server, (live, name))
-        patience = LockPatience(context, server, [live, *(link.schema for link in links)])
-        for statement in (
-            *(f"DROP TRIGGER {qualified(live, trigger)}" for trigger in triggers),
-            *(Key(link.schema, link.table, link.key, "").drop for link in links),
-            f"RENAME TABLE {qualified(live, name)} TO {qualified(home, text_of(marks, 'table'))}",
-        ):
+    if schema is not None and parked in {*schema.tables, *schema.unread}:
+        triggers = [trigger for trigger, table in schema.trigger_tables.items() if table == parked]
+        links = read_links(context, server, (live, parked))
+        patience = LockPatience(context, server, [live] + [link.schema for link in links])
+        statements = [f"DROP TRIGGER {qualified(live, trigger)}" for trigger in triggers]
+        statements += [Key(link.schema, link.table, link.key, "").drop for link in links]
+        destination = qualified(home, text_of(marks, "table"))
+        statements.append(f"RENAME TABLE {qualified(live, parked)} TO {destination}")
+        for statement in statements:
             patience.run(statement, what=f"moving the table to {home}")
     add_keys(context, server, [(marks, INCOMING)])
-    done = f"DELETE FROM {qualified(home, MARK)} WHERE part IN ('{MOVING}', '{INCOMING}')"
-    server.run(context, done, what="ending the move of the table")
+    mark_done = f"DELETE FROM {qualified(home, MARK)} WHERE part IN ('{MOVING}', '{INCOMING}')"
+    server.run(context, mark_done, what="ending the move of the table")

@@ -1,4 +1,4 @@
-"""Picks one table out of the dump of a schema, and changes definitions while it streams. Pure."""
+"""Filters the dump of a schema as it streams: selects tables, and changes their definitions. Pure."""
 
 from __future__ import annotations
 
@@ -21,43 +21,48 @@ from hasteward_sql.mysql.scanner import (
     with_clauses,
 )
 
-OF_TABLE = ("Table structure for table", "Sequence structure for", "Dumping data for table")
-#: the first of the settings at the end
-_FOOT = re.compile(rb"/\*!\d+ SET (?:TIME_ZONE=@OLD_TIME_ZONE|SQL_MODE=@OLD_SQL_MODE) \*/;\n")
-_OF_OTHERS = re.compile(r"(?:Temporary|Final) \w+ structure for view|Dumping (?:events|routines) for")
-#: one of `clauses`; the groups are the schema that it refers to, if named, the table and its first column
+_DEFINITION_HEADINGS = ("Table structure for table", "Sequence structure for")
+#: The headings that the dump program writes before the definition and before the rows of a table.
+OF_TABLE = (*_DEFINITION_HEADINGS, "Dumping data for table")
+#: The first of the SET statements at the end of a dump.
+_FOOTER_START = re.compile(rb"/\*!\d+ SET (?:TIME_ZONE=@OLD_TIME_ZONE|SQL_MODE=@OLD_SQL_MODE) \*/;\n")
+_OTHER_HEADINGS = re.compile(r"(?:Temporary|Final) \w+ structure for view|Dumping (?:events|routines) for")
+#: A foreign key in CREATE TABLE. The groups are the parent's schema (if named), table and first column.
 FOREIGN_KEY = re.compile(
     rb"CONSTRAINT %b FOREIGN KEY \((?:%b|[, ])*\) REFERENCES (?:(%b)\.)?(%b) \((%b)" % ((ANY_NAME,) * 5)
 )
 _CHECK_NAME = re.compile(rb"\ACONSTRAINT %b (?=CHECK )" % NAME)
-_FROM_SEQUENCE = re.compile(rb"(%b|%b)| DEFAULT nextval\(%b\.%b\)" % (NAME, TEXT, NAME, NAME))
-_SEQUENCE = re.compile(rb"%b|%b|(\b(?:next|last|set)val\()(%b)(?=\.)" % (NAME, TEXT, NAME))
+_SEQUENCE_DEFAULT = re.compile(rb"(%b|%b)| DEFAULT nextval\(%b\.%b\)" % (NAME, TEXT, NAME, NAME))
+_SEQUENCE_CALL = re.compile(rb"%b|%b|(\b(?:next|last|set)val\()(%b)(?=\.)" % (NAME, TEXT, NAME))
 
 
 def with_definitions(chunks: Chunks, change: Callable[[bytes], bytes]) -> Iterator[bytes]:
-    """The dump, with `change` applied to the definition of each table."""
+    """Yield the dump with `change` applied to each CREATE TABLE and CREATE SEQUENCE statement."""
     return edited(chunks, lambda unit: change(unit.data) if created(unit) else unit.data)
 
 
 def begins_table(unit: Unit) -> bool:
-    """Whether this is the heading before the definition of a table or a sequence."""
+    """Return whether `unit` is the heading before the definition of a table or a sequence."""
     words, _ = heading(unit) or ("", "")
-    return words in OF_TABLE[:2]
+    return words in _DEFINITION_HEADINGS
 
 
 def ends_tables(unit: Unit) -> bool:
-    """Whether this is one of the settings that follow the last table."""
-    return unit.kind is Kind.STATEMENT and bool(_FOOT.match(unit.data))
+    """Return whether `unit` is a SET statement that begins the dump's footer, after the last table."""
+    return unit.kind is Kind.STATEMENT and bool(_FOOTER_START.match(unit.data))
 
 
-def _picked(chunks: Chunks, wants: Callable[[str], bool]) -> Iterator[bytes]:
-    """The settings of the dump, and between them the tables that it `wants`."""
+def _filter_tables(chunks: Chunks, wants: Callable[[str], bool]) -> Iterator[bytes]:
+    """Yield the dump's header and footer, and between them only the tables whose names `wants` accepts.
+
+    Views, events and routines are left out.
+    """
     wanted = True
 
     def pick(unit: Unit) -> bytes:
         nonlocal wanted
         words, name = heading(unit) or ("", "")
-        if words in OF_TABLE or _OF_OTHERS.match(words):
+        if words in OF_TABLE or _OTHER_HEADINGS.match(words):
             wanted = words in OF_TABLE and wants(name)
         elif ends_tables(unit):
             wanted = True
@@ -67,33 +72,46 @@ def _picked(chunks: Chunks, wants: Callable[[str], bool]) -> Iterator[bytes]:
 
 
 def without_views(chunks: Chunks) -> Iterator[bytes]:
-    """The dump of all tables, and nothing else."""
-    return _picked(chunks, lambda _: True)
+    """Yield the dump with all its tables, but without views, events and routines."""
+    return _filter_tables(chunks, lambda _: True)
 
 
 def only_table(chunks: Chunks, table: str, sequences: Collection[str] = ()) -> Iterator[bytes]:
-    """The dump of one table and `sequences`. All of `chunks` is read, so that its digest is checked."""
+    """Yield the dump with only `table` and `sequences`. Raise Unproven if the table is not in it.
+
+    `chunks` is read to its end, so that its digest is checked.
+    """
     seen = set()
 
     def wants(name: str) -> bool:
         seen.add(name)
         return name == table or name in sequences
 
-    yield from _picked(chunks, wants)
+    yield from _filter_tables(chunks, wants)
     if table not in seen:
         raise Unproven(f"the manifest lists table {table}, and the dump has no heading for it")
 
 
 def in_schema(definition: bytes, *, old: str, new: str) -> bytes:
-    """A definition whose defaults use the sequences of the schema `new` instead of those of `old`."""
-    was, now = identifier(old).encode(), identifier(new).encode()
-    return _SEQUENCE.sub(lambda found: found[1] + now if found[2] == was else found[0], definition)
+    """Return CREATE TABLE with column defaults that use the sequences of schema `new` instead of `old`."""
+    old_name = identifier(old).encode()
+    new_name = identifier(new).encode()
+
+    def redirect(match: re.Match[bytes]) -> bytes:
+        function, schema = match.groups()
+        return function + new_name if schema == old_name else match[0]
+
+    return _SEQUENCE_CALL.sub(redirect, definition)
 
 
 def detached(definition: bytes, *, checks_named: bool) -> bytes:
-    """A definition without foreign keys and defaults from sequences, so that it affects no other table.
+    """Return CREATE TABLE without foreign keys and defaults from sequences, so it affects no other table.
 
-    In MySQL two tables of a schema cannot have checks of the same name.
+    Unless `checks_named` is set, CHECK constraints also lose their names: in MySQL, two tables of a schema
+    cannot have checks of the same name.
     """
-    kept = [_FROM_SEQUENCE.sub(rb"\1", one) for one in clauses(definition)[1] if not FOREIGN_KEY.match(one)]
-    return with_clauses(definition, kept if checks_named else [_CHECK_NAME.sub(b"", one) for one in kept])
+    kept = [clause for clause in clauses(definition).body if not FOREIGN_KEY.match(clause)]
+    kept = [_SEQUENCE_DEFAULT.sub(rb"\1", clause) for clause in kept]
+    if not checks_named:
+        kept = [_CHECK_NAME.sub(b"", clause) for clause in kept]
+    return with_clauses(definition, kept)

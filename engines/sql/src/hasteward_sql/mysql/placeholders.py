@@ -21,16 +21,19 @@ from hasteward_sql.mysql.quoting import qualified
 def placeholder_sequences(
     context: EngineContext, server: Server, live: Schema, entry: SchemaEntry
 ) -> Iterator[None]:
-    """Create the sequences that `live` lacks by the manifest's `entry`, and drop them afterwards."""
+    """Create placeholders for the snapshot's sequences that `live` lacks, and drop them after the block.
+
+    Column defaults name the sequences of the live schema, so these must exist while the tables are loaded.
+    """
     taken = {*live.content, *live.views}
     missing = [name for name in entry.get("sequences", ()) if name not in taken]
     if not missing:
         yield
         return
     names = [qualified(live.name, name) for name in missing]
-    # Galera refuses one with a cache
-    make = [f"CREATE SEQUENCE {name} NOCACHE COMMENT = '{PLACEHOLDER}'" for name in names]
-    server.run(context, *make, what=f"creating placeholder sequences in {live.name}")
+    # Galera refuses a sequence with a cache.
+    creates = [f"CREATE SEQUENCE {name} NOCACHE COMMENT = '{PLACEHOLDER}'" for name in names]
+    server.run(context, *creates, what=f"creating placeholder sequences in {live.name}")
     try:
         yield
     finally:
@@ -39,6 +42,7 @@ def placeholder_sequences(
 
 
 def drop_placeholders(context: EngineContext, server: Server, schema: Schema) -> None:
-    """Drop what still has the comment of a placeholder."""
-    if drops := [f"DROP TABLE IF EXISTS {qualified(schema.name, name)}" for name in schema.standins]:
+    """Drop the sequences of `schema` whose comment still marks them as placeholders."""
+    drops = [f"DROP TABLE IF EXISTS {qualified(schema.name, name)}" for name in schema.standins]
+    if drops:
         server.run(context, *drops, what=f"dropping placeholder sequences in {schema.name}")

@@ -9,28 +9,37 @@ from __future__ import annotations
 from collections.abc import Iterator
 from itertools import chain
 
-from hasteward_sql.mysql.scanner import Chunks, Kind, scan
+from hasteward_sql.mysql.scanner import Chunks, Kind, Unit, scan
 
 #: more than the dump program writes before the first table
 _HEAD_BYTES = 16 * 1024
-_OF_SCHEMA = (b"/*!40000 DROP DATABASE ", b"CREATE DATABASE ", b"USE ")
+_SCHEMA_STATEMENTS = (b"/*!40000 DROP DATABASE ", b"CREATE DATABASE ", b"USE ")
 
 
 class SelectsSchemaError(Exception):
-    """The dump cannot be loaded as it is. Nothing of it was sent."""
+    """The dump would drop, create or select its own schema. Nothing of it has been sent to the server."""
 
 
 def checked_head(chunks: Chunks, *, mend: bool) -> Iterator[bytes | memoryview]:
-    """The dump, with those statements left out (`mend`), or unchanged if it has none. Reads its beginning at
-    once.
+    """Return the dump, after checking its beginning for DROP DATABASE, CREATE DATABASE and USE.
+
+    These statements would make the load overwrite the live schema. With `mend` they are removed; otherwise
+    they raise SelectsSchemaError. The beginning is read during this call, before anything is sent.
     """
-    rest, head = iter(chunks), bytearray()
-    while len(head) < _HEAD_BYTES and (chunk := next(rest, None)) is not None:
+    rest = iter(chunks)
+    head = bytearray()
+    for chunk in rest:
         head += chunk
+        if len(head) >= _HEAD_BYTES:
+            break
     units = list(scan([bytes(head[:_HEAD_BYTES])]))
-    kept = [
-        unit.data for unit in units if unit.kind is not Kind.STATEMENT or not unit.data.startswith(_OF_SCHEMA)
-    ]
+    kept = [unit.data for unit in units if not _is_schema_statement(unit)]
     if len(kept) < len(units) and not mend:
         raise SelectsSchemaError
-    return chain([b"".join([*kept, head[_HEAD_BYTES:]])], rest)
+    beginning = b"".join([*kept, head[_HEAD_BYTES:]])
+    return chain([beginning], rest)
+
+
+def _is_schema_statement(unit: Unit) -> bool:
+    """Return whether `unit` drops, creates or selects a schema."""
+    return unit.kind is Kind.STATEMENT and unit.data.startswith(_SCHEMA_STATEMENTS)

@@ -9,12 +9,12 @@ from hasteward import InvalidInput
 
 #: An exec has its arguments in the URL. Proxies take 8 KiB, and the wrapper and the client need half of that.
 _BATCH_BYTES = 3500
-#: takes three characters in a URL
+#: A byte that takes three characters in a URL, because it is percent-encoded.
 _ESCAPED = re.compile(rb"[^\w .-]")
 
 
 def identifier(name: object) -> str:
-    """A name in backticks."""
+    """Return `name` quoted in backticks, for use in a statement."""
     text = str(name)
     if "\0" in text:
         raise InvalidInput("a name cannot hold a NUL")
@@ -22,50 +22,57 @@ def identifier(name: object) -> str:
 
 
 def qualified(schema: str, name: str) -> str:
-    """``schema``.``name``."""
+    """Return ``schema.name`` with both parts quoted in backticks."""
     return f"{identifier(schema)}.{identifier(name)}"
 
 
 def encoded(text: str, codec: str = "utf-8") -> bytes:
-    """Text that the server has printed, with the bytes that were no UTF-8 as they came."""
+    """Encode text that the server has printed. Bytes that were not valid UTF-8 come back unchanged."""
     return text.encode(codec, "surrogateescape")
 
 
 def use(schema: str) -> str:
-    """Selects a schema. Filters of replication judge a statement by that, and not by what it names."""
+    """Return the USE statement for `schema`.
+
+    Replication filters judge a statement by the selected schema, not by the schemas that it names.
+    """
     return f"USE {identifier(schema)}"
 
 
 def script(statements: Iterable[str]) -> bytes:
-    """The statements as a client reads them."""
+    """Join `statements` into input for the client, each ending with a semicolon and a line break."""
     return encoded("".join(f"{statement};\n" for statement in statements))
 
 
 def literal(data: bytes | str) -> str:
-    """A value in hexadecimal, which is independent of SQL mode and character set."""
+    """Return a hexadecimal SQL literal, which is independent of SQL mode and character set."""
     raw = encoded(data) if isinstance(data, str) else data
     return f"X'{raw.hex()}'"
 
 
 def text_literal(text: str) -> str:
-    """Like `literal`, but converted to text, so that collations apply."""
+    """Return a hexadecimal SQL literal that is converted to utf8mb4 text, so that collations apply."""
     return f"CONVERT({literal(text)} USING utf8mb4)"
 
 
 def quoted(text: str) -> str:
-    """A value as a quoted string, where hexadecimal is not allowed. Needs the SQL mode of our sessions
-    (`settings`).
+    """Return `text` as a quoted SQL string, for places where a hexadecimal literal is not allowed.
+
+    The escapes are only right in the SQL mode that hasteward sets for its sessions.
     """
     return "'" + text.replace("\\", "\\\\").replace("'", "''") + "'"
 
 
 def account(user: str, host: str | None) -> str:
-    """An account in a statement. MariaDB's roles have no host; MySQL's may have an empty one."""
+    """Return the quoted ``user@host``, or only the user if `host` is None.
+
+    MariaDB's roles have no host. MySQL's roles may have an empty host.
+    """
     return f"{identifier(user)}@{identifier(host)}" if host is not None else identifier(user)
 
 
 def option_file(password: str) -> str:
-    """An option file with the password."""
+    """Return the text of an option file that gives the client programs this password."""
     if any(letter in password for letter in "\0\n\r"):
         raise InvalidInput("the database password holds a line break, which no option file can express")
     escaped = password.replace("\\", "\\\\").replace('"', '\\"')

@@ -1,4 +1,4 @@
-# ruff: noqa: S608 - words of ours
+# ruff: noqa: S608 - the SQL is built from constants
 """The checks of `doctor` for what would stop a restore into the live server. Nothing is changed.
 
 All findings are warnings: a login may be meant for backups only, and a server may be a replica.
@@ -26,11 +26,15 @@ from hasteward_sql.mysql.rewrite import User
 from hasteward_sql.mysql.rights import check_each_schema, check_routines
 from hasteward_sql.mysql.write_access import check_takes_writes
 
+#: The information_schema views of objects with a definer, each with the prefix of its schema column.
 _WITH_DEFINERS = {"VIEWS": "TABLE", "TRIGGERS": "TRIGGER", "ROUTINES": "ROUTINE", "EVENTS": "EVENT"}
 
 
 def restore_checks(context: EngineContext, server: Server, *, grouped: bool = False) -> list[Check]:
-    """Apply the checks of a restore to the live schemas, which stand for their backup."""
+    """Return the `doctor` checks that say whether a restore into this server would be refused.
+
+    The live schemas stand in for their backup. `grouped` means that the server is a member of a Galera group.
+    """
     try:
         warnings = list(_warnings(context, server, grouped=grouped))
     except HastewardError as error:
@@ -43,6 +47,7 @@ def _warning(text: str, remedy: str = "") -> Check:
 
 
 def _warnings(context: EngineContext, server: Server, *, grouped: bool) -> Iterator[Check]:
+    """Yield a warning for each check that would refuse a restore, and for what a restore would leave out."""
     selection = context.share.selection
     visible = read_schemas(context, server)
     names = selection.databases or [name for name in visible if selection.holds(name) and not is_ours(name)]
@@ -66,6 +71,7 @@ def _warnings(context: EngineContext, server: Server, *, grouped: bool) -> Itera
 
 
 def _check_server(context: EngineContext, server: Server, *, grouped: bool) -> None:
+    """Raise Refused if the server is read-only or a replica."""
     check_takes_writes(context, server)
     check_primary(context, server, force=False, grouped=grouped)
 
@@ -73,11 +79,17 @@ def _check_server(context: EngineContext, server: Server, *, grouped: bool) -> N
 def _privilege_gates(
     context: EngineContext, server: Server, schemas: Sequence[Schema]
 ) -> list[Callable[[], object]]:
+    """Return checks that raise Refused if the user lacks a privilege that restoring `schemas` needs."""
     definers = _read_definers(context, server, schemas)
-    kinds = {kind.lower() for schema in schemas for kind, _ in schema.routines}
-    kinds |= {"trigger" for schema in schemas if schema.triggers}
+    kinds: set[str] = set()
+    for_programs: list[str] = []
+    for schema in schemas:
+        kinds.update(kind.lower() for kind, _ in schema.routines)
+        if schema.triggers:
+            kinds.add("trigger")
+        for_programs += needed_for_programs(schema)
     wanted = {schema.name: needed_to_replace(server, schema) for schema in schemas}
-    for_programs = [right for schema in schemas for right in needed_for_programs(schema)]
+    # Sample names of the schemas in which a restore loads and keeps data.
     for prefix in (NEW_PREFIX, OLD_PREFIX):
         wanted[f"{prefix}{context.run.job}_1"] = [*FOR_TABLES, "CREATE VIEW", *for_programs]
     return [
@@ -90,6 +102,7 @@ def _privilege_gates(
 
 
 def _read_definers(context: EngineContext, server: Server, schemas: Sequence[Schema]) -> set[User]:
+    """Return the accounts that are definers of views, triggers, routines or events in `schemas`."""
     queries = [
         f"SELECT DISTINCT {shown(f'{kind}_SCHEMA')}, {shown('DEFINER')} FROM information_schema.{view}"
         for view, kind in _WITH_DEFINERS.items()

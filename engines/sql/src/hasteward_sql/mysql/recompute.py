@@ -16,21 +16,25 @@ _UTC = ("UTC", "+00:00")
 
 
 def recompute(context: EngineContext, server: Server, schemas: Collection[str], zone: str) -> None:
-    """Rebuild such tables in a session with the time zone `zone`; "" is the server's own."""
+    """Rebuild the tables of `schemas` that have a TIMESTAMP and a stored or indexed generated column.
+
+    The load has computed such columns in UTC. The rebuild computes them in the time zone `zone`, where ""
+    means the server's default. A failure is only a warning.
+    """
     if zone in _UTC:
         return
     computed = "GENERATION_EXPRESSION <> '' AND (EXTRA LIKE '%STORED%' OR COLUMN_KEY <> '')"
-    has = f"MAX({computed}) AND MAX(DATA_TYPE = 'timestamp' AND EXTRA NOT LIKE '%INVISIBLE%')"
-    tables = (
-        f"SELECT {shown('TABLE_SCHEMA')}, {shown('TABLE_NAME')} FROM information_schema.COLUMNS"  # noqa: S608 - words of ours
-        f" WHERE {of_users('TABLE_SCHEMA')} GROUP BY TABLE_SCHEMA, TABLE_NAME HAVING {has}"
+    condition = f"MAX({computed}) AND MAX(DATA_TYPE = 'timestamp' AND EXTRA NOT LIKE '%INVISIBLE%')"
+    query = (
+        f"SELECT {shown('TABLE_SCHEMA')}, {shown('TABLE_NAME')} FROM information_schema.COLUMNS"  # noqa: S608 - built from constants
+        f" WHERE {of_users('TABLE_SCHEMA')} GROUP BY TABLE_SCHEMA, TABLE_NAME HAVING {condition}"
     )
-    names = [(str(schema), str(name)) for schema, name in server.rows(context, tables) if schema in schemas]
+    names = [(str(schema), str(name)) for schema, name in server.rows(context, query) if schema in schemas]
     setting = f"SET SESSION time_zone = {text_literal(zone)}" if zone else "SET SESSION time_zone = DEFAULT"
     for schema, name in names:
-        force = f"ALTER TABLE {qualified(schema, name)} FORCE, ALGORITHM = COPY"
+        rebuild = f"ALTER TABLE {qualified(schema, name)} FORCE, ALGORITHM = COPY"
         try:
-            server.run(context, use(schema), setting, force, what=f"computing the columns of {name}")
+            server.run(context, use(schema), setting, rebuild, what=f"computing the columns of {name}")
         except RunFailed as error:
             text = (
                 f"columns of {name} that are computed from a TIMESTAMP hold values for UTC: {error.message}"

@@ -1,8 +1,8 @@
-"""Corrects the catalog of a backup that a migration ran through.
+"""Corrects the catalog of a backup during which a schema migration ran.
 
-Earlier versions read the catalog before the dump, so it can list other objects than the dump has. The digests
-prove the dump. So where the manifest leaves a doubt, the schema is read once before the plan, and all checks
-of the restore then go by what it holds.
+Earlier versions read the catalog before the dump, so it can list other objects than the dump contains. The
+dump is authoritative, because the digests prove it. If the manifest gives reason for doubt, the schema's dump
+is read once before the plan, and all checks of the restore use what it really contains.
 """
 
 from __future__ import annotations
@@ -26,104 +26,145 @@ from hasteward_sql.mysql.views import StrayViews, invalid_in, names_in
 
 
 def reconciled(source: RestoreSource, databases: Collection[str]) -> tuple[RestoreSource, list[str]]:
-    """The snapshot with a catalog that is true of these schemas, and notes that name the differences."""
-    manifest, catalog = source.manifest, catalog_of(source.manifest)
-    dumped = {
-        name: _Dumped(name=name) for name in check_source(manifest, databases) if _in_doubt(manifest, name)
-    }
-    if not dumped:
+    """Return the snapshot with a catalog that matches the dump of `databases`, and notes on the differences.
+
+    Catalog and dump can differ if a migration ran during the backup. Only the schemas in doubt are read.
+    """
+    manifest = source.manifest
+    catalog = catalog_of(manifest)
+    doubtful = [name for name in check_source(manifest, databases) if _may_differ_from_dump(manifest, name)]
+    if not doubtful:
         return source, []
-    keys = [f"{kind}:{name}" for name in dumped for kind in ("tables", "programs", "views")]
+    dumped = _read_dumped_schemas(source, doubtful)
+    schemas = dict(catalog["schemas"])
+    recorded = catalog.get("crossings", [])
+    crossings = [key for key in recorded if key["schema"] not in dumped]
+    notes = []
+    views = {}
+    for name, schema in dumped.items():
+        notes += schema.notes(schemas[name])
+        schemas[name] = schema.entry(schemas[name])
+        crossings += schema.crossings(recorded)
+        if stray := schema.stray:
+            views[name] = b"".join(stray.values())
+    corrected = replace(manifest, catalog={**catalog, "schemas": schemas, "crossings": crossings})
+    return _ReconciledSource(source, source.snapshot_id, corrected, views), notes
+
+
+def _read_dumped_schemas(source: RestoreSource, names: Sequence[str]) -> dict[str, _StoredSchema]:
+    """Read the tables, programs and views of these schemas from the snapshot, to see what they contain."""
+    dumped = {name: _StoredSchema(name=name) for name in names}
+    keys = []
+    for name in dumped:
+        keys += [f"{kind}:{name}" for kind in ("tables", "programs", "views")]
     for section, chunks in source.read(keys):
         if section.kind == "tables":
             dumped[section.name].read_tables(chunks)
         else:
             dumped[section.name].texts[section.kind] = b"".join(map(bytes, chunks))
-    schemas, recorded, notes = dict(catalog["schemas"]), catalog.get("crossings", []), []
-    crossings = [key for key in recorded if key["schema"] not in dumped]
-    for name, schema in dumped.items():
-        notes += schema.notes(schemas[name])
-        schemas[name] = schema.entry(schemas[name])
-        crossings += schema.crossings(recorded)
-    corrected = replace(manifest, catalog={**catalog, "schemas": schemas, "crossings": crossings})
-    views = {name: b"".join(stray.values()) for name, schema in dumped.items() if (stray := schema.stray)}
-    return _Reconciled(source, source.snapshot_id, corrected, views), notes
+    return dumped
 
 
-def _in_doubt(manifest: Manifest, schema: str) -> bool:
-    """The parts of a section are the headings that the backup saw pass; the oldest manifests have none."""
-    catalog, section = catalog_of(manifest), manifest.section(f"tables:{schema}")
+def _may_differ_from_dump(manifest: Manifest, schema: str) -> bool:
+    """Return whether the manifest's catalog may list other objects for `schema` than its dump contains."""
+    catalog = catalog_of(manifest)
+    section = manifest.section(f"tables:{schema}")
     entry = catalog["schemas"][schema]
     if entry.get("counts") is None:
         return True
-    if "one_moment" in catalog:  # such a backup has compared the definitions before and after
+    if "one_moment" in catalog:  # Such a backup has compared the definitions before and after the dump.
         return False
-    titles = (title.partition(" ") for title, *_ in (section.parts if section else ()))
-    seen = {name for kind, _, name in titles if kind in {"table", "sequence"}}
-    keyed = {key["table"] for key in catalog.get("crossings", ()) if key["schema"] == schema}
-    return seen != entry["tables"].keys() or not keyed <= seen
+    # The parts are the headings that the backup saw, such as "table orders". The oldest manifests have none.
+    parts = section.parts if section else ()
+    titles = (title.partition(" ") for title, *_ in parts)
+    dumped_tables = {name for kind, _, name in titles if kind in {"table", "sequence"}}
+    tables_with_keys = {key["table"] for key in catalog.get("crossings", ()) if key["schema"] == schema}
+    return dumped_tables != entry["tables"].keys() or not tables_with_keys <= dumped_tables
 
 
 @dataclass(slots=True, kw_only=True)
-class _Dumped(Dumped):
-    """What the sections of one schema hold. `keys` are all foreign keys, each with its parent."""
+class _StoredSchema(Dumped):
+    """The objects that the stored sections of one schema really contain."""
 
     name: str
     movable: bool = True
+    #: All foreign keys, each with the name of its parent table.
     keys: list[tuple[CrossingEntry, str]] = field(default_factory=list)
     among_tables: StrayViews = field(default_factory=StrayViews)
+    #: The SQL of the sections "programs" and "views".
     texts: dict[str, bytes] = field(default_factory=dict)
 
     def read_tables(self, chunks: Chunks) -> None:
+        """Record the tables, foreign keys and stray views of a tables section, except the marker table."""
         for unit in scan(chunks):
             self.among_tables.take(unit)
-            if (made := created(unit)) and made[1] != MARK:
+            table = created(unit)
+            if table and table.name != MARK:
                 self.take(unit)
-                self._add(made[1], unit.data)
+                self._read_definition(table.name, unit.data)
 
-    def _add(self, table: str, create: bytes) -> None:
-        _, own, options = clauses(create)
-        self.movable &= b"DIRECTORY" not in tokens(options)
-        for key in filter(None, map(FOREIGN_KEY.match, own)):
-            name, target = unquoted(tokens(key[0])[2]), unquoted(key[1]) if key[1] else self.name
-            entry = CrossingEntry(schema=self.name, table=table, key=name, target=target)
-            self.keys.append((entry, unquoted(key[2])))
+    def _read_definition(self, table: str, create: bytes) -> None:
+        """Record the foreign keys in a CREATE TABLE, and whether a DIRECTORY option prevents moving it."""
+        definition = clauses(create)
+        self.movable &= b"DIRECTORY" not in tokens(definition.options)
+        for clause in definition.body:
+            key = FOREIGN_KEY.match(clause)
+            if key is None:
+                continue
+            parent_schema, parent, _column = key.groups()
+            _keyword, _space, name = tokens(key[0])[:3]
+            target = unquoted(parent_schema) if parent_schema else self.name
+            entry = CrossingEntry(schema=self.name, table=table, key=unquoted(name), target=target)
+            self.keys.append((entry, unquoted(parent)))
 
     @property
     def _views(self) -> set[str]:
+        """The names of all views in the views section, including the invalid views."""
         return {*names_in(self.texts["views"]), *invalid_in(self.texts["views"])}
 
     @property
     def stray(self) -> dict[str, bytes]:
-        """The views that stand only among the tables."""
+        """The SQL, by name, of the views that are in the tables section but not in the views section."""
         known = self._views
         return {name: sql for name, sql in self.among_tables.found.items() if name not in known}
 
     def _counts(self) -> dict[str, int]:
-        kinds = Counter(program.title()[0] for program in list(statements(self.texts["programs"]))[1:])
+        """Count the objects of each kind that restoring this dump creates."""
+        _header, *programs = statements(self.texts["programs"])
+        kinds = Counter(program.title().kind for program in programs)
         return {
             "tables": len(self.tables),
             "views": len(self._views) + len(self.stray),
-            "triggers": kinds["trigger"] - len(self._orphans()),
+            "triggers": kinds["trigger"] - len(self._orphaned_triggers()),
             "routines": kinds["procedure"] + kinds["function"] + kinds["package"],
             "events": kinds["event"],
         }
 
-    def _orphans(self) -> list[str]:
+    def _orphaned_triggers(self) -> list[str]:
+        """Return the names of the dumped triggers whose tables are not in the dump."""
         return orphaned_triggers(self.texts["programs"], self.tables)
 
     def entry(self, listed: SchemaEntry) -> SchemaEntry:
+        """Return a copy of the catalog entry `listed`, corrected to describe what the dump contains."""
         entry = listed.copy()
-        entry["tables"] = {name: now or listed["tables"].get(name, "") for name, now in self.tables.items()}
-        entry["sequences"], entry["versioned"] = self.sequences, self.versioned
+        entry["tables"] = {
+            name: engine or listed["tables"].get(name, "") for name, engine in self.tables.items()
+        }
+        entry["sequences"] = self.sequences
+        entry["versioned"] = self.versioned
         if self.notes(listed):
             entry["counts"] = self._counts()
         entry["movable"] = self.movable and listed.get("movable", False)
-        if self.stray:  # taking them out moves the offsets
+        if self.stray:  # Removing the stray views from the section invalidates the recorded offsets.
             entry["spans"] = []
         return entry
 
     def crossings(self, recorded: Sequence[CrossingEntry]) -> list[CrossingEntry]:
+        """Return the dump's foreign keys that the corrected catalog must list as leaving this schema.
+
+        These are the keys that were `recorded` already, and the keys whose parent table is in another schema
+        or is missing from the dump.
+        """
         tables = set(map(str.lower, self.tables))
         return [
             key
@@ -132,22 +173,26 @@ class _Dumped(Dumped):
         ]
 
     def notes(self, listed: SchemaEntry) -> list[str]:
+        """Return a note for the plan on how the dump differs from the catalog entry `listed`, if it does."""
+        only_dumped = list(self.tables.keys() - listed["tables"]) + list(self.stray)
+        only_listed = list(listed["tables"].keys() - self.tables)
         differences = {
-            "in the dump, but not in the catalog": [*self.tables.keys() - listed["tables"], *self.stray],
-            "in the catalog, but not in the dump": [*listed["tables"].keys() - self.tables],
-            "triggers whose tables the dump lacks": self._orphans(),
+            "in the dump, but not in the catalog": only_dumped,
+            "in the catalog, but not in the dump": only_listed,
+            "triggers whose tables the dump lacks": self._orphaned_triggers(),
         }
-        said = [f"{words}: {some_of(sorted(names))}" for words, names in differences.items() if names]
-        if not said and listed.get("counts") is not None:
+        details = [f"{label}: {some_of(sorted(names))}" for label, names in differences.items() if names]
+        if not details and listed.get("counts") is not None:
             return []
-        has = ", ".join(counted(count, kind[:-1]) for kind, count in self._counts().items() if count)
-        begin = f"{self.name} changed during the backup, and comes as it was dumped ({has or 'empty'})"
-        return ["; ".join([begin, *said])]
+        counts = [counted(count, kind.removesuffix("s")) for kind, count in self._counts().items() if count]
+        content = ", ".join(counts) or "empty"
+        summary = f"{self.name} changed during the backup, and comes as it was dumped ({content})"
+        return ["; ".join([summary, *details])]
 
 
 @dataclass(frozen=True, slots=True)
 class ChangedBytes:
-    """Implements `SectionBytes`. The stored bytes behind it are always checked."""
+    """The `SectionBytes` of an edited section. The stored bytes that it is made from are always verified."""
 
     chunks: Chunks
 
@@ -158,8 +203,8 @@ class ChangedBytes:
 
 
 @dataclass(frozen=True, slots=True)
-class _Reconciled:
-    """Implements `RestoreSource`. The `views` move from the tables of their schema to its other views."""
+class _ReconciledSource:
+    """A `RestoreSource` with a corrected manifest. `views` has the SQL of the stray views, by schema."""
 
     stored: RestoreSource
     snapshot_id: str
@@ -167,11 +212,16 @@ class _Reconciled:
     views: Mapping[str, bytes]
 
     def read(self, keys: Collection[str]) -> Iterator[tuple[Section, SectionBytes]]:
+        """Yield the stored sections, with stray views moved from the tables section to the views section."""
         for section, chunks in self.stored.read(keys):
-            if section.kind in {"tables", "views"} and (views := self.views.get(section.name)):
-                changed = (
-                    without_views(chunks) if section.kind == "tables" else chain(chunks, [memoryview(views)])
-                )
-                yield replace(section, algorithm="", digest=""), ChangedBytes(changed)
-            else:
+            stray_views = self.views.get(section.name)
+            if not stray_views or section.kind not in {"tables", "views"}:
                 yield section, chunks
+                continue
+            changed: Chunks
+            if section.kind == "tables":
+                changed = without_views(chunks)
+            else:
+                changed = chain(chunks, [memoryview(stray_views)])
+            # The stored digest does not describe the changed bytes.
+            yield replace(section, algorithm="", digest=""), ChangedBytes(changed)

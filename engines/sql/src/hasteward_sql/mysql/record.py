@@ -1,7 +1,8 @@
-"""What restores have left in a server, and their record in the schema ``hasteward_schema``.
+"""Reads what restores have left in a server, and keeps the record of runs in ``hasteward_schema``.
 
-Each version of the record is a new table, written with that schema selected. So a replica takes all of its
-statements or none, and needs no earlier version: it may have been filled from a backup, which has none.
+Each version of the record is a new table, written with that schema selected. So a replica applies either all
+of its statements or none, and does not need an earlier version. A replica that was filled from a backup has
+no earlier version.
 """
 
 from __future__ import annotations
@@ -27,31 +28,33 @@ from hasteward_sql.mysql.state import (
     text_of,
 )
 
-_VERSION = "record_"
+_TABLE_PREFIX = "record_"
 
 
 @dataclass(frozen=True, slots=True)
 class Survey:
-    """All schemas, the rows of their marker tables, and the record.
-
-    `kept` is all that can be undone. `loading` has the run of each schema that waits under a name of ours.
-    `share` is the cluster's part of the server.
-    """
+    """The schemas of a server, and everything that earlier restores have left in it."""
 
     schemas: Mapping[str, Schema]
+    #: The rows of the marker tables, by schema.
     marks: Mapping[str, Mapping[str, bytes]]
+    #: Everything that can be undone.
     kept: Sequence[Kept]
+    #: The schemas that are loaded under a temporary name, each with the ID of its run.
     loading: Mapping[str, str]
     restores: Restores
+    #: The part of the server that belongs to this cluster.
     share: ServerShare = field(default_factory=ServerShare)
 
     def concerns(self, run: str) -> bool:
-        """Whether `run` may have worked on the cluster's schemas."""
+        """Return whether `run` may have worked on this cluster's schemas, in a server that clusters share."""
         return self.share.concerns(self.restores.subjects.get(run))
 
     def of_other_clusters(self, restored: Iterable[str] = ()) -> set[str]:
-        """Return the schemas that runs of other clusters have marked, which a clean-up leaves alone. A run
-        on a schema that is `restored` now is cleaned up in any case: its half-done swap is in the way.
+        """Return the schemas that runs of other clusters have marked, which a clean-up must leave alone.
+
+        A run that worked on a schema that is being `restored` now is not spared, because its half-done swap
+        would block the restore.
         """
         needed = set(restored)
         runs = set()
@@ -62,33 +65,43 @@ class Survey:
 
 
 def read_survey(context: EngineContext, server: Server) -> Survey:
-    """Changes nothing."""
+    """Read the schemas, their marker tables and the record of runs, to see what can be undone or removed."""
     schemas = read_schemas(context, server)
     marks = read_all_marks(context, server, schemas)
-    rows = _read(context, server, schemas)
+    record = _read_record(context, server, schemas)
     kept, loading = kept_and_loading(marks)
-    # without a marker table, only an empty one is certainly ours
+    # A schema without a marker table is certainly hasteward's only if it is empty.
     loading = {
         name: run for name, run in loading.items() if MARK in schemas[name].tables or schemas[name].empty
     }
     undone = {(entry.of, entry.live) for entry in kept if not entry.half}
     kept = [entry for entry in kept if not obsolete(marks[entry.name], schemas)]
-    # a schema may have been emptied, and another run have begun to load it
-    recorded = (
-        entry for entry in _filled(rows) if text_of(marks.get(entry.live, {}), "run") in {"", entry.run}
-    )
-    new = {entry.live: entry for entry in (*incomplete(marks), *recorded)}
-    kept += [entry for live, entry in new.items() if live in schemas and (entry.run, live) not in undone]
+    for entry in _filled_schemas(marks, record):
+        if entry.live in schemas and (entry.run, entry.live) not in undone:
+            kept.append(entry)
     keepers = (KeptBy(entry.job, entry.run, entry.undo) for entry in kept)
-    restores = replace(Restores.read(_text(rows), keepers), subjects=_evident_subjects(marks, kept))
-    restores = restores.with_subjects(rows.get("subjects", b"").decode(errors="replace"))
+    restores = replace(
+        Restores.read(_restores_text(record), keepers), subjects=_subjects_from_marks(marks, kept)
+    )
+    restores = restores.with_subjects(record.get("subjects", b"").decode(errors="replace"))
     return Survey(schemas, marks, kept, loading, restores, _local_share(context.share, server))
 
 
-def _evident_subjects(
+def _filled_schemas(marks: Mapping[str, Mapping[str, bytes]], record: Mapping[str, bytes]) -> list[Kept]:
+    """Return an entry for each missing or empty schema that a restore has filled or begun to fill."""
+    by_schema = {entry.live: entry for entry in incomplete(marks)}
+    for entry in _parse_filled(record):
+        # The schema may have been emptied since, and another run may have begun to load it.
+        loading_run = text_of(marks.get(entry.live, {}), "run")
+        if loading_run in {"", entry.run}:
+            by_schema[entry.live] = entry
+    return list(by_schema.values())
+
+
+def _subjects_from_marks(
     marks: Mapping[str, Mapping[str, bytes]], kept: Sequence[Kept]
 ) -> dict[str, RunSubject]:
-    """Return what the marks tell about runs, for those of releases that recorded no subject."""
+    """Infer from the marker tables which schemas each run worked on. Older releases did not record that."""
     schemas: dict[str, set[str]] = {}
     for rows in marks.values():
         if "run" in rows and "live" in rows:
@@ -102,7 +115,7 @@ def _evident_subjects(
 
 
 def _local_share(share: ServerShare, server: Server) -> ServerShare:
-    """Return `share` with the names that this server gives its schemas."""
+    """Return `share` with its schema names in lower case, if the server has lower_case_table_names."""
     if not server.lower_case:
         return share
     selected = tuple(name.lower() for name in share.selection.databases)
@@ -111,15 +124,18 @@ def _local_share(share: ServerShare, server: Server) -> ServerShare:
 
 
 def recorded_runs(context: EngineContext, server: Server) -> tuple[str, ...]:
-    """Oldest first."""
-    return Restores.read(_text(_read(context, server, read_schemas(context, server, RECORD)))).after("")
+    """Return the IDs of the runs in the server's record, oldest first."""
+    record = _read_record(context, server, read_schemas(context, server, RECORD))
+    return Restores.read(_restores_text(record)).after("")
 
 
-def _text(rows: Mapping[str, bytes]) -> str:
+def _restores_text(rows: Mapping[str, bytes]) -> str:
+    """Return the record's list of runs in the form that `Restores.read` parses, or "" if it has none."""
     return rows.get("restores", b"").decode(errors="replace")
 
 
-def _filled(rows: Mapping[str, bytes]) -> list[Kept]:
+def _parse_filled(rows: Mapping[str, bytes]) -> list[Kept]:
+    """Return the record's entries for schemas that were missing or empty before a restore filled them."""
     try:
         stored = json.loads(rows.get("filled", b"[]"))
         return [filled(live, run, job, made=made, beside=beside) for live, run, job, made, beside in stored]
@@ -128,50 +144,66 @@ def _filled(rows: Mapping[str, bytes]) -> list[Kept]:
 
 
 def _versions(schemas: Mapping[str, Schema]) -> list[int]:
-    numbers = (name.removeprefix(_VERSION) for name in (schemas[RECORD].tables if RECORD in schemas else ()))
+    """Return the version numbers of the record's tables (``record_7``), in ascending order."""
+    tables = schemas[RECORD].tables if RECORD in schemas else ()
+    numbers = (name.removeprefix(_TABLE_PREFIX) for name in tables)
     return sorted(int(number) for number in numbers if number.isdecimal())
 
 
-def _read(context: EngineContext, server: Server, schemas: Mapping[str, Schema]) -> dict[str, bytes]:
+def _read_record(context: EngineContext, server: Server, schemas: Mapping[str, Schema]) -> dict[str, bytes]:
+    """Return the rows of the newest record of runs, or {} if there is none or the user may not read it."""
     versions = _versions(schemas)
     if not versions or server.privileges.lacks(["SELECT"], RECORD):
         return {}
-    return read_rows(context, server, RECORD, f"{_VERSION}{versions[-1]}")
+    return read_rows(context, server, RECORD, f"{_TABLE_PREFIX}{versions[-1]}")
 
 
 def may_record(server: Server) -> bool:
-    """The grant that lets a user replace a schema covers the record too."""
+    """Return whether the user has the privileges to write the record of runs.
+
+    The grant that lets a user replace a schema covers the record too.
+    """
     return not server.privileges.lacks(FOR_TABLES, RECORD)
 
 
 class Recorder:
-    """Adds one run, which works on `schemas`, to the record, which `survey` has read under the lock."""
+    """Adds the current run, which works on `schemas`, to the server's record of runs.
+
+    `survey` must have been read while the lock was held.
+    """
 
     def __init__(
         self, context: EngineContext, server: Server, survey: Survey, schemas: Iterable[str] = ()
     ) -> None:
-        self._context, self._server = context, server
+        self._context = context
+        self._server = server
         self._restores = survey.restores.about(context.run.id, survey.share.subject(schemas))
         self._filled = [entry for entry in survey.kept if not entry.name]
         self._versions = _versions(survey.schemas)
         self._swapped = False
 
     def begun(self) -> None:
-        """A restore is about to load."""
+        """Record that this restore is about to load. It has not changed live data yet."""
         self._restores = self._restores.begun(self._context.run.id, self._context.run.job)
         self.unchanged()
 
     def unchanged(self) -> None:
-        """The run has changed no live data."""
+        """Record that this run has changed no live data. This reverts an earlier call of `swapped`."""
         self._store(self._restores, self._filled)
 
     def swapped(self, new: Sequence[Kept] = (), *, undo: bool = False) -> None:
-        """The run is about to change live data, and to fill the schemas `new`."""
-        run, self._swapped = self._context.run, True
+        """Record that this run is about to change live data, and to fill the missing or empty schemas
+        `new`.
+        """
+        run = self._context.run
+        self._swapped = True
         self._store(self._restores.swapped(run.id, run.job, undo=undo), [*self._filled, *new])
 
     def undone(self, run: str) -> None:
-        """The schemas that `run` has filled are set aside; others may take their names."""
+        """Remove the schemas that `run` has filled from the record, after an undo has set them aside.
+
+        Unrelated schemas may take their names from now on.
+        """
         rest = [entry for entry in self._filled if entry.run != run]
         if rest != self._filled:
             self._filled = rest
@@ -179,7 +211,7 @@ class Recorder:
 
     @contextlib.contextmanager
     def attempt(self) -> Iterator[None]:
-        """If the block fails and leaves no trace of this run, take `swapped` back."""
+        """Revert the `swapped` entry in the record if the block fails and leaves nothing to undo."""
         try:
             yield
         except BaseException:
@@ -189,16 +221,23 @@ class Recorder:
             raise
 
     def _has_changed(self) -> bool:
-        survey, run = read_survey(self._context, self._server), self._context.run.id
+        """Return whether this run has left a kept or incomplete schema, and so has changed live data."""
+        survey = read_survey(self._context, self._server)
+        run = self._context.run.id
         return any(entry.run == run and (entry.name or entry.live) in survey.marks for entry in survey.kept)
 
-    def _store(self, restores: Restores, new: Sequence[Kept]) -> None:
+    def _store(self, restores: Restores, filled_schemas: Sequence[Kept]) -> None:
+        """Write the record as a new table, and drop its older versions.
+
+        The table gets its name only when it is complete. Nothing is written in a scratch server, or if the
+        user lacks the privileges.
+        """
         if self._server.scratch or not may_record(self._server):
             return
         self._context.check_lease()
         self._versions.append(max(self._versions, default=0) + 1)
-        *older, table = (qualified(RECORD, f"{_VERSION}{number}") for number in self._versions)
-        rows = [(entry.live, entry.run, entry.job, entry.made, entry.beside) for entry in new]
+        *older, table = (qualified(RECORD, f"{_TABLE_PREFIX}{number}") for number in self._versions)
+        rows = [(entry.live, entry.run, entry.job, entry.made, entry.beside) for entry in filled_schemas]
         self._server.run(
             self._context,
             f"CREATE DATABASE IF NOT EXISTS {identifier(RECORD)}",

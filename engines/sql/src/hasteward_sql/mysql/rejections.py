@@ -1,7 +1,7 @@
-"""Tells a server's rejection of one object from trouble of the server, and collects what is skipped. Pure.
+"""Distinguishes the rejection of one object from a failure of the server, and lists skipped objects. Pure.
 
-Only listed errors are rejections. A full disk, a lost connection, a timeout or a missing privilege must end
-the restore, because the object would be fine at the next attempt.
+Only the errors listed here are rejections. A full disk, a lost connection, a timeout or a missing privilege
+must end the restore, because the object would be fine at the next attempt.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ _DUPLICATE = {1062, 1169, 1586, 1859}
 _VIOLATED = {3819, 4025}
 #: a value does not fit a functional or multi-valued index
 _NOT_INDEXABLE = {3751, 3752, 3903, 3904, 3905, 3906, 3907}
-_OF_DEFINITIONS = {
+_DEFINITION_ERRORS = {
     *(1059, 1064, 1115, 1166, 1235, 1253, 1267, 1270, 1271, 1273, 1911, 4161),  # syntax, names, collations
     *(1054, 1128, 1305, 1524, 1582, 1583, 1584, 1630),  # columns, functions, parsers
     *(1061, 1069, 1070, 1071, 1089, 1167, 1170, 1214, 1252, 1283, 1464, 1503, 1709, 3152),  # indexes
@@ -25,47 +25,53 @@ _OF_DEFINITIONS = {
     *(1901, 3812, 3813, 3814, 3815, 3816, 3818, 3822, 3823),  # checks
     *(1060, 1176, 1210, 1221, 1222, 1241, 1247, 1318, 1353, 1368, 3065, 3995),  # views
 }
-#: all that MariaDB says of a duplicate in the first INSERT into a table
-_IN_BULK = re.compile(r"Got error 1 .* during COMMIT")
+#: MariaDB reports a duplicate key in the first INSERT into a table with only this message.
+_DUPLICATE_IN_BULK = re.compile(r"Got error 1 .* during COMMIT")
 #: a foreign key is incorrectly formed, or its name is taken; the same error number reports a full disk
-_OF_FOREIGN_KEY = re.compile(r"Can't create table .*\(errno: (?:150|121) \"(.*)\"\)")
-_NAMED = re.compile(r".*(?:for key|Check constraint|functional index) '([^']*)'", re.DOTALL)
+_FOREIGN_KEY_ERROR = re.compile(r"Can't create table .*\(errno: (?:150|121) \"(.*)\"\)")
+_OBJECT_NAME = re.compile(r".*(?:for key|Check constraint|functional index) '([^']*)'", re.DOTALL)
 
 
 @dataclass(frozen=True, slots=True)
 class Rejection:
-    """Why a server does not accept an object. `reason` has no value of a row.
-
-    `of_rows` is set if the rows do not fit the object; the server may then have said its `name`.
-    """
+    """A server's error about an index, a constraint or a view that it does not accept."""
 
     number: int
     line: int
+    #: Never contains a value from a row.
     reason: str
+    #: Whether the rows violate the object. Otherwise its definition was rejected.
     of_rows: bool = False
+    #: The name of the violated object, if the server has reported it.
     name: str = ""
 
 
 def rejection_in(error: RunFailed) -> Rejection | None:
-    """Return None if the error may have another cause than an index, a constraint or a view."""
+    """Parse `error` as the rejection of an index, constraint or view. Return None for any other error.
+
+    For example: ``ERROR 1062 (23000) at line 40: Duplicate entry '7' for key 'email'``.
+    """
     parts = _ERROR.search(error.message)
     if parts is None:
         return None
-    number, line, text = int(parts[1]), int(parts[2] or 0), " ".join(parts[3].split())
-    if fault := _fault_of_rows(number, text):
-        named = _NAMED.match(text)
+    number = int(parts[1])
+    line = int(parts[2] or 0)
+    text = " ".join(parts[3].split())
+    if fault := _describe_violation(number, text):
+        named = _OBJECT_NAME.match(text)
         return Rejection(
             number, line, f"ERROR {number}: {fault}", of_rows=True, name=named[1] if named else ""
         )
-    if foreign := _OF_FOREIGN_KEY.match(text):
+    if foreign := _FOREIGN_KEY_ERROR.match(text):
         return Rejection(number, line, f"ERROR {number}: {foreign[1]}")
-    if number in _OF_DEFINITIONS:
+    if number in _DEFINITION_ERRORS:
         return Rejection(number, line, f"ERROR {number}: {shortened(text)}")
     return None
 
 
-def _fault_of_rows(number: int, text: str) -> str:
-    if number in _DUPLICATE or _IN_BULK.match(text):
+def _describe_violation(number: int, text: str) -> str:
+    """Describe how rows violate a key or a check, without quoting values. Return "" for other errors."""
+    if number in _DUPLICATE or _DUPLICATE_IN_BULK.match(text):
         return "several rows have the same key"
     if number in _VIOLATED:
         return "a row violates the check"
@@ -73,19 +79,19 @@ def _fault_of_rows(number: int, text: str) -> str:
 
 
 def shortened(text: str) -> str:
-    """A server's error without its advice to read the manual."""
+    """Return a server's error message without its advice to read the manual."""
     return re.sub(r"You have an error in your SQL syntax;.*? near ", "syntax error near ", text)
 
 
 def object_failed(database: str, kind: str, name: str, reason: str) -> RunFailed:
-    """The error that ends a restore which may skip nothing."""
+    """Return the error for an object that cannot be created, in a restore that may not skip objects."""
     message = f"{kind} {name} of schema {database} cannot be created: {reason}"
     return RunFailed(message, code=OBJECT_FAILED).forcible()
 
 
 @dataclass(slots=True)
 class Omissions:
-    """The objects that one restore goes on without, if that is `allowed`."""
+    """The objects that a restore has skipped, and whether skipping is `allowed` at all."""
 
     allowed: bool = False
     skipped: list[SkippedObject] = field(default_factory=list)

@@ -24,7 +24,7 @@ from hasteward_sql.mysql.state import Kept
 
 
 def plan_restore(context: EngineContext, server: Server, item: Item, *, keep_old: bool) -> Plan:
-    """Return the part of a restore's plan that follows the load."""
+    """Check that the rows of a live table can be replaced, and return the plan's steps after the load."""
     (name,) = local_names(server, [item.table])
     table = read_table(context, server, (item.names.live, name))
     if item.entry.get("without_rows"):
@@ -43,12 +43,16 @@ def plan_restore(context: EngineContext, server: Server, item: Item, *, keep_old
 
 
 def _require_primary(context: EngineContext, server: Server) -> list[str]:
-    """Every replacement needs --force, so the flag does not say that a replica is meant. Returns notes."""
+    """Raise Refused unless the server is a primary. A writable replica with replicas only gets a plan note.
+
+    --force does not override this check: every replacement of rows needs --force, so the flag does not show
+    that the user means to write to a replica.
+    """
     try:
         check_primary(context, server, force=False, grouped=server.galera)
     except Refused as refusal:
         if refusal.code == "restore.replica" and read_followers(context, server, ()).followed:
-            # it takes writes and passes them on, as each of two primaries does
+            # The server takes writes and passes them on, as in a pair of primaries.
             return [f"FORCED past: {refusal.message}"]
         refusal.hint = "restore into the primary, or make this server the primary first"
         raise
@@ -56,7 +60,10 @@ def _require_primary(context: EngineContext, server: Server) -> list[str]:
 
 
 def plan_undo(context: EngineContext, server: Server, kept: Kept, old: str, *, interrupted: bool) -> Plan:
-    """Return the plan that puts kept rows back. Those of an `interrupted` run are checked later."""
+    """Return the plan that puts the `kept` rows back into their table, and keeps its current rows in `old`.
+
+    If the run was `interrupted`, the state of the table is not known yet, so the checks run later.
+    """
     if interrupted:
         subject = f"table {kept.live}.{kept.table}"
         step = Step(f"put back the rows of {subject}, if they are replaced", Reversal.REVERSIBLE)
@@ -67,6 +74,10 @@ def plan_undo(context: EngineContext, server: Server, kept: Kept, old: str, *, i
 
 
 def _plan(context: EngineContext, server: Server, table: ReplacedTable, old: str, *, keep_old: bool) -> Plan:
+    """Check the table and the user's privileges, and return the plan that replaces the table's rows.
+
+    `old` is the schema that receives a copy of the current rows.
+    """
     check_kind(server, table)
     notes = _check_privileges(context, server, table, old)
     notes.append(_availability(server, table))
@@ -86,7 +97,7 @@ def _plan(context: EngineContext, server: Server, table: ReplacedTable, old: str
 
 
 def _check_privileges(context: EngineContext, server: Server, table: ReplacedTable, old: str) -> list[str]:
-    """Refuse what the user cannot do, also in the kept schema `old`. Returns notes for the plan."""
+    """Raise Refused if the user may not replace the rows or keep them in `old`. Return notes for the plan."""
     # Without TRIGGER, the server hides triggers that would fire.
     check_schemas(server, [*FOR_TABLES, "TRIGGER"], [table.schema.name])
     check_schemas(server, [*FOR_TABLES, "UPDATE", "TRIGGER"], [old])
@@ -102,6 +113,7 @@ def _check_privileges(context: EngineContext, server: Server, table: ReplacedTab
 
 
 def _live_rows(context: EngineContext, server: Server, table: ReplacedTable) -> str:
+    """Describe for the plan how many rows the table has now. A locked table is not an error."""
     query = f"SELECT COUNT(*) FROM {qualified(*table.place)}"  # noqa: S608 - a quoted name
     try:
         return counted(read_count(context, server, query), "live row")
@@ -112,6 +124,7 @@ def _live_rows(context: EngineContext, server: Server, table: ReplacedTable) -> 
 
 
 def _availability(server: Server, table: ReplacedTable) -> str:
+    """Return the plan's note on which statements wait or fail while the rows are replaced."""
     if may_lock(server, table):
         return f"meanwhile, queries of {table} wait, and so do writes to its parents and children"
     closed = [".".join(place) for place in table.tables_to_close(server)]

@@ -1,6 +1,6 @@
-"""Whether replicas follow a restore.
+"""Checks whether replication filters would keep replicas from following a restore.
 
-Filters choose by the name of a schema. A replica that gets only one side of a RENAME between schemas stops,
+Filters select by the name of a schema. A replica that gets only one side of a RENAME between schemas stops,
 or keeps its old rows.
 """
 
@@ -16,9 +16,9 @@ from hasteward_sql.mysql.gates import variables
 from hasteward_sql.mysql.privileges import matches
 from hasteward_sql.mysql.settings import LOGGED
 
-#: row of the marker table of a swap that replicas did not follow, so that its undo breaks nothing more
+#: The marker row of a swap that replicas did not follow. Its undo is allowed, because it breaks nothing more.
 FILTERED = "filtered"
-_OF_REPLICAS = (
+_REPLICA_FILTERS = (
     "do_db",
     "ignore_db",
     "do_table",
@@ -28,7 +28,9 @@ _OF_REPLICAS = (
     "rewrite_db",
 )
 #: MySQL has SHOW BINARY LOG STATUS since this version
-_RENAMED = (8, 2)
+_BINARY_LOG_STATUS_SINCE = (8, 2)
+#: The index of "Command" in a row of SHOW PROCESSLIST.
+_COMMAND_COLUMN = 4
 _UNSEEN = (
     "{} cannot be seen from here: a replica that is filtered by schema or table (replicate-do-db and the"
     " like) may stop, or miss this change"
@@ -37,33 +39,37 @@ _UNSEEN = (
 
 @dataclass(frozen=True, slots=True)
 class Followers:
-    """`filters` are the settings that could be read, by server; `unseen` says which could not.
+    """What is known about a server's replicas and their replication filters."""
 
-    `logged` is whether there is a binary log, and `followed` whether a replica may be connected.
-    """
-
+    #: Whether the server writes a binary log.
     logged: bool = False
+    #: Whether a replica may be connected.
     followed: bool = False
+    #: The filter settings that could be read, by server.
     filters: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
+    #: Descriptions of the filters that could not be read.
     unseen: Sequence[str] = ()
 
     def blocking(self, schemas: Collection[str]) -> list[str]:
-        """The filters that hold back anything of these schemas."""
-        return [
-            f"{name}={value} in {where}"
-            for where, settings in self.filters.items()
-            for name, value in settings.items()
-            if value and any(_blocks(name, value, schema) for schema in schemas)
-        ]
+        """Describe each replication filter that would hold back changes to any of `schemas`."""
+        descriptions = []
+        for where, settings in self.filters.items():
+            for name, value in settings.items():
+                if value and any(_blocks(name, value, schema) for schema in schemas):
+                    descriptions.append(f"{name}={value} in {where}")
+        return descriptions
 
     def check(self, *, moved: Collection[str], loaded: Collection[str] = (), force: bool) -> list[str]:
-        """Refuse if tables are `moved` between schemas of which a replica gets only some. Returns notes for
-        the plan, also for the schemas that are `loaded` under their own names.
+        """Raise Refused if filters would break a replica, unless `force` is set. Return notes for the plan.
+
+        Tables are renamed between the `moved` schemas, so a replica must get all of these. The `loaded`
+        schemas are loaded under their own names, so a filter on them only causes a note.
         """
         notes = [_UNSEEN.format(" and ".join(self.unseen))] if self.unseen else []
         if filters := self.blocking(loaded):
             notes.append(f"replicas get only what passes the filters {', '.join(filters)}")
-        if not (filters := self.blocking(moved)):
+        filters = self.blocking(moved)
+        if not filters:
             return notes
         text = f"replicas would stop or keep their old rows, because of the filters {', '.join(filters)}"
         if self.followed and not force:
@@ -77,42 +83,53 @@ class Followers:
 
 
 def _blocks(setting: str, value: str, schema: str) -> bool:
+    """Return whether a replication filter may hold back any change to `schema`.
+
+    For example, `setting` is ``replicate_wild_do_table`` and `value` is ``shop.%,crm.orders``.
+    """
     rules = [rule.strip() for rule in value.split(",")]
-    tables = [rule.partition(".")[::2] for rule in rules]
-    match setting.partition("_")[2]:
+    table_rules = [rule.partition(".") for rule in rules]
+    _, _, filter_kind = setting.partition("_")
+    match filter_kind:
         case "do_db":
             return schema not in rules
         case "do_table":
             return True
         case "wild_do_table":
-            return not any(matches(pattern, schema) and table == "%" for pattern, table in tables)
+            return not any(matches(pattern, schema) and table == "%" for pattern, _, table in table_rules)
         case "wild_ignore_table":
-            return any(matches(pattern, schema) for pattern, _ in tables)
-        case _:
+            return any(matches(pattern, schema) for pattern, _, _ in table_rules)
+        case _:  # ignore_db ("shop"), ignore_table ("shop.orders") or rewrite_db ("shop->other")
             return any(re.match(rf"{re.escape(schema)}($|\.| *->)", rule) for rule in rules)
 
 
 def read_followers(context: EngineContext, server: Server, replicas: Sequence[Server]) -> Followers:
-    """Ask the server, and those of its `replicas` that the caller can reach."""
-    filters, unseen, connected = {}, [], False
+    """Read the filters of the server's binary log, and of the `replicas` that the caller can reach."""
+    filters = {}
+    unseen = []
+    connected = False
     logged = server.found.get(LOGGED) == "ON" and not server.scratch
+    filter_variables = [f"replicate_{name}" for name in _REPLICA_FILTERS]
     for replica in replicas:
         try:
-            filters[replica.where] = variables(
-                short(context), replica, *(f"replicate_{name}" for name in _OF_REPLICAS)
-            )
+            filters[replica.where] = variables(short(context), replica, *filter_variables)
         except HastewardError:
             unseen.append(f"the filters of {replica.where}")
     if logged:
-        renamed = server.flavour is Flavour.MYSQL and server.release >= _RENAMED
+        has_new_syntax = server.flavour is Flavour.MYSQL and server.release >= _BINARY_LOG_STATUS_SINCE
         try:
-            for row in server.table(context, f"SHOW {'BINARY LOG' if renamed else 'MASTER'} STATUS"):
+            for row in server.table(context, f"SHOW {'BINARY LOG' if has_new_syntax else 'MASTER'} STATUS"):
                 filters[server.where] = {"binlog_do_db": row[2], "binlog_ignore_db": row[3]}
         except RunFailed:
             unseen.append("the filters of the binary log")
         unseen.append(f"the filters of {'other ' if replicas else ''}replicas")
-        # the fifth column is the command
-        commands = (word for row in server.table(context, "SHOW PROCESSLIST") for word in row[4:5])
-        hidden = not server.privileges.has_any(["PROCESS"])
-        connected = hidden or any(command.startswith("Binlog Dump") for command in commands)
-    return Followers(logged, connected or bool(replicas), filters, unseen)
+        connected = _may_have_replica(context, server)
+    return Followers(logged=logged, followed=connected or bool(replicas), filters=filters, unseen=unseen)
+
+
+def _may_have_replica(context: EngineContext, server: Server) -> bool:
+    """Return whether a session reads the binary log, or the user could not see such a session."""
+    sessions = server.table(context, "SHOW PROCESSLIST")
+    commands = [row[_COMMAND_COLUMN] for row in sessions if len(row) > _COMMAND_COLUMN]
+    sees_all_sessions = server.privileges.has_any(["PROCESS"])
+    return not sees_all_sessions or any(command.startswith("Binlog Dump") for command in commands)

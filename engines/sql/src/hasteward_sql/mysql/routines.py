@@ -22,7 +22,10 @@ _NO_ROUTINE = "ERROR 1305"
 
 
 def read_rights(context: EngineContext, server: Server, schema: Schema) -> bytes:
-    """The grants on single routines of a schema, as the marker table stores them."""
+    """Return the grants on single routines of `schema` as a JSON list of statements, for the marker table.
+
+    The server drops these grants with the routine, so a swap has to grant them again.
+    """
     if not schema.routines or not server.sees_accounts:
         return b"[]"
     columns = ("User", "Host", "Routine_type", "Routine_name", "Proc_priv")
@@ -31,40 +34,46 @@ def read_rights(context: EngineContext, server: Server, schema: Schema) -> bytes
         f"SELECT {', '.join(map(shown, columns))} FROM mysql.procs_priv"
         f" WHERE Db = {text_literal(schema.name)}",
     )
-    return json.dumps(
-        [
-            f"GRANT {_words(str(rights))} ON {kind} {qualified(schema.name, str(name))}"
-            f" TO {account(str(user), _host(server, host))}{_option(str(rights))}"
-            for user, host, kind, name, rights in rows
-        ]
-    ).encode()
+    statements = []
+    for user, host, kind, name, proc_priv in rows:
+        privileges = _privilege_list(str(proc_priv))
+        routine = qualified(schema.name, str(name))
+        grantee = account(str(user), _grantee_host(server, host))
+        option = " WITH GRANT OPTION" if _GRANTABLE in str(proc_priv) else ""
+        statements.append(f"GRANT {privileges} ON {kind} {routine} TO {grantee}{option}")
+    return json.dumps(statements).encode()
 
 
-def _option(rights: str) -> str:
-    return " WITH GRANT OPTION" if _GRANTABLE in rights else ""
+def _grantee_host(server: Server, host: str | None) -> str | None:
+    """Return the host of a grantee for `account`. In MariaDB, an empty host means a role, which has none."""
+    if host:
+        return host
+    return None if server.flavour is Flavour.MARIADB else ""
 
 
-def _host(server: Server, host: str | None) -> str | None:
-    """Roles of MariaDB have no host."""
-    return host or (None if server.flavour is Flavour.MARIADB else "")
-
-
-def _words(rights: str) -> str:
-    return ", ".join(each.upper() for each in rights.split(",") if each != _GRANTABLE) or "USAGE"
+def _privilege_list(proc_priv: str) -> str:
+    """Turn a Proc_priv value such as ``Execute,Alter Routine,Grant`` into ``EXECUTE, ALTER ROUTINE``."""
+    privileges = [name.upper() for name in proc_priv.split(",") if name != _GRANTABLE]
+    return ", ".join(privileges) or "USAGE"
 
 
 def grant_again(context: EngineContext, server: Server, *marks: Mapping[str, bytes]) -> None:
-    """Run the grants that these marker rows list; grants on routines that no longer exist are skipped."""
-    statements = [one for rows in marks for one in json.loads(rows.get(RIGHTS, b"[]"))]
+    """Run the grants on routines that the marker rows list, after a swap has recreated the routines.
+
+    A grant on a routine that no longer exists is skipped. Any other failure is a warning.
+    """
+    statements: list[str] = []
+    for rows in marks:
+        statements += json.loads(rows.get(RIGHTS, b"[]"))
     if not statements:
         return
     try:
         server.run(context, *statements, what="the rights on routines")
     except RunFailed:
-        for one in statements:
+        for statement in statements:
             try:
-                server.run(context, one, what="a right on a routine")
+                server.run(context, statement, what="a right on a routine")
             except RunFailed as error:
                 if _NO_ROUTINE not in error.message:
-                    text = f"a grant on a routine could not be restored: {one} ({error.message})"
+                    text = f"a grant on a routine could not be restored: {statement} ({error.message})"
                     context.reporter.emit(Warned("restore.account", text))

@@ -1,8 +1,8 @@
 """Loads a schema table by table, after the server has rejected something in it.
 
-A table that is rejected is created without its indexes and constraints, gets all its rows, and then gets them
-one at a time. Every other table is loaded as it was dumped. A restore that may skip nothing comes here only
-to name the object.
+A rejected table is created without its indexes and constraints. They are added one at a time after its rows.
+Every other table is loaded as it was dumped. A restore that may not skip objects uses this module only to
+name the rejected object.
 """
 
 from __future__ import annotations
@@ -39,7 +39,7 @@ _COUNTER_NEEDS_KEY = "ERROR 1075 "
 
 
 class _Progress(Enum):
-    """How far the failed load has come with a table. It creates and fills them in the order of the dump."""
+    """How far the failed load got with a table. A load creates and fills tables in the order of the dump."""
 
     PASSED = auto()
     LAST = auto()
@@ -64,27 +64,35 @@ class _DumpedTable:
     rows: Chunks
 
     def split(self, form: _Form) -> tuple[bytes, list[bytes]]:
-        """Return the definition in this form, and the clauses that it lacks."""
-        own = clauses(self.definition)[1]
-        later = [clause for clause in own if CONSTRAINT.match(clause) and not clause.startswith(_BARRIER)]
+        """Return the CREATE TABLE that is reduced to `form`, and the keys and constraints to add later.
+
+        Write barriers always stay. An AUTO_INCREMENT column that loses its index gets a temporary index.
+        """
+        all_clauses = clauses(self.definition).body
+        postponed = [
+            clause for clause in all_clauses if CONSTRAINT.match(clause) and not clause.startswith(_BARRIER)
+        ]
         if form is _Form.PRIMARY_KEY:
-            later = [clause for clause in later if not clause.startswith(b"PRIMARY KEY ")]
-        if form is _Form.WHOLE or not later:
+            postponed = [clause for clause in postponed if not clause.startswith(b"PRIMARY KEY ")]
+        if form is _Form.WHOLE or not postponed:
             return self.definition, []
-        kept = [clause for clause in own if clause not in later]
-        counters = [words[0] for words in map(tokens, kept) if b"AUTO_INCREMENT" in words]
-        for column in counters:
+        kept = [clause for clause in all_clauses if clause not in postponed]
+        counter_columns = [words[0] for words in map(tokens, kept) if b"AUTO_INCREMENT" in words]
+        for column in counter_columns:
             if not any(clause.startswith(b"PRIMARY KEY (" + column) for clause in kept):
                 kept.append(b"%b (%b)" % (_COUNTER_KEY, column))
-        return with_clauses(self.definition, kept), later
+        return with_clauses(self.definition, kept), postponed
 
 
 def _tables_in(chunks: Chunks) -> Iterator[_DumpedTable]:
+    """Yield the tables of a schema's dump, each with the dump's settings, so that it can be loaded alone."""
     count = 0
 
     def table_number(unit: Unit) -> int:
+        """Return the number of the table that `unit` belongs to, or 0 for the dump's header."""
         nonlocal count
-        count += begins_table(unit)
+        if begins_table(unit):
+            count += 1
         return count
 
     head = b""
@@ -96,9 +104,13 @@ def _tables_in(chunks: Chunks) -> Iterator[_DumpedTable]:
 
 
 def _table_in(units: Iterator[Unit], settings: bytes) -> Iterator[_DumpedTable]:
+    """Yield the one table that `units` define, if any. Its rows remain unread in `units`.
+
+    The statements before CREATE TABLE, except DROP, are appended to the dump's `settings`.
+    """
     for unit in units:
         if title := created(unit):
-            yield _DumpedTable(title[1], settings, unit.data, (rest.data for rest in units))
+            yield _DumpedTable(title.name, settings, unit.data, (rest.data for rest in units))
             return
         if not unit.data.startswith(b"DROP "):
             settings += unit.data
@@ -106,34 +118,39 @@ def _table_in(units: Iterator[Unit], settings: bytes) -> Iterator[_DumpedTable]:
 
 @dataclass(slots=True)
 class Salvage:
-    """Completes the schemas of one restore. `live_names` has the final name of each schema that it loads."""
+    """Reloads the schemas in which an object was rejected. `live_names` maps them to their final names."""
 
     context: EngineContext
     server: Server
     live_names: Mapping[str, str]
-    #: they are added last, when the tables that they refer to have their indexes
+    #: The postponed foreign keys. They are added last, when their parent tables have their indexes.
     _foreign_keys: list[tuple[LoadedTable, bytes]] = field(default_factory=list)
 
     def reload(self, schema: str, read: Callable[[], Chunks], rejection: Rejection | None) -> None:
-        """Load all tables again, because no digest proves what a failed session has received.
+        """Load every table of `schema` again, one at a time, skipping the keys that the server rejects.
 
-        `read` gives the dump from its beginning. `rejection` is None if another schema ended the session.
+        Even the finished tables are reloaded, because no digest proves what a failed session has received.
+        `read` returns the dump from its beginning. `rejection` is None if another schema ended the session.
         """
         retries: dict[str, _Form] = {}
         for dumped, progress in self._with_progress(schema, read()):
             suspected = progress is _Progress.LAST and rejection is not None and rejection.of_rows
-            self._attempt(schema, dumped, _Form.PRIMARY_KEY if suspected else _Form.WHOLE, retries)
+            self._reload_table(schema, dumped, _Form.PRIMARY_KEY if suspected else _Form.WHOLE, retries)
         while retries:
             for dumped in _tables_in(read()):
                 if dumped.name in retries:
-                    self._attempt(schema, dumped, retries.pop(dumped.name), retries)
+                    self._reload_table(schema, dumped, retries.pop(dumped.name), retries)
 
     def name_object(self, schema: str, chunks: Chunks, rejection: Rejection) -> None:
-        """Raise an error that names the rejected object; return if there is no such object."""
+        """Find the object that made a load fail, and raise an error that names it. Return if none is found.
+
+        If rows were rejected, the object belongs to the last table that exists. Otherwise it belongs to the
+        first missing table, which is created key by key until the server rejects one.
+        """
         for dumped, progress in self._with_progress(schema, chunks):
-            table = self._table(schema, dumped.name)
+            table = self._loaded_table(schema, dumped.name)
             if progress is _Progress.LAST and rejection.of_rows:
-                if name := rejection.name or self._duplicate_key(table, dumped):
+                if name := rejection.name or self._find_violated_key(table, dumped):
                     name = name.removeprefix(f"{table.name}.")
                     raise object_failed(table.live, "constraint", f"{table.name}.{name}", rejection.reason)
                 return
@@ -143,25 +160,31 @@ class Salvage:
                 return
 
     def add_foreign_keys(self) -> None:
-        """The last step, after all schemas are complete."""
+        """Add the postponed foreign keys one at a time. Call this after all schemas are complete."""
         for table, clause in self._foreign_keys:
             add_each(self.context, self.server, table, [clause])
 
-    def _table(self, schema: str, name: str) -> LoadedTable:
+    def _loaded_table(self, schema: str, name: str) -> LoadedTable:
+        """Return where a dumped table is loaded, with its name in lower case if the server stores it so."""
         return LoadedTable(schema, self.live_names[schema], name.lower() if self.server.lower_case else name)
 
     def _with_progress(self, schema: str, chunks: Chunks) -> Iterator[tuple[_DumpedTable, _Progress]]:
+        """Yield each dumped table with how far the failed load got, judging by the tables that exist."""
         unseen = set(read_schemas(self.context, self.server, schema)[schema].content)
         for dumped in _tables_in(chunks):
-            name = self._table(schema, dumped.name).name
+            name = self._loaded_table(schema, dumped.name).name
             if name in unseen:
                 unseen.remove(name)
                 yield dumped, _Progress.PASSED if unseen else _Progress.LAST
             else:
                 yield dumped, _Progress.MISSING
 
-    def _duplicate_key(self, table: LoadedTable, dumped: _DumpedTable) -> str:
-        """A failed bulk insert has left the table empty. With unique_checks, MariaDB names the key."""
+    def _find_violated_key(self, table: LoadedTable, dumped: _DumpedTable) -> str:
+        """Send a table's rows again to learn which unique key they violate. Return its name, or "".
+
+        MariaDB's failed bulk insert names no key and leaves the table empty. This time unique_checks is on,
+        so the error names the key.
+        """
         try:
             self._send(table, chain([dumped.settings], dumped.rows))
         except RunFailed as error:
@@ -169,9 +192,13 @@ class Salvage:
             return rejection.name if rejection else ""
         return ""
 
-    def _attempt(self, schema: str, dumped: _DumpedTable, form: _Form, retries: dict[str, _Form]) -> None:
-        """Load one table anew. If its rows are rejected, `retries` gets the form to try next."""
-        table = self._table(schema, dumped.name)
+    def _reload_table(
+        self, schema: str, dumped: _DumpedTable, form: _Form, retries: dict[str, _Form]
+    ) -> None:
+        """Drop, create and fill one table. If its rows are rejected, put a form with fewer keys in
+        `retries`.
+        """
+        table = self._loaded_table(schema, dumped.name)
         self._drop(table)
         form = self._create(table, dumped, form)
         try:
@@ -185,37 +212,46 @@ class Salvage:
             self._add_keys(table, dumped, form)
 
     def _drop(self, table: LoadedTable) -> None:
+        """Drop a table before it is loaded again, and forget its postponed foreign keys."""
         drop = f"DROP TABLE IF EXISTS {OUR_DROP} {identifier(table.name)}"
         what = f"emptying table {table.live}.{table.name}"
         self.server.run(self.context, use(table.schema), "SET foreign_key_checks = 0", drop, what=what)
-        # its definition brings them again
+        # The table's definition will bring these keys back.
         self._foreign_keys = [(child, clause) for child, clause in self._foreign_keys if child != table]
 
     def _create(self, table: LoadedTable, dumped: _DumpedTable, form: _Form) -> _Form:
-        """Create the table in the first form from `form` on that the server accepts."""
+        """Create the table in `form`, or with fewer keys if that is rejected. Return the form that worked."""
         if form is not _Form.WHOLE:
-            self._release(table)
+            self._postpone_incoming_keys(table)
+        definition, _ = dumped.split(form)
         try:
-            self._send(table, [dumped.settings, dumped.split(form)[0]])
+            self._send(table, [dumped.settings, definition])
         except RunFailed as error:
             if rejection_in(error) is None or form is _Form.COLUMNS:
                 raise
             return self._create(table, dumped, _Form(form + 1))
         return form
 
-    def _release(self, parent: LoadedTable) -> None:
-        """Postpone the foreign keys into a table: while they exist, it cannot be created without indexes."""
+    def _postpone_incoming_keys(self, parent: LoadedTable) -> None:
+        """Drop the foreign keys of loaded tables that refer to `parent`, and remember to add them last.
+
+        While these keys exist, the server refuses to create `parent` without its indexes.
+        """
         incoming = [
             Crossing(schema, child, key, parent.schema)
             for (schema, child, key), target in read_parents(self.context, self.server).items()
             if target == (parent.schema, parent.name) and schema in self.live_names
         ]
         for key in read_keys(self.context, self.server, incoming):
-            table = self._table(key.schema, key.table)
+            table = self._loaded_table(key.schema, key.table)
             alter(self.context, self.server, table, encoded(f"DROP FOREIGN KEY {identifier(key.name)}"))
             self._foreign_keys.append((table, encoded(key.clause)))
 
     def _add_keys(self, table: LoadedTable, dumped: _DumpedTable, form: _Form) -> None:
+        """Add the indexes and checks that `form` has left out, and postpone the foreign keys.
+
+        Then drop the temporary index of an AUTO_INCREMENT column, or warn if the column still needs it.
+        """
         definition, later = dumped.split(form)
         self._foreign_keys += [(table, clause) for clause in later if FOREIGN_KEY.match(clause)]
         add_each(self.context, self.server, table, [key for key in later if not FOREIGN_KEY.match(key)])

@@ -1,5 +1,6 @@
-"""The scratch server of ``hasteward verify`` for MariaDB and MySQL: reachable only through a socket, and
-without scheduled events.
+"""The scratch server of ``hasteward verify`` for MariaDB and MySQL.
+
+It is reachable only through a socket, and runs no scheduled events.
 """
 
 from __future__ import annotations
@@ -90,23 +91,28 @@ fi || { grep -F '[ERROR]' "$d/log" | head -n 3 | grep . >&2 || tail -n 3 "$d/log
 """
     + RUN_SERVER
 )
-_NO_PROGRAMS, _OTHER_VERSION = 3, 4
-#: Arguments: the flavour, the client. If this fails, a load that needs a zone says so.
+#: Exit statuses of `_START`.
+_NO_PROGRAMS = 3
+_OTHER_VERSION = 4
+#: Fills the time zone tables. Arguments: the flavour, the client. A failure is ignored, because a load that
+#: needs a zone reports it.
 _TIME_ZONES = """
 t=mysql_tzinfo_to_sql
 if [ "$1" = MariaDB ] && command -v mariadb-tzinfo-to-sql >/dev/null; then t=mariadb-tzinfo-to-sql; fi
 "$t" /usr/share/zoneinfo 2>/dev/null | "$2" --user=root mysql
 """
-_BUILT_IN: Final = frozenset({"innodb", "myisam", "memory", "csv", "mrg_myisam", "aria"})
-_PLUGIN: Final = "--scratch-setting plugin_load_add=LIBRARY   # with programs or an image that has the plugin"
+_BUILT_IN_ENGINES: Final = frozenset({"innodb", "myisam", "memory", "csv", "mrg_myisam", "aria"})
+_PLUGIN_HINT: Final = (
+    "--scratch-setting plugin_load_add=LIBRARY   # with programs or an image that has the plugin"
+)
 #: errors that no setting causes in a server that is not older than the source: a syntax error, a duplicate
 #: key, a row that does not fit its table
 _UNLOADABLE: Final = r"ERROR (1064|1062|1136) "
-#: what to provide, by the server's error
+#: The hint for each pattern of a server's error.
 _HINTS: Final = {
     _UNLOADABLE: "verify it again; if this recurs with the source's own version, the backup does not load",
     r"ERROR 1298 ": "install tzdata and the server's program for time zones, or give --scratch-image IMAGE",
-    r"ERROR (1128|1286|1524|4161) ": _PLUGIN,
+    r"ERROR (1128|1286|1524|4161) ": _PLUGIN_HINT,
     r"ERROR (1071|1118|1709) ": "--scratch-setting innodb_page_size=SIZE   # that of the source",
     r"ERROR 1584 ": "--scratch-setting init_file=FILE   # with CREATE FUNCTION ... SONAME in it",
     r"ERROR 3121 ": "--scratch-setting innodb_directories=DIR   # a DATA DIRECTORY that it may write to",
@@ -117,11 +123,19 @@ _HINTS: Final = {
 
 
 def _hint_for(message: str) -> str:
-    return next((hint for error, hint in _HINTS.items() if re.search(error, message)), "")
+    """Return advice for an error message of the scratch server, or "" if the error is not a known one."""
+    for pattern, hint in _HINTS.items():
+        if re.search(pattern, message):
+            return hint
+    return ""
 
 
-def _rejected(skipped: Sequence[SkippedObject]) -> RunFailed | Untried:
-    """Blame the backup for these objects, unless a setting of the scratch server may explain them all."""
+def _error_for_skipped(skipped: Sequence[SkippedObject]) -> RunFailed | Untried:
+    """Return the error for objects that the scratch server has rejected.
+
+    It is Untried if the setup of the scratch server may explain all of them. Otherwise the backup is at
+    fault.
+    """
     texts = [object_failed(bad.database, bad.kind, bad.name, bad.reason).message for bad in skipped]
     hints = [_hint_for(bad.reason.replace(":", " ")) for bad in skipped]
     if all(hints) and _HINTS[_UNLOADABLE] not in hints:
@@ -130,12 +144,15 @@ def _rejected(skipped: Sequence[SkippedObject]) -> RunFailed | Untried:
 
 
 def _release(manifest: Manifest) -> str:
+    """Return the major and minor version of the server that was backed up, such as ``10.11``."""
     return ".".join(manifest.server_version.split(".")[:2])
 
 
 @dataclass(slots=True)
 class MysqlScratch:
-    """Implements `hasteward.ScratchServer`. `zone_known` is as in `DumpInventory`."""
+    """A running `hasteward.ScratchServer`. `zone_known` says whether the manifest has the source's time
+    zone.
+    """
 
     context: EngineContext
     cluster: ClusterRef
@@ -144,43 +161,55 @@ class MysqlScratch:
     _digests: Digests = by_text
 
     def restore(self, source: RestoreSource, *, may_skip: bool = False) -> RestoreOutcome:
-        """Restore every schema and account. With `may_skip`, the backup's bad objects are only listed."""
-        context, server, manifest = self.context, self.server, source.manifest
-        # a load that goes on ends with its digests compared, which proves that the backup has the fault
+        """Restore every schema and account into the scratch server.
+
+        Raise Untried if the scratch server may be the cause of a failure, and another error if the backup is
+        at fault. With `may_skip`, the backup's broken objects are only listed in the outcome.
+        """
+        context, server = self.context, self.server
+        manifest = source.manifest
+        # Always skip: a load that finishes compares its digests, which proves that a fault is in the backup.
         options = RestoreOptions(keep_old=False, skip_broken=True)
         try:
             outcome = restore(context, self.cluster, server, source, options)
         except RunFailed as error:
-            # on the way to a pod, a byte may have changed: a load that fails has no digest to compare
-            sure = isinstance(server.place, HostRef) and server.release >= release(manifest.server_version)
-            if sure and re.search(_UNLOADABLE, error.message):
+            # A failed load has no digest to compare, and on the way to a pod a byte may have changed.
+            is_local = isinstance(server.place, HostRef)
+            is_conclusive = is_local and server.release >= release(manifest.server_version)
+            if is_conclusive and re.search(_UNLOADABLE, error.message):
                 raise Unproven(error.message, code="verify.unloadable") from error
             raise Untried(error.message, hint=_hint_for(error.message)) from error
         if outcome.skipped:
-            rejection = _rejected(outcome.skipped)
+            rejection = _error_for_skipped(outcome.skipped)
             if isinstance(rejection, Untried) or not may_skip:
                 raise rejection
-        # a restore only warns of these, with the server's reason
-        have = {PUBLIC, *(account_name(*one) for one in read_names(context, server))}
+        # A restore only warns of an account that the server refuses, so the accounts are checked here.
+        existing = {account_name(user, host) for user, host in read_names(context, server)} | {PUBLIC}
         wanted = [name for name in manifest.catalog.get("accounts", ()) if split(name)[0] != _USER]
-        if refused := [name for name in wanted if name not in have]:
+        refused = [name for name in wanted if name not in existing]
+        if refused:
             raise Untried(
-                f"the scratch server did not accept the accounts {', '.join(refused)}", hint=_PLUGIN
+                f"the scratch server did not accept the accounts {', '.join(refused)}", hint=_PLUGIN_HINT
             )
         return outcome
 
     def dump(self, sink: DumpSink) -> DumpProof:
-        """Dump the whole server. From then on it may be changed, to compare definitions."""
+        """Dump the whole scratch server. Afterwards, its tables may be recreated to compare definitions."""
         proof = dump(self.context, self.cluster, self.server, sink)
         self._digests = Wordings(self.context, self.server).digests
         return proof
 
     def inventory(self) -> Inventory:
-        """Reads dumps of the cluster and of the scratch server."""
+        """Return a new inventory, which reads the cluster's or the scratch server's dump for the
+        comparison.
+        """
         now = self.context.clock.now()
         return DumpInventory(_USER, self._digests_now, zone_known=self.zone_known, now=now)
 
     def _digests_now(self, definitions: Mapping[str, Definition]) -> Mapping[str, int]:
+        """Digest `definitions` with the current function, which `dump` replaces even for older
+        inventories.
+        """
         return self._digests(definitions)
 
 
@@ -193,51 +222,71 @@ def start(
     *,
     time_zones: bool = False,
 ) -> MysqlScratch:
-    """Start an empty server that is set up like the source. Raises DependencyError if the programs are
-    missing or have another version, Refused if client programs reach another server, and RunFailed if the
-    server does not start or lacks a storage engine.
+    """Start an empty server that is set up like the source of the backup, in the folder of `quarters`.
+
+    Raise DependencyError if the programs are missing or have another version, Refused if the client programs
+    reach another server, and RunFailed if the server does not start or lacks a storage engine. With
+    `time_zones`, the time zone tables are filled even if the manifest does not call for them.
     """
-    place, folder, catalog = quarters.place, quarters.folder, catalog_of(manifest)
+    place = quarters.place
+    folder = quarters.folder
+    catalog = catalog_of(manifest)
     if isinstance(place, HostRef):  # in a pod, HOME is set already
         place = replace(place, prefix=(*place.prefix, "env", f"HOME={folder}"))
-    flavour, wanted = Flavour(catalog["flavour"]), _release(manifest)
+    flavour = Flavour(catalog["flavour"])
+    version = _release(manifest)
     settings = server_options(catalog, options.settings)
-    fixed = " ".join(one for one in settings if one.partition("=")[0].endswith(FIXED))
-    words = [folder, flavour, wanted, fixed, *settings, *QUIET]
-    answer = capture(context, place, ["env", "LC_ALL=C", "sh", "-c", _START, "sh", *words])
-    said = one_line(answer.stderr)
+    datadir_options = " ".join(option for option in settings if option.partition("=")[0].endswith(FIXED))
+    arguments = [folder, flavour, version, datadir_options, *settings, *QUIET]
+    answer = capture(context, place, ["env", "LC_ALL=C", "sh", "-c", _START, "sh", *arguments])
+    stderr = one_line(answer.stderr)
     if answer.exit_status in {_NO_PROGRAMS, _OTHER_VERSION}:
         raise DependencyError(
-            f"the scratch server needs the programs of {flavour} {wanted}: {said}",
+            f"the scratch server needs the programs of {flavour} {version}: {stderr}",
             hint="--programs DIR   # or --scratch-image IMAGE for a pod",
             code="scratch.programs",
         )
     if answer.exit_status != 0:
-        raise RunFailed(f"the scratch server did not start: {said}", code="scratch.start")
-    quiet = replace(context, approve=lambda _: True)
-    server = replace(connect(quiet, place, user=_USER, password=""), scratch=True)
-    ((data,),) = server.rows(quiet, f"SELECT {shown('@@datadir')}")
+        raise RunFailed(f"the scratch server did not start: {stderr}", code="scratch.start")
+    approving = replace(context, approve=lambda _: True)
+    server = replace(connect(approving, place, user=_USER, password=""), scratch=True)
+    _require_scratch_server(approving, server, folder)
+    _check_engines(approving, server, engines(catalog))
+    if time_zones or needs_time_zones(catalog):
+        capture(approving, place, ["sh", "-c", _TIME_ZONES, "sh", flavour, server.client])
+    return MysqlScratch(approving, cluster, server, zone_known=bool(catalog.get("time_zone")))
+
+
+def _require_scratch_server(context: EngineContext, server: Server, folder: str) -> None:
+    """Raise Refused unless the client reaches the server whose data is in `folder`.
+
+    An option file could send the client to a real server, which the restore test would then overwrite.
+    """
+    ((data,),) = server.rows(context, f"SELECT {shown('@@datadir')}")
     if (data or "").rstrip("/") != f"{folder}/data":
         raise Refused(
             f"the client programs connect to the server with its data in {data}, not to the scratch server",
             hint="mariadb --print-defaults   # shows the options that they read from option files",
             code="scratch.other_server",
         )
-    _check_engines(quiet, server, engines(catalog))
-    if time_zones or needs_time_zones(catalog):
-        capture(quiet, place, ["sh", "-c", _TIME_ZONES, "sh", flavour, server.client])
-    return MysqlScratch(quiet, cluster, server, zone_known=bool(catalog.get("time_zone")))
 
 
 def _check_engines(context: EngineContext, server: Server, wanted: Mapping[str, str]) -> None:
-    """A server would load such tables into its default engine."""
-    if not (special := [engine for engine in wanted if engine.lower() not in _BUILT_IN]):
+    """Raise RunFailed if the server lacks a storage engine. `wanted` maps each engine to a sample table.
+
+    The server would silently load such tables into its default engine.
+    """
+    optional = [engine for engine in wanted if engine.lower() not in _BUILT_IN_ENGINES]
+    if not optional:
         return
-    have = {row[0].lower() for row in server.table(context, "SHOW ENGINES") if row[1] in {"YES", "DEFAULT"}}
-    if missing := [f"{one} (table {wanted[one]})" for one in special if one.lower() not in have]:
+    supported = {
+        row[0].lower() for row in server.table(context, "SHOW ENGINES") if row[1] in {"YES", "DEFAULT"}
+    }
+    missing = [f"{engine} (table {wanted[engine]})" for engine in optional if engine.lower() not in supported]
+    if missing:
         raise RunFailed(
             f"the scratch server lacks the storage engine {', '.join(missing)}",
-            hint=_PLUGIN,
+            hint=_PLUGIN_HINT,
             code="scratch.start",
         )
 

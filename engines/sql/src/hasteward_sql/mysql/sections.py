@@ -47,7 +47,8 @@ from hasteward_sql.mysql.views import read_views, views_sql
 
 #: hosts of accounts that need no name resolution
 _NO_HOST_NAME = re.compile(r"localhost|[\d.]+|.*[%_:/].*")
-NO_PROGRAMS, NO_VIEWS = b"-- no programs\n", b"-- no views\n"
+NO_PROGRAMS = b"-- no programs\n"
+NO_VIEWS = b"-- no views\n"
 _HEADER = b"""--
 -- MySQL or MariaDB schemas and accounts, written by hasteward; replays with the server's own client
 --
@@ -56,7 +57,7 @@ SET NAMES utf8mb4;
 
 """
 UNSEEN = "accounts and their grants are not dumped: {} lacks SELECT on mysql.*"
-_SMALL = 64 * 1024 * 1024
+_MAX_BYTES_IN_MEMORY = 64 * 1024 * 1024
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,7 +69,10 @@ class Opening:
 
 
 def write_opening(context: EngineContext, server: Server, writer: SectionWriter) -> Opening:
-    """The header comes at once, so that the repository opens while the server is still being queried."""
+    """Write the sections that precede the schemas: the header, the accounts and the remote servers.
+
+    The header is written first, so that the repository opens while the server is still being queried.
+    """
     writer.text("header", "", _HEADER)
     end_orphans(context, server.place)
     accounts = dumped_accounts(context, server)
@@ -81,22 +85,25 @@ def write_opening(context: EngineContext, server: Server, writer: SectionWriter)
 
 
 def dumped_accounts(context: EngineContext, server: Server) -> list[Account]:
-    """The accounts as a dump would have them now."""
-    accounts = _accounts(context, server)
+    """Return the accounts that a dump would contain now, with a pseudo-account for the grants to PUBLIC."""
+    accounts = _readable_accounts(context, server)
     if public := read_public(context, server):
         accounts.append(Account(PUBLIC, None, "-- everybody", tuple(public)))
     return accounts
 
 
 def write_grants(writer: SectionWriter, accounts: Iterable[Account]) -> None:
-    """They come last, because they need their objects."""
+    """Write a section with the grants of each account. Grants come last, because their objects must exist."""
     for account in accounts:
         grants = "".join(f"{line};\n" for line in account.grants).encode()
         writer.text("grants", account.name, grants or b"-- nothing was granted\n")
 
 
-def _accounts(context: EngineContext, server: Server) -> list[Account]:
-    """With skip_name_resolve, MariaDB lists accounts with a host name, but neither loads nor shows them."""
+def _readable_accounts(context: EngineContext, server: Server) -> list[Account]:
+    """Read the server's accounts with their grants, and warn of accounts that cannot be read.
+
+    With skip_name_resolve, MariaDB lists accounts that have a host name, but fails to show them (error 1133).
+    """
     if not server.sees_accounts:
         context.reporter.emit(Warned("dump.accounts", UNSEEN.format(server.user)))
         return []
@@ -104,21 +111,21 @@ def _accounts(context: EngineContext, server: Server) -> list[Account]:
     try:
         return read_accounts(context, server, names)
     except RunFailed as error:
-        named = [one for one in names if one[1] and not _NO_HOST_NAME.fullmatch(one[1])]
-        if "ERROR 1133 " not in error.message or not named:
+        with_host_name = [(user, host) for user, host in names if host and not _NO_HOST_NAME.fullmatch(host)]
+        if "ERROR 1133 " not in error.message or not with_host_name:
             raise
-    listed = ", ".join(f"{user}@{host}" for user, host in named)
+    listed = ", ".join(f"{user}@{host}" for user, host in with_host_name)
     text = f"the server ignores accounts with a host name (skip_name_resolve); not dumped: {listed}"
     context.reporter.emit(Warned("dump.accounts", text))
-    return read_accounts(context, server, [one for one in names if one not in named])
+    return read_accounts(context, server, [name for name in names if name not in with_host_name])
 
 
 @dataclass(slots=True)
 class Stream:
-    """One run of the dump program, whose ranges become the tables of each schema.
+    """One run of the dump program, whose output is split into a tables section for each schema.
 
-    Programs and views lie between these ranges. They are read beforehand, because a server ends a dump that
-    is kept waiting, and held compressed, because there may be thousands of schemas.
+    The sections of programs and views lie between these. They are read beforehand, because a server aborts a
+    dump that is kept waiting, and are held compressed, because there may be thousands of schemas.
     """
 
     context: EngineContext
@@ -130,24 +137,31 @@ class Stream:
     current: str = ""
     dumped: dict[str, Dumped] = field(default_factory=dict)
     splitter: Splitter = field(default_factory=Splitter)
-    _held: dict[str, list[bytes]] = field(default_factory=dict)
+    #: For each schema that is not written yet: its tables without rows, its programs and its views.
+    _prefetched: dict[str, list[bytes]] = field(default_factory=dict)
     _section: ExitStack = field(default_factory=ExitStack)
     _write: Callable[[bytes], None] = field(init=False)
 
     def write(
         self, names: Sequence[str], options: Sequence[str], search: SnapshotSearch | None = None
     ) -> None:
-        """Write all sections of these schemas. If this raises, none of them is proven."""
-        context, server, source = self.context, self.server, self.source
+        """Run the dump program, and write all sections of the schemas `names`.
+
+        `search` tries to prove the dump's position in the binary log. If this method raises, none of the
+        written sections is proven.
+        """
+        context, server = self.context, self.server
+        source = self.source
         schemas = [source.schemas[name] for name in names]
         for schema in schemas:
-            self._hold(schema)
-        history = ["--dump-history"] * any(map(source.has_history, names))
+            self._prefetch(schema)
+        history = ["--dump-history"] if any(source.has_history(name) for name in names) else []
         argv, feed = command(server, tables_options(server, schemas, source.empty, [*options, *history]))
-        scanner, what = Scanner(), f"the dump of {some_of(names)}"
+        scanner = Scanner()
+        what = f"the dump of {some_of(names)}"
 
         def receive(chunk: bytes | memoryview) -> None:
-            self._take(scanner.feed(chunk))
+            self._distribute(scanner.feed(chunk))
 
         with self._section:
             proof = search.download(argv, receive, what=what, feed=feed) if search else None
@@ -155,64 +169,84 @@ class Stream:
                 proof = download(
                     context, server.place, argv, receive, what=what, algorithm=server.algorithm, feed=feed
                 )
-            self._take(scanner.end())
+            self._distribute(scanner.end())
             self.splitter.require_end(what)
             self._end_schema()
-        if self._held:
-            raise Unproven(f"{what} lacks {some_of(list(self._held))}", code="proof.gap")
+        if self._prefetched:
+            raise Unproven(f"{what} lacks {some_of(list(self._prefetched))}", code="proof.gap")
         text = f"tables {some_of(names)}: {proof.length} bytes, digest compared"
         context.reporter.emit(StepDone("dump", text))
 
-    def _hold(self, schema: Schema) -> None:
-        context, server, self.current, rowless = self.context, self.server, schema.name, b""
-        if (empty := self.source.empty.get(schema.name)) and not skips_rows(server):
-            options = definitions_options(server, schema.name, empty)
-            rowless = _small(context, server, options, f"the tables without rows of {schema.name}")
-        accounts = [(account.user, account.host) for account in self.accounts] if schema.views else []
-        texts = rowless, *read_definitions(context, server, schema, accounts=accounts)
-        self._held[schema.name] = [zlib.compress(text, 1) for text in texts]
+    def _prefetch(self, schema: Schema) -> None:
+        """Read a schema's programs and views before the main dump starts, and keep them compressed.
 
-    def _take(self, units: Iterable[Unit]) -> None:
+        If the dump program cannot skip only the rows of a table, the definitions of such tables are read too.
+        """
+        self.current = schema.name
+        rowless = b""
+        empty_tables = self.source.empty.get(schema.name)
+        if empty_tables and not skips_rows(self.server):
+            options = definitions_options(self.server, schema.name, empty_tables)
+            rowless = _dump_to_memory(
+                self.context, self.server, options, f"the tables without rows of {schema.name}"
+            )
+        accounts = [(account.user, account.host) for account in self.accounts] if schema.views else []
+        programs, views = read_definitions(self.context, self.server, schema, accounts=accounts)
+        self._prefetched[schema.name] = [zlib.compress(text, level=1) for text in (rowless, programs, views)]
+
+    def _distribute(self, units: Iterable[Unit]) -> None:
+        """Write each unit to the section of its schema, and switch sections when a new schema begins."""
         for name, group in groupby(self.splitter.split(units), itemgetter(0)):
             if name not in self.dumped:
                 self._end_schema()
                 self._begin_schema(name)
-            self._put([unit for _, unit in group])
+            self._write_units([unit for _, unit in group])
 
     def _begin_schema(self, name: str) -> None:
-        if name not in self._held:
+        """Write a schema's CREATE DATABASE and open its tables section. Raise Unproven if it is
+        unexpected.
+        """
+        if name not in self._prefetched:
             raise Unproven(f"the dump has a schema that was not asked for: {name}")
         self.current, self.dumped[name] = name, Dumped()
         self.writer.text("schema", name, create_sql(self.source.schemas[name]))
         section = self.writer.range("tables", name, self.server.place, title=title)
         self._write = self._section.enter_context(section)
 
-    def _put(self, units: Sequence[Unit]) -> None:
+    def _write_units(self, units: Sequence[Unit]) -> None:
+        """Write `units` to the open tables section, and record which tables they define."""
         for unit in units:
             self.dumped[self.current].take(unit)
         self._write(b"".join(unit.data for unit in units))
 
     def _end_schema(self) -> None:
+        """Close the current schema's tables section, if any, and write the definitions that were
+        prefetched.
+        """
         if not self.dumped:
             return
-        rowless, programs, views = map(zlib.decompress, self._held.pop(self.current))
-        self._put(list(scan([rowless])))
+        rowless, programs, views = map(zlib.decompress, self._prefetched.pop(self.current))
+        self._write_units(list(scan([rowless])))
         self._section.close()
         self.writer.text("programs", self.current, programs)
         self.writer.text("views", self.current, views)
 
 
 def schema_options_sql(schema: Schema, *, was: Schema | None = None) -> str:
-    """The options of a schema for CREATE DATABASE, or for ALTER DATABASE of a schema that `was` different."""
-    commented = schema.comment or (was is not None and was.comment)
-    comment = f" COMMENT {quoted(schema.comment)}" if commented else ""
+    """Return the options of `schema` for CREATE DATABASE or ALTER DATABASE.
+
+    For ALTER DATABASE, `was` is the schema as it is now, so that a comment it has is cleared.
+    """
+    options = f"CHARACTER SET {schema.charset} COLLATE {schema.collation}"
+    if schema.comment or (was is not None and was.comment):
+        options += f" COMMENT {quoted(schema.comment)}"
     if schema.encrypted is not None:
-        comment += f" /*!80016 DEFAULT ENCRYPTION='{'Y' if schema.encrypted else 'N'}' */"
-    return f"CHARACTER SET {schema.charset} COLLATE {schema.collation}{comment}"
+        options += f" /*!80016 DEFAULT ENCRYPTION='{'Y' if schema.encrypted else 'N'}' */"
+    return options
 
 
 def create_sql(schema: Schema) -> bytes:
-    """The statements that create the schema and select it for what follows."""
+    """Return the statements that create `schema` and select it for the statements that follow."""
     name = identifier(schema.name)
     return f"\nCREATE DATABASE IF NOT EXISTS {name} {schema_options_sql(schema)};\nUSE {name};\n\n".encode()
 
@@ -220,40 +254,43 @@ def create_sql(schema: Schema) -> bytes:
 def read_definitions(
     context: EngineContext, server: Server, schema: Schema, *, accounts: Iterable[tuple[str, str | None]] = ()
 ) -> tuple[bytes, bytes]:
-    """The stored programs and views of a schema as statements; views that cannot be created again are
-    reported.
+    """Return the SQL of a schema's stored programs and the SQL of its views. Warn of invalid views.
 
-    `accounts` are users and hosts, if known: the definer of a view may have been dropped.
+    `accounts` are the existing users and hosts, and are read if not given. They are needed because the
+    definer of a view may have been dropped.
     """
-    programs, views = read_programs(context, server, schema), NO_VIEWS
-    if schema.views:
-        found = read_views(context, server, schema)
-        invalid = [f"{view.name} ({view.invalid})" for view in found if view.invalid]
-        if invalid:
-            text = f"views of {schema.name} refer to missing objects: {', '.join(invalid)}"
-            context.reporter.emit(Warned("dump.broken_views", text))
-        known = accounts or read_names(context, server)
-        views = views_sql(found, {account_sql(user, host) for user, host in known})
-    return programs, views
+    programs = read_programs(context, server, schema)
+    if not schema.views:
+        return programs, NO_VIEWS
+    views = read_views(context, server, schema)
+    invalid = [f"{view.name} ({view.invalid})" for view in views if view.invalid]
+    if invalid:
+        text = f"views of {schema.name} refer to missing objects: {', '.join(invalid)}"
+        context.reporter.emit(Warned("dump.broken_views", text))
+    existing = accounts or read_names(context, server)
+    return programs, views_sql(views, {account_sql(user, host) for user, host in existing})
 
 
 def read_programs(context: EngineContext, server: Server, schema: Schema) -> bytes:
-    """The triggers, routines and events of a schema as statements."""
+    """Return the SQL that creates the triggers, routines and events of `schema`."""
     if not (schema.triggers or schema.routines or schema.events):
         return NO_PROGRAMS
-    return _small(context, server, programs_options(server, schema), f"the programs of {schema.name}")
+    return _dump_to_memory(
+        context, server, programs_options(server, schema), f"the programs of {schema.name}"
+    )
 
 
-def _small(context: EngineContext, server: Server, options: list[str], what: str) -> bytes:
-    parts = bytearray()
+def _dump_to_memory(context: EngineContext, server: Server, options: list[str], what: str) -> bytes:
+    """Run the dump program and return its output. Raise Unproven if that is too large or is cut off."""
+    output = bytearray()
 
     def keep(data: bytes | memoryview) -> None:
-        if len(parts) + len(data) > _SMALL:
-            raise Unproven(f"{what} are more than {human(_SMALL)}")
-        parts.extend(data)
+        if len(output) + len(data) > _MAX_BYTES_IN_MEMORY:
+            raise Unproven(f"{what} are more than {human(_MAX_BYTES_IN_MEMORY)}")
+        output.extend(data)
 
     argv, feed = command(server, options)
     download(context, server.place, argv, keep, what=what, algorithm=server.algorithm, feed=feed)
-    if END_MARKER not in parts[-512:]:
+    if END_MARKER not in output[-512:]:
         raise Unproven(f"{what} do not end with {END_MARKER.decode()!r}", code="proof.end_marker")
-    return bytes(parts)
+    return bytes(output)

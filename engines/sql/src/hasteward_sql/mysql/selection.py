@@ -1,4 +1,4 @@
-"""The schemas and rows that a selection leaves in a dump, and what it breaks."""
+"""Applies a selection to a server's schemas and tables, and warns of what leaving out the rest breaks."""
 
 from __future__ import annotations
 
@@ -15,7 +15,10 @@ _UNCLOSED = re.compile(r"\[[^\]]*\Z")
 
 
 def select(schemas: Sequence[Schema], selection: Selection) -> tuple[list[Schema], dict[str, list[str]]]:
-    """The selected schemas, and by schema the tables whose rows are left out."""
+    """Return the selected schemas and, by schema, the tables whose rows are left out.
+
+    Raise InvalidInput if the selection names a schema that does not exist, or leaves no schema.
+    """
     names = [schema.name for schema in schemas]
     chosen = [schema for schema in schemas if selection.holds(schema.name)]
     unknown = [name for name in selection.databases if name not in names]
@@ -25,7 +28,9 @@ def select(schemas: Sequence[Schema], selection: Selection) -> tuple[list[Schema
             hint=f"select some of those that it has: {some_of(names)}",
             code="dump.no_such_database",
         )
-    matched = {table for pattern in selection.exclude_table_data for table in matching(chosen, pattern)}
+    matched: set[tuple[str, str]] = set()
+    for pattern in selection.exclude_table_data:
+        matched |= matching(chosen, pattern)
     empty: dict[str, list[str]] = {}
     for schema, table in sorted(matched):
         empty.setdefault(schema, []).append(table)
@@ -35,12 +40,13 @@ def select(schemas: Sequence[Schema], selection: Selection) -> tuple[list[Schema
 def warn_of_selection(
     context: EngineContext, server: Server, schemas: Sequence[Schema], selection: Selection
 ) -> None:
-    """Name the exclusions that match nothing, and the foreign keys to rows that are left out."""
-    names, (chosen, empty) = [schema.name for schema in schemas], select(schemas, selection)
+    """Warn of exclusions that match nothing, and of foreign keys to rows that are left out."""
+    names = [schema.name for schema in schemas]
+    chosen, empty = select(schemas, selection)
     unmatched = [f"--exclude-database {name}" for name in selection.exclude_databases if name not in names]
-    patterns = selection.exclude_table_data
-    idle = (pattern for pattern in patterns if not matching(chosen, pattern, unread=True))
-    unmatched += [f"--exclude-table-data {pattern}" for pattern in idle]
+    for pattern in selection.exclude_table_data:
+        if not matching(chosen, pattern, unread=True):
+            unmatched.append(f"--exclude-table-data {pattern}")
     for option in unmatched:
         context.reporter.emit(Warned("dump.unmatched", f"{option} matches nothing"))
     if selection:
@@ -48,39 +54,44 @@ def warn_of_selection(
 
 
 def matching(schemas: Sequence[Schema], pattern: str, *, unread: bool = False) -> set[tuple[str, str]]:
-    """The tables that a shell pattern matches, as TABLE or as SCHEMA.TABLE; also `unread` ones.
+    """Return schema and name of each table that a shell pattern matches, as TABLE or as SCHEMA.TABLE.
 
-    The dump program ignores the case of the names that it leaves out, so tables whose names differ only in
-    case go together.
+    With `unread`, tables that the server cannot open count too. The dump program ignores case in the names
+    that it leaves out, so tables whose names differ only in case match together.
     """
-    found = set()
+    matched = set()
     for schema in schemas:
         tables = [name for name in schema.tables if name not in schema.sequences]
-        tables += schema.unread if unread else ()
-        hits = {
-            table.lower()
-            for table in tables
-            if any(
-                name == pattern or fnmatchcase(name, pattern) for name in (table, f"{schema.name}.{table}")
-            )
-        }
-        found |= {(schema.name, table) for table in tables if table.lower() in hits}
-    if not found and _UNCLOSED.search(pattern):
+        if unread:
+            tables += schema.unread
+        hits = {table.lower() for table in tables if _matches_table(pattern, schema.name, table)}
+        matched |= {(schema.name, table) for table in tables if table.lower() in hits}
+    if not matched and _UNCLOSED.search(pattern):
         raise InvalidInput(
             f"{pattern} is no pattern: its [ is not closed",
             hint="give TABLE or SCHEMA.TABLE, with *, ? and [...] as in a shell",
             code="dump.pattern",
         )
-    return found
+    return matched
+
+
+def _matches_table(pattern: str, schema: str, table: str) -> bool:
+    """Return whether `pattern` matches TABLE or SCHEMA.TABLE, literally or as a shell pattern."""
+    return any(name == pattern or fnmatchcase(name, pattern) for name in (table, f"{schema}.{table}"))
 
 
 def _warn_of_keys(
     context: EngineContext, server: Server, chosen: Sequence[str], empty: Mapping[str, Sequence[str]]
 ) -> None:
-    for (schema, table, key), (there, parent) in read_parents(context, server).items():
-        has_rows = schema in chosen and table not in empty.get(schema, ())
-        if has_rows and (there not in chosen or parent in empty.get(there, ())):
+    """Warn of each foreign key from a table whose rows are dumped to a table whose rows are not."""
+
+    def dumps_rows(schema: str, table: str) -> bool:
+        return schema in chosen and table not in empty.get(schema, ())
+
+    for (schema, table, key), (parent_schema, parent) in read_parents(context, server).items():
+        if dumps_rows(schema, table) and not dumps_rows(parent_schema, parent):
             text = (
-                f"foreign key {key} of {schema}.{table} refers to {there}.{parent}, whose rows are left out"
+                f"foreign key {key} of {schema}.{table} refers to {parent_schema}.{parent},"
+                " whose rows are left out"
             )
             context.reporter.emit(Warned("dump.foreign_key", text))

@@ -13,14 +13,18 @@ from hasteward_sql.mysql.catalog import Schema
 from hasteward_sql.mysql.client import Server
 from hasteward_sql.mysql.quoting import batches, identifier, qualified, use
 
-#: NULL for any other kind of sequence
+#: Selects the next value of a sequence with INCREMENT BY 0 that does not cycle, and NULL for other sequences.
 _NEXT = "SELECT IF(increment = 0 AND NOT cycle_option, next_not_cached_value, NULL) FROM "
 
 
 def read_next_values(
     context: EngineContext, members: Sequence[Server], sequences: Sequence[tuple[str, str]]
 ) -> dict[str, dict[str, int]]:
-    """The highest next value of each, by schema; none unless all `members` answer."""
+    """Return the highest next value that any Galera member has for each sequence, by schema and name.
+
+    Only sequences with INCREMENT BY 0 are included, because their values can differ between members. The
+    result is empty unless all `members` answer.
+    """
     rows: list[tuple[str, ...]] = []
     try:
         for batch in batches(_NEXT + qualified(*sequence) for sequence in sequences):
@@ -28,19 +32,22 @@ def read_next_values(
             rows += zip(*answers, strict=True)
     except HastewardError:
         return {}
-    found: dict[str, dict[str, int]] = {}
+    next_values: dict[str, dict[str, int]] = {}
     for (schema, name), values in zip(sequences, rows, strict=True):
         if "NULL" not in values:
-            found.setdefault(schema, {})[name] = max(map(int, values))
-    return found
+            next_values.setdefault(schema, {})[name] = max(map(int, values))
+    return next_values
 
 
 def advance(
     context: EngineContext, server: Server, loaded: Schema, live: str, recorded: Mapping[str, int]
 ) -> None:
-    """Set the sequences that were `loaded` for the schema `live` to their `recorded` next values. SETVAL
-    never lowers one. `counters` compares them with the rows afterwards.
+    """Raise the sequences of the `loaded` schema to the next values that the backup has `recorded`.
+
+    SETVAL never lowers a sequence. `live` is the schema's final name, for messages. `CounterRaiser` compares
+    the sequences with the rows afterwards.
     """
     values = [(name, recorded[name]) for name in loaded.sequences if name in recorded]
-    if settings := [f"DO SETVAL({identifier(name)}, {int(value)}, 0)" for name, value in values]:
-        server.run(context, use(loaded.name), *settings, what=f"advancing the sequences of {live}")
+    statements = [f"DO SETVAL({identifier(name)}, {int(value)}, 0)" for name, value in values]
+    if statements:
+        server.run(context, use(loaded.name), *statements, what=f"advancing the sequences of {live}")

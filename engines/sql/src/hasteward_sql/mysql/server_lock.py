@@ -1,7 +1,7 @@
-"""Keeps runs without Kubernetes apart, however they reach the server: by GET_LOCK, which needs no privilege.
+"""Keeps runs without Kubernetes apart with GET_LOCK, which needs no privilege and works over any route.
 
-These locks cannot be shared. So a backup takes one of several, and whatever changes data takes another; each
-side then looks whether the other holds one.
+These locks cannot be shared. So each backup takes one of several reader locks, and a run that changes data
+takes the writer lock. Each side then checks that the other side holds no lock.
 """
 
 from __future__ import annotations
@@ -18,20 +18,29 @@ from hasteward_sql.mysql.settings import CONNECTIONS
 
 _WRITER = ["'hasteward restore'"]
 _READERS = [f"'hasteward backup {number}'" for number in range(64)]
-#: Proxies and firewalls cut an idle session; and the server must free the lock of a host that has vanished.
-_PING_SECONDS, _IDLE_SECONDS = 20, 900
+#: Proxies and firewalls cut an idle session.
+_PING_SECONDS = 20
+#: After this time, the server frees the lock of a host that has vanished.
+_IDLE_SECONDS = 900
+#: The result of `_holder_sql` if no session holds any of the locks.
+_NOBODY = "0"
 
 
 def require_idle(context: EngineContext, server: Server) -> None:
-    """Refuse while another run changes the server: a plan would take its work for leftovers."""
-    if _lockable(context, server):
-        _refuse_writer(context, server, server.plain(context, _holder_sql(_WRITER)).strip())
+    """Raise Refused while another run changes the server, because a plan would take its work for
+    leftovers.
+    """
+    if _uses_lock(context, server):
+        _require_no_writer(context, server, server.plain(context, _holder_sql(_WRITER)).strip())
 
 
 @contextlib.contextmanager
 def locked(context: EngineContext, server: Server, *, reading: bool = False) -> Iterator[EngineContext]:
-    """Hold the lock of the server. Yields a context whose `check_lease` also refuses once it is lost."""
-    if not _lockable(context, server):
+    """Hold the server's lock during the block: shared for a backup (`reading`), otherwise exclusive.
+
+    Yield a context whose `check_lease` also raises Refused once this lock is lost.
+    """
+    if not _uses_lock(context, server):
         yield context
         return
     if server.found.get(CONNECTIONS) == "1":
@@ -41,9 +50,10 @@ def locked(context: EngineContext, server: Server, *, reading: bool = False) -> 
         yield context
         return
     with open_session(context, server, "the locking session") as session:
-        _take(context, server, session, reading=reading)
+        _acquire(context, server, session, reading=reading)
 
         def check() -> None:
+            """Raise if the run has lost its Lease, or the session that holds the server's lock has died."""
             context.check_lease()
             try:
                 session.ask("SELECT 1;")
@@ -55,6 +65,7 @@ def locked(context: EngineContext, server: Server, *, reading: bool = False) -> 
                 ) from error
 
         def ping() -> None:
+            """Keep the locking session from being closed as idle."""
             with contextlib.suppress(RunFailed):  # the next check reports it
                 session.ask("SELECT 1;")
 
@@ -74,43 +85,57 @@ def open_session(
     return coprocess(context, server.place, argv, what=what, feed=server.feed)
 
 
-def _lockable(context: EngineContext, server: Server) -> bool:
-    """Galera has no such locks, and is restored only under a Lease."""
+def _uses_lock(context: EngineContext, server: Server) -> bool:
+    """Return whether this run uses the server's lock, which only runs without Kubernetes do.
+
+    A scratch server needs no lock. Galera has no GET_LOCK, and is restored only under a Lease.
+    """
     return context.via is not None and not (server.scratch or server.galera)
 
 
 def _holder_sql(locks: list[str]) -> str:
+    """Return a query for the ID of a session that holds any of `locks`. It gives 0 if all are free."""
     return f"SELECT COALESCE({', '.join(f'IS_USED_LOCK({name})' for name in locks)}, 0);"
 
 
 def _run_lock(run: str) -> str:
-    """Held beside the real lock, so that others can name the run."""
+    """Return the quoted name of an extra lock that `run` holds, so that other runs can say who blocks
+    them.
+    """
     return quoted(f"hasteward run {run}")
 
 
-def _take(context: EngineContext, server: Server, session: Coprocess, *, reading: bool) -> None:
-    tries = " ".join(f"WHEN GET_LOCK({name}, 0) THEN 1" for name in (_READERS if reading else _WRITER))
-    begin = f"SET SESSION wait_timeout = {_IDLE_SECONDS}; DO GET_LOCK({_run_lock(context.run.id)}, 0);"
-    taken = session.ask(f"{begin} SELECT CASE {tries} ELSE 0 END;") == "1"
-    if reading or not taken:
-        _refuse_writer(context, server, session.ask(_holder_sql(_WRITER)))
-    reader = "0" if reading and taken else session.ask(_holder_sql(_READERS))
-    if reader != "0" or not taken:
-        raise _held(server, "a backup" if taken else "another run", reader)
+def _acquire(context: EngineContext, server: Server, session: Coprocess, *, reading: bool) -> None:
+    """Take a reader lock or the writer lock in `session`. Raise Refused if another run is in the way.
+
+    The other side's locks are checked only afterwards, so two runs that start together cannot both pass.
+    """
+    candidates = _READERS if reading else _WRITER
+    tries = " ".join(f"WHEN GET_LOCK({name}, 0) THEN 1" for name in candidates)
+    setup = f"SET SESSION wait_timeout = {_IDLE_SECONDS}; DO GET_LOCK({_run_lock(context.run.id)}, 0);"
+    has_lock = session.ask(f"{setup} SELECT CASE {tries} ELSE 0 END;") == "1"
+    if reading or not has_lock:
+        _require_no_writer(context, server, session.ask(_holder_sql(_WRITER)))
+    if reading and has_lock:
+        return
+    reader = session.ask(_holder_sql(_READERS))
+    if reader != _NOBODY or not has_lock:
+        raise _lock_held_error(server, "a backup" if has_lock else "another run", reader)
 
 
-def _refuse_writer(context: EngineContext, server: Server, holder: str) -> None:
-    if holder == "0":
+def _require_no_writer(context: EngineContext, server: Server, holder: str) -> None:
+    """Raise Refused if the session `holder` has the writer lock, and name its run if that is recorded."""
+    if holder == _NOBODY:
         return
     who = "another restore, undo or discard"
     with contextlib.suppress(RunFailed):
-        for run in recorded_runs(context, server)[-1:]:
-            if server.plain(context, _holder_sql([_run_lock(run)])).strip() == holder:
-                who = f"run {run}"
-    raise _held(server, who, holder)
+        runs = recorded_runs(context, server)
+        if runs and server.plain(context, _holder_sql([_run_lock(runs[-1])])).strip() == holder:
+            who = f"run {runs[-1]}"
+    raise _lock_held_error(server, who, holder)
 
 
-def _held(server: Server, who: str, session: str) -> Refused:
+def _lock_held_error(server: Server, who: str, session: str) -> Refused:
     return Refused(
         f"{who} is working on the server in {server.where} (session {session} holds its lock)",
         hint="run the same command again when it has ended",

@@ -1,6 +1,4 @@
-"""Session variables that we set, so that global settings cannot change the content of a dump or restore.
-Pure.
-"""
+"""Session variables that keep a server's global settings from changing a dump or a restore. Pure."""
 
 from __future__ import annotations
 
@@ -10,8 +8,9 @@ from enum import Flag, auto
 
 
 class For(Flag):
-    """What a session is used for. The dump program sets some variables itself, and queries need fewer than
-    loading.
+    """The purpose of a session, which decides the variables to set.
+
+    The dump program sets some variables itself, and queries need fewer than a load.
     """
 
     DUMPING = auto()
@@ -21,17 +20,17 @@ class For(Flag):
 
 @dataclass(frozen=True, slots=True)
 class _Setting:
-    """`value` is what SHOW VARIABLES prints; `sql` is what SET takes, if different."""
+    """A variable's required `value` as SHOW VARIABLES prints it. `sql` is the form for SET, if different."""
 
     name: str
     value: str
-    wanted: For = For.DUMPING | For.ASKING | For.WRITING
+    purposes: For = For.DUMPING | For.ASKING | For.WRITING
     sql: str = ""
 
 
 _UNLIMITED = "18446744073709551615"
 _UTF8 = "'utf8mb4'"
-#: a server shows only the variables that it has
+#: The variables of both products. A variable that a server does not show is not set.
 _WANTED = (
     _Setting("sql_select_limit", _UNLIMITED),
     _Setting("sql_big_selects", "ON"),
@@ -58,24 +57,26 @@ _WANTED = (
     _Setting("alter_algorithm", "DEFAULT", For.WRITING),
 )
 #: seconds; the default of wait_timeout
-_PATIENT = "28800"
+_LONG_TIMEOUT = "28800"
 #: A session waits while the repository is slow. These change no content, so a dump program that cannot set
 #: them runs without. mariadb-dump resets wait_timeout, but the timeout of its transaction takes precedence.
 _TIMEOUTS = (
-    _Setting("net_write_timeout", _PATIENT, For.DUMPING),
-    _Setting("wait_timeout", _PATIENT),
-    _Setting("idle_readonly_transaction_timeout", _PATIENT, For.DUMPING),
+    _Setting("net_write_timeout", _LONG_TIMEOUT, For.DUMPING),
+    _Setting("wait_timeout", _LONG_TIMEOUT),
+    _Setting("idle_readonly_transaction_timeout", _LONG_TIMEOUT, For.DUMPING),
     _Setting("idle_readonly_transaction_timeout", "0", For.ASKING | For.WRITING),
     _Setting("idle_write_transaction_timeout", "0", For.WRITING),
     _Setting("idle_transaction_timeout", "0", For.ASKING | For.WRITING),
 )
-#: Otherwise a write-set also carries the text of its statement, and for a table with a default from a
-#: sequence that of all earlier statements of the session.
+#: With annotations, a write-set also carries the text of its statement. For a table with a default from a
+#: sequence, it even carries the text of all earlier statements of the session.
 _IN_GALERA = _Setting("binlog_annotate_row_events", "OFF", For.WRITING)
-#: only read: how many connections the user may open, and whether there is a binary log
-CONNECTIONS, LOGGED = "max_user_connections", "log_bin"
-#: only read: with it, MySQL takes % and _ in a grant literally
+# The next three variables are read, but never set.
+CONNECTIONS = "max_user_connections"
+LOGGED = "log_bin"
+#: If this is on, MySQL takes % and _ in a grant literally.
 PARTIAL_REVOKES = "partial_revokes"
+#: All variables to read when connecting.
 NAMES = (
     *dict.fromkeys(setting.name for setting in _WANTED + _TIMEOUTS),
     _IN_GALERA.name,
@@ -94,15 +95,18 @@ FIRST = f"SET {FOUND} = @@{LIMIT}, SESSION {LIMIT} = {_UNLIMITED}"
 
 
 def statement(have: Mapping[str, str], purpose: For, *, galera: bool = False, timeouts: bool = True) -> str:
-    """One SET statement for the variables that differ from what `purpose` needs; "" if none does."""
+    """Return one SET statement for the variables that differ from what `purpose` needs, or "" if none does.
+
+    `have` holds the server's current values. A variable that the server does not have is not set.
+    """
     settings = list(_WANTED)
     if timeouts:
         settings += _TIMEOUTS
     if galera:
         settings.append(_IN_GALERA)
-    parts = [
-        f"SESSION {setting.name} = {setting.sql or setting.value}"
-        for setting in settings
-        if purpose & setting.wanted and have.get(setting.name, setting.value) != setting.value
-    ]
-    return f"SET {', '.join(parts)}" if parts else ""
+    assignments = []
+    for setting in settings:
+        differs = setting.name in have and have[setting.name] != setting.value
+        if differs and purpose & setting.purposes:
+            assignments.append(f"SESSION {setting.name} = {setting.sql or setting.value}")
+    return f"SET {', '.join(assignments)}" if assignments else ""

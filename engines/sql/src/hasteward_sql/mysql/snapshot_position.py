@@ -1,8 +1,8 @@
-"""Proves where in MySQL's binary log the snapshot of a dump lies. The server does not tell.
+"""Proves where in MySQL's binary log the snapshot of a dump lies, which the server does not report.
 
 1. Just before the dump program starts, a client beside it reads the end of the log.
-2. That client then sees that no commit is under way. A transaction is logged before it becomes visible, and
-   from before the first until after the second it owns a GTID, or is counted as anonymous.
+2. That client then sees that no commit is under way. A transaction is logged before it becomes visible.
+   During all that time it owns a GTID, or is counted as anonymous.
 3. When the dump has its snapshot, a session that is already open reads the end of the log again.
 
 If the end has not moved, the snapshot holds exactly what is logged before it. Otherwise the dump program is
@@ -44,7 +44,7 @@ _BEGINNING_BYTES = 64 * 1024
 
 
 class _UnprovenStartError(Exception):
-    """Ends a dump program whose position is not known."""
+    """Raised to abort a run of the dump program whose position in the binary log is not known."""
 
 
 @dataclass(slots=True)
@@ -61,7 +61,11 @@ class SnapshotSearch:
     def download(
         self, argv: Sequence[str], write: Callable[[bytes | memoryview], None], *, what: str, feed: str
     ) -> StreamProof | None:
-        """Like `hasteward.download`. Returns None, and has written nothing, if no position can be proven."""
+        """Run the dump like `hasteward.download`, restarting it until its binary log position is proven.
+
+        There are two rounds of attempts. In the second, writes are paused if `may_lock` is set. Return None,
+        with nothing written, if no position can be proven.
+        """
         try:
             for pause in (False, self.may_lock):
                 with self._sessions:
@@ -69,17 +73,21 @@ class SnapshotSearch:
                     deadline = self.context.clock.now() + _ROUND
                     for _ in range(_STARTS):
                         with suppress(_UnprovenStartError):
-                            return self._start(control, argv, write, what=what, feed=feed)
+                            return self._attempt_dump(control, argv, write, what=what, feed=feed)
                         if self.context.clock.now() > deadline:
                             break
         except RunFailed as error:
             if self.end is not None:
                 raise
-            # The search must not cost the backup. If the dump itself fails, it does so again without us.
+            # A failed search must not fail the backup. A real dump error recurs in the caller's plain dump.
             self.reason = one_line(error.message)
         return None
 
     def _open_sessions(self, *, pause: bool) -> Coprocess:
+        """Open and return the session that reads the end of the binary log.
+
+        With `pause`, also pause the server's writes, if the user has the privileges for that.
+        """
         context, server = self.context, self.server
         control = self._sessions.enter_context(open_session(context, server, "reading the binary log's end"))
         control.ask("SELECT 1;")
@@ -94,7 +102,7 @@ class SnapshotSearch:
         self._sessions.enter_context(paused_writes(context, server, control))
         return control
 
-    def _start(
+    def _attempt_dump(
         self,
         control: Coprocess,
         argv: Sequence[str],
@@ -103,15 +111,23 @@ class SnapshotSearch:
         what: str,
         feed: str,
     ) -> StreamProof:
-        server, beginning = self.server, bytearray()
+        """Run the probe and then the dump program once. Raise _UnprovenStartError if a commit came between.
+
+        Nothing is passed to `write` before the position is proven.
+        """
+        server = self.server
+        beginning = bytearray()
 
         def receive(chunk: bytes | memoryview) -> None:
+            """Buffer the output until the dump has its snapshot and the position is proven, then pass it
+            on.
+            """
             if self.end is not None:
                 write(chunk)
                 return
             beginning.extend(chunk)
             if _HAS_SNAPSHOT in beginning:
-                write(self._prove(control, bytes(beginning)))
+                write(self._prove_position(control, bytes(beginning)))
 
         proof = download(
             self.context,
@@ -120,23 +136,29 @@ class SnapshotSearch:
             receive,
             what=what,
             algorithm=server.algorithm,
-            feed=f"{as_line(self._probe())}\n{feed}",
+            feed=f"{as_line(self._probe_command())}\n{feed}",
             prompt=_BEGINNING_BYTES,
         )
         if self.end is None:
             raise RunFailed(f"{what} names no schema", code="dump.failed")
         return proof
 
-    def _probe(self) -> str:
-        """Return the shell command of steps 1 and 2. printf is built in, so no process shows the password."""
+    def _probe_command(self) -> str:
+        """Return the shell command that prints the end of the binary log and the commits under way.
+
+        It runs just before the dump program. printf is a shell built-in, so no process shows the password.
+        """
         server = self.server
         sql = f"{status_sql(server)}; {_COMMITTING}"
         options = [*server.asking(), "--batch", "--skip-column-names", "-e", sql]
         client = server.words(server.client, options, password_file="/dev/stdin")  # noqa: S106 - a path
         return f"printf %s {shlex.quote(server.feed)} | {shlex.join(client)}"
 
-    def _prove(self, control: Coprocess, beginning: bytes) -> bytes:
-        """Do step 3, and return `beginning` without the output of the probe."""
+    def _prove_position(self, control: Coprocess, beginning: bytes) -> bytes:
+        """Record the snapshot's position, end any pause, and return `beginning` without the probe's output.
+
+        Raise _UnprovenStartError if the probe saw a commit under way, or the binary log has grown since.
+        """
         after = LogEnd.parse(control.ask(f"{status_sql(self.server)};"))
         status, *committing, dumped = beginning.split(b"\n", 1 + len(_NO_COMMIT))
         if committing != _NO_COMMIT or LogEnd.parse(status.decode(errors="replace")) != after:

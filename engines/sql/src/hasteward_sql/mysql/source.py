@@ -1,4 +1,4 @@
-"""What a server has to dump, read anew after each migration, and why it may not be dumped."""
+"""Reads what a server has to dump, and refuses a dump that would mislead. Repeated after each migration."""
 
 from __future__ import annotations
 
@@ -19,15 +19,18 @@ from hasteward_sql.mysql.state import incomplete, interrupted_run, kept_and_load
 
 @dataclass(frozen=True, slots=True)
 class Source:
-    """`stamps` were read first. While they stay the same, the rest is true."""
+    """The state of a server that a dump is planned from."""
 
+    #: These are read first. As long as they stay the same, the other fields are up to date.
     stamps: Mapping[str, Stamps]
     selection: Selection
-    #: all schemas of users, and the selected ones
+    #: all user schemas
     available: Sequence[Schema]
+    #: the selected schemas, by name
     schemas: Mapping[str, Schema]
     #: by schema, the tables whose rows are left out
     empty: Mapping[str, list[str]]
+    #: the schemas whose system-versioned tables are dumped without their history
     without_history: set[str]
     crossings: Sequence[Crossing]
     marks: Mapping[str, Mapping[str, bytes]]
@@ -35,7 +38,7 @@ class Source:
 
     @property
     def excluded(self) -> list[str]:
-        """The schemas of earlier restores."""
+        """The schemas that earlier restores have kept or loaded, which are never dumped."""
         return [name for name in self.marks if is_ours(name)]
 
     @property
@@ -44,23 +47,23 @@ class Source:
         return [kept.live for kept in incomplete(self.marks) if self.selection.holds(kept.live)]
 
     def has_history(self, name: str) -> bool:
-        """Whether the schema has system-versioned tables whose history can be dumped."""
+        """Return whether the schema `name` has system-versioned tables whose history can be dumped."""
         return bool(self.schemas[name].versioned) and name not in self.without_history
 
     def crossings_of(self, name: str) -> list[Crossing]:
-        """The foreign keys that leave this schema."""
+        """Return the foreign keys from tables of the schema `name` to other schemas."""
         return [key for key in self.crossings if key.schema == name]
 
 
 def read_source(context: EngineContext, server: Server, selection: Selection) -> Source:
-    """Raises if a dump of it would mislead."""
+    """Read the schemas to dump. Raise Refused if the server is empty, is half restored, or hides objects."""
     stamps = read_stamps(context, server)
-    found, crossings = read_all(context, server)
-    marks = read_all_marks(context, server, found)
+    all_schemas, crossings = read_all(context, server)
+    marks = read_all_marks(context, server, all_schemas)
     _refuse_half_swapped(marks)
     parked = [parked_name(name) for name in marks if name.startswith(NEW_PREFIX)]
     crossings = [key for key in crossings if key.table not in parked]
-    available = [without_parked(schema, parked) for name, schema in found.items() if not is_ours(name)]
+    available = [without_parked(schema, parked) for name, schema in all_schemas.items() if not is_ours(name)]
     if not available:
         raise Refused(
             f"the server in {server.where} has no schema of a user: a backup of it would hide a data loss",
@@ -70,19 +73,34 @@ def read_source(context: EngineContext, server: Server, selection: Selection) ->
     schemas, empty = select(available, selection)
     check_ignored(server, schemas)
     check_routines(context, server, schemas)
-    by_name, current_only = {one.name: one for one in schemas}, without_history(context, server, schemas)
+    by_name = {schema.name: schema for schema in schemas}
+    current_only = without_history(context, server, schemas)
     uses = read_uses(context, server, by_name)
-    return Source(stamps, selection, available, by_name, empty, current_only, crossings, marks, uses)
+    return Source(
+        stamps=stamps,
+        selection=selection,
+        available=available,
+        schemas=by_name,
+        empty=empty,
+        without_history=current_only,
+        crossings=crossings,
+        marks=marks,
+        uses=uses,
+    )
 
 
 def why_separately(server: Server, source: Source) -> str:
-    """Why one run of the dump program cannot take all schemas; "" if it can."""
-    if source.without_history and (losing := list(filter(source.has_history, source.schemas))):
+    """Return the reason why one run of the dump program cannot take all schemas, or "" if it can."""
+    with_history = [name for name in source.schemas if source.has_history(name)]
+    if source.without_history and with_history:
         return (
             f"beside the transaction-precise tables of {some_of(sorted(source.without_history))},"
-            f" those of {some_of(losing)} would lose their history"
+            f" those of {some_of(with_history)} would lose their history"
         )
-    skipped = {f"{name}.{table}".lower() for name, tables in source.empty.items() for table in tables}
+    # The dump program ignores case in the names of tables whose rows it skips.
+    skipped: set[str] = set()
+    for name, tables in source.empty.items():
+        skipped.update(f"{name}.{table}".lower() for table in tables)
     for name, schema in source.schemas.items():
         for table in schema.tables:
             if f"{name}.{table}".lower() in skipped and table not in source.empty.get(name, ()):
@@ -93,24 +111,26 @@ def why_separately(server: Server, source: Source) -> str:
 
 
 def _refuse_half_swapped(marks: Mapping[str, Mapping[str, bytes]]) -> None:
-    """Refuse while a restore is half done: the backup would hold a state that never existed."""
+    """Raise Refused while a restore is half done, because a backup would hold a state that never existed."""
     kept, loading = kept_and_loading(marks)
-    run, half = interrupted_run(kept, loading), next((one for one in kept if one.half), None)
+    run = interrupted_run(kept, loading)
+    half_done = [entry for entry in kept if entry.half]
+    half = half_done[0] if half_done else None
     if half and half.only_rows:
-        about = f"the rows of {half.live}.{half.table} were being replaced, and it may lack its triggers"
+        state = f"the rows of {half.live}.{half.table} were being replaced, and it may lack its triggers"
     elif half and half.table:
-        about = f"table {half.table} of {half.live} was being moved, and may be {parked_name(half.name)} now"
+        state = f"table {half.table} of {half.live} was being moved, and may be {parked_name(half.name)} now"
     elif half:
-        about = (
+        state = (
             f"schema {half.name} holds the replaced tables, and the live schema may lack its views and"
             " programs"
         )
     elif run:
-        about = f"some schemas are those that run {run} restored, the others are older"
+        state = f"some schemas are those that run {run} restored, the others are older"
     else:
         return
     raise Refused(
-        f"a restore was interrupted: {about}",
+        f"a restore was interrupted: {state}",
         hint=f"run the same hasteward restore again, which repairs this first; or hasteward undo {run}",
         code="dump.half_restored",
     )

@@ -1,7 +1,8 @@
-"""Where the dump of a schema can be cut, so that several sessions load the rows of a large table. Pure.
+"""Finds where a schema's dump can be cut, so that several sessions load the rows of a large table. Pure.
 
 A backup records the offsets while the dump passes, and a restore cuts only there. A table with anything
-unexpected has no span, such as a line break in a name: within a span, `ROWS_END` always ends a statement.
+unexpected, such as a line break in a name, gets no span. So within a span, `ROWS_END` always ends a
+statement.
 """
 
 from __future__ import annotations
@@ -28,17 +29,19 @@ _MIB = 1024 * 1024
 #: fewer bytes of rows are not worth new sessions
 LARGE = 4 * _MIB
 #: a statement is handed out whole, so a table with a longer one stays in one session
-_LONGEST = 4 * _MIB
-#: of the largest tables of a schema, because a manifest is read into memory
-_MOST = 1000
+_MAX_STATEMENT_BYTES = 4 * _MIB
+#: only this many of a schema's largest tables get a span, because a manifest is read into memory
+_MAX_SPANS = 1000
 
 _SETTING = re.compile(rb"/\*M?!\d+ SET ")
 _CREATE = re.compile(rb"CREATE TABLE (%b) \(\n" % NAME)
-_CREATED = b"/*!40101 SET character_set_client = @saved_cs_client */;\n"
-_OPENING = re.compile(rb"/\*!40000 ALTER TABLE %b DISABLE KEYS \*/;|(?i:SET [^\n]*autocommit=0;)" % NAME)
+_AFTER_CREATE = b"/*!40101 SET character_set_client = @saved_cs_client */;\n"
+_BEFORE_ROWS = re.compile(rb"/\*!40000 ALTER TABLE %b DISABLE KEYS \*/;|(?i:SET [^\n]*autocommit=0;)" % NAME)
 _PRIMARY = re.compile(rb"\n  PRIMARY KEY \((%b)" % NAME)
 #: with these, the order of the rows matters, or sessions that insert them lock each other
-_IN_ORDER = re.compile(rb"\n  (?:FULLTEXT|SPATIAL|VECTOR) |USING HASH|WITHOUT OVERLAPS|VERSIONING|FTS_DOC_ID")
+_NEEDS_ONE_SESSION = re.compile(
+    rb"\n  (?:FULLTEXT|SPATIAL|VECTOR) |USING HASH|WITHOUT OVERLAPS|VERSIONING|FTS_DOC_ID"
+)
 #: with these, an index that is added later may differ or fail
 _KEEPS_KEYS = re.compile(rb"GENERATED ALWAYS|KEY_BLOCK_SIZE|\n  (?:UNIQUE )?KEY [^\n]*[(,]\(")
 _COUNTER = re.compile(rb"\n  (%b) [^\n]* AUTO_INCREMENT" % NAME)
@@ -47,26 +50,31 @@ _KEY = re.compile(rb"KEY %b \((%b)" % (NAME, NAME))
 
 @dataclass(frozen=True, slots=True)
 class Span:
-    """A large table, by offsets in its section: CREATE TABLE, the settings before its rows, and its INSERT
-    statements up to `end`. So many `indexes` can be built after the rows.
-    """
+    """The position of a large table in the dump of its schema, as byte offsets."""
 
+    #: The start of CREATE TABLE.
     definition: int
+    #: The start of the settings that precede the rows.
     opening: int
+    #: The start of the first INSERT.
     rows: int
+    #: The end of the last INSERT.
     end: int
+    #: The number of indexes that can be built after the rows.
     indexes: int
 
     @property
     def size(self) -> int:
-        """The bytes of its rows."""
+        """The size of the table's INSERT statements, in bytes."""
         return self.end - self.rows
 
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """A `definition` without its `indexes` that are not unique, and without the foreign keys, which may need
-    them. `name` is in backticks, and `leading` are the first columns of those indexes.
+    """A CREATE TABLE, split into the `definition` to load the rows into and the keys to add afterwards.
+
+    The non-unique `indexes` are postponed, and so are the `foreign_keys`, which may need them. `leading` has
+    the first column of each postponed index. `name` is in backticks.
     """
 
     name: bytes
@@ -77,138 +85,187 @@ class Table:
 
     @classmethod
     def of(cls, definition: bytes, *, later: bool) -> Table:
-        """Take a definition apart, if keys are added `later` and it has such keys."""
-        created, primary = _CREATE.match(definition), _PRIMARY.search(definition)
-        if created is None or primary is None:
+        """Split the non-unique indexes and the foreign keys off a CREATE TABLE, to add them after the rows.
+
+        The definition stays whole if `later` is false, or if it has no index that can safely be postponed.
+        """
+        create = _CREATE.match(definition)
+        primary = _PRIMARY.search(definition)
+        if create is None or primary is None:
             raise Unproven("the dump has no table where its manifest records one")
-        own = clauses(definition)[1]
-        keys = [(clause, key[1]) for clause in own if (key := _KEY.match(clause))]
-        # a column that counts needs an index from the start
-        counted = set(_COUNTER.findall(definition)) - {primary[1]}
-        if not later or not keys or counted or _KEEPS_KEYS.search(definition):
-            return cls(created[1], definition)
-        indexes, leading = zip(*keys, strict=True)
-        foreign = tuple(filter(FOREIGN_KEY.match, own))
-        bare = with_clauses(definition, (clause for clause in own if clause not in indexes + foreign))
-        return cls(created[1], bare, indexes, foreign, leading)
+        name = create[1]
+        body = clauses(definition).body
+        keys = [key for key in map(_KEY.match, body) if key]
+        # An AUTO_INCREMENT column that does not lead the primary key needs its own index from the start.
+        other_counters = set(_COUNTER.findall(definition)) - {primary[1]}
+        if not later or not keys or other_counters or _KEEPS_KEYS.search(definition):
+            return cls(name, definition)
+        indexes = tuple(key.string for key in keys)
+        foreign_keys = tuple(clause for clause in body if FOREIGN_KEY.match(clause))
+        remaining = [clause for clause in body if clause not in indexes + foreign_keys]
+        return cls(
+            name=name,
+            definition=with_clauses(definition, remaining),
+            indexes=indexes,
+            foreign_keys=foreign_keys,
+            leading=tuple(key[1] for key in keys),
+        )
 
     def adding(self, clauses: Collection[bytes]) -> bytes:
-        """The statement that adds these keys."""
+        """Return the ALTER TABLE statement that adds these key clauses to the table."""
         return b"ALTER TABLE %b ADD %b;\n" % (self.name, b", ADD ".join(clauses))
 
 
 def _folded(*names: bytes) -> tuple[str, ...]:
+    """Return `names` unquoted and case-folded, for a comparison that ignores case."""
     return tuple(unquoted(name).casefold() for name in names)
 
 
 class SpanRecorder:
-    """Is shown the units of a section. Of rows it keeps nothing."""
+    """Finds the spans of large tables in the units of a section, without keeping any rows in memory."""
 
     def __init__(self) -> None:
         #: the offset of the next unit
-        self._at = 0
-        self._lost = False
-        #: where the settings at the beginning end, as far as they have come
-        self._head, self._in_head = 0, True
+        self._offset = 0
+        #: whether the dump has an unexpected form, so that it must not be cut at all
+        self._is_uncuttable = False
+        #: the end of the SET statements at the beginning, as far as they have been seen
+        self._header_end = 0
+        self._in_header = True
         #: where the last INSERT statement begins and ends
-        self._insert = self._end = 0
+        self._insert_start = 0
+        self._insert_end = 0
         #: the last table, while it may become a span; offsets that it has not reached are 0
         self._span: Span | None = None
         self._definition = b""
-        self._found: list[tuple[Span, Table]] = []
+        self._large_tables: list[tuple[Span, Table]] = []
+        #: the parent table and first parent column of every foreign key
         self._referenced: set[tuple[str, ...]] = set()
 
     def take(self, unit: Unit) -> None:
-        """Follow the next unit."""
-        begin, self._at, span = self._at, self._at + len(unit.data), self._span
+        """Advance over the next unit of the dump, and update the offsets of the header or the current
+        table.
+        """
+        begin = self._offset
+        self._offset += len(unit.data)
+        span = self._span
         match unit.kind:
             case Kind.ROWS:
-                if span and self._at - self._insert > _LONGEST:
+                if span and self._offset - self._insert_start > _MAX_STATEMENT_BYTES:
                     self._span = None
-                self._end = self._at
+                self._insert_end = self._offset
             case Kind.INSERT:
-                self._insert = begin
+                self._insert_start = begin
                 if span and not span.rows:
                     self._span = replace(span, rows=begin) if span.opening else None
             case Kind.COMMENT | Kind.COMMAND:
-                self._in_head &= not self._head
-            case Kind.STATEMENT if self._in_head:
-                self._head = self._at
-                self._lost |= not _SETTING.match(unit.data)
+                if self._header_end:  # The first comment after a statement ends the header.
+                    self._in_header = False
+            case Kind.STATEMENT if self._in_header:
+                self._header_end = self._offset
+                self._is_uncuttable |= not _SETTING.match(unit.data)
             case Kind.STATEMENT:
-                self._follow(unit.data, begin)
+                self._take_statement(unit.data, begin)
             case Kind.UNFINISHED:
-                self._lost = True
+                self._is_uncuttable = True
 
     def entry(self) -> SpansEntry:
-        """What the schema's entry in the manifest's catalog gets, at the end of the dump."""
-        if self._lost or not self._found:
+        """Return the spans for the schema's entry in the manifest, or {} if the dump cannot be cut."""
+        if self._is_uncuttable or not self._large_tables:
             return {}
         spans = []
-        for span, table in sorted(self._found, key=lambda one: -one[0].size)[:_MOST]:
+        largest_first = sorted(self._large_tables, key=lambda pair: -pair[0].size)
+        for span, table in largest_first[:_MAX_SPANS]:
             # a foreign key cannot be created without the index that it refers to
-            needed = any(_folded(table.name, column) in self._referenced for column in table.leading)
-            indexes = 0 if needed else len(table.indexes)
+            is_referenced = any(_folded(table.name, column) in self._referenced for column in table.leading)
+            indexes = 0 if is_referenced else len(table.indexes)
             spans.append([span.definition, span.opening, span.rows, span.end, indexes])
-        return {"head": self._head, "spans": sorted(spans)}
+        return {"head": self._header_end, "spans": sorted(spans)}
 
-    def _follow(self, statement: bytes, offset: int) -> None:
-        span, self._span = self._span, None
-        if span and span.rows:
-            if (span := replace(span, end=self._end)).size >= LARGE:
-                self._found.append((span, replace(Table.of(self._definition, later=True), definition=b"")))
-        elif span and not span.opening and statement == _CREATED:
-            self._span = replace(span, opening=offset + len(statement))
-        elif span and span.opening and _OPENING.fullmatch(statement, 0, len(statement) - 1):
-            self._span = span
-        if not statement.startswith(b"CREATE TABLE "):
-            return
-        head, own, rest = clauses(statement)
-        self._referenced.update(_folded(key[2], key[3]) for key in map(FOREIGN_KEY.match, own) if key)
-        ordinary = rest.startswith(b"\n) ENGINE=InnoDB") and not _IN_ORDER.search(statement)
-        ordinary &= not any(b"\n" in line for line in (head, *own))
-        if ordinary and _CREATE.match(statement) and _PRIMARY.search(statement):
-            self._span, self._definition = Span(offset, 0, 0, 0, 0), statement
+    def _take_statement(self, statement: bytes, offset: int) -> None:
+        """Handle a statement other than INSERT, which continues or ends a span and may begin a table."""
+        if self._span:
+            self._span = self._continue_span(self._span, statement, offset)
+        if statement.startswith(b"CREATE TABLE "):
+            self._begin_table(statement, offset)
+
+    def _continue_span(self, span: Span, statement: bytes, offset: int) -> Span | None:
+        """Return the current table's span after `statement`, or None if the span has ended or is given up.
+
+        The first statement after the rows ends the span, which is recorded if it is large. Before the rows,
+        only the dump program's usual settings are accepted.
+        """
+        if span.rows:
+            finished = replace(span, end=self._insert_end)
+            if finished.size >= LARGE:
+                table = Table.of(self._definition, later=True)
+                self._large_tables.append((finished, replace(table, definition=b"")))
+            return None
+        if not span.opening and statement == _AFTER_CREATE:
+            return replace(span, opening=offset + len(statement))
+        if span.opening and _BEFORE_ROWS.fullmatch(statement, 0, len(statement) - 1):
+            return span
+        return None
+
+    def _begin_table(self, create: bytes, offset: int) -> None:
+        """Note what a table's foreign keys refer to, and begin a span if its rows can load in parallel."""
+        head, body, options = clauses(create)
+        for key in map(FOREIGN_KEY.match, body):
+            if key:
+                _schema, parent, column = key.groups()
+                self._referenced.add(_folded(parent, column))
+        is_plain_innodb = options.startswith(b"\n) ENGINE=InnoDB") and not _NEEDS_ONE_SESSION.search(create)
+        has_line_break = any(b"\n" in line for line in (head, *body))
+        if is_plain_innodb and not has_line_break and _CREATE.match(create) and _PRIMARY.search(create):
+            self._span = Span(definition=offset, opening=0, rows=0, end=0, indexes=0)
+            self._definition = create
 
 
 class Cutter:
-    """Hands out a section in order, up to given offsets."""
+    """Reads a section from front to back, in parts that end at given offsets."""
 
     def __init__(self, chunks: Chunks) -> None:
         self._chunks = iter(chunks)
-        self._held = memoryview(b"")
-        self._at = 0
+        self._unread = memoryview(b"")
+        self._offset = 0
 
     def until(self, offset: int) -> Iterator[memoryview]:
-        """The next bytes. Each chunk is valid until the next one is requested."""
-        while self._at < offset:
-            if not self._held:
-                if (chunk := next(self._chunks, None)) is None:
+        """Yield the next bytes, up to `offset`. Each part is only valid until the next one is requested."""
+        while self._offset < offset:
+            if not self._unread:
+                chunk = next(self._chunks, None)
+                if chunk is None:
                     raise Unproven("the dump is shorter than its manifest records")
-                self._held = memoryview(chunk)
-            part, self._held = self._held[: offset - self._at], self._held[offset - self._at :]
-            self._at += len(part)
+                self._unread = memoryview(chunk)
+            remaining = offset - self._offset
+            part = self._unread[:remaining]
+            self._unread = self._unread[remaining:]
+            self._offset += len(part)
             yield part
 
     def text(self, offset: int) -> bytes:
-        """The same in one piece."""
+        """Return the next bytes, up to `offset`, in one piece."""
         return b"".join(map(bytes, self.until(offset)))
 
     def statements(self, offset: int) -> Iterator[memoryview]:
-        """The same for rows, in blocks of whole statements."""
+        """Yield the rows up to `offset` in blocks of whole INSERT statements, which any session can run.
+
+        Raise Unproven if a statement is too long, or if `offset` is not the end of a statement.
+        """
         block = bytearray()
         for part in self.until(offset):
             searched = max(0, len(block) - 1)
             block += part
-            if (end := block.rfind(ROWS_END, searched)) >= 0:
+            end = block.rfind(ROWS_END, searched)
+            if end >= 0:
                 yield memoryview(block[: end + len(ROWS_END)])
                 del block[: end + len(ROWS_END)]
-            if len(block) > _LONGEST:
+            if len(block) > _MAX_STATEMENT_BYTES:
                 break
         if block:
             raise Unproven("the rows of a table do not end where the manifest records it")
 
     def rest(self) -> Iterator[bytes | memoryview]:
-        """All that is left; at its end, the digest of the section has been compared."""
-        yield self._held
+        """Yield the rest of the section. Reading it to its end verifies the section's digest."""
+        yield self._unread
         yield from self._chunks

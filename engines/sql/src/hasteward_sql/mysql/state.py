@@ -1,19 +1,23 @@
 # ruff: noqa: S608 - every name and value goes through quoting.py
-"""The progress of a swap, stored in the schemas that it works with. Pure.
+"""The marker tables, which store the progress of a swap in the schemas that it works with. Pure.
 
-Every schema of ours holds the marker table ``hasteward_kept`` with the columns ``part`` and ``body``. The
-schema that receives the replaced tables ("old") records the live schema, the schema with the restored tables
-("new"), the run (``run``, ``job``; for an undo also ``undo`` and ``of``, the run that it reverts) and the
-stage. Both schemas store the stored programs and views of their tables, because these cannot be renamed into
-another schema. Whether the tables were swapped is not recorded separately: the same RENAME also renames an
-empty table of "old", so its name tells, even if the schema had no tables.
+Every schema that hasteward creates has the marker table ``hasteward_kept``, with the columns ``part`` and
+``body``. Its rows are called marks.
 
-A schema that was missing or empty holds the same table until it is complete, with its ``run`` and whether the
-restore ``made`` the schema.
+The "old" schema receives the replaced tables. Its marks name the live schema, the "new" schema with the
+restored tables, the stage, and the run (``run`` and ``job``; for an undo also ``undo`` and ``of``, the run
+that it reverts). Both schemas store the stored programs and views of their tables as SQL, because these
+cannot be renamed into another schema.
 
-A restore of a missing table replaces nothing. For its undo it leaves an "old" schema without tables, which
-says that it ``made`` that ``table``; older releases did the same for a whole copy. An "old" schema without
-a stage cannot be put back.
+No mark says whether the tables were swapped. Instead, the swap's RENAME also renames an empty flag table in
+"old". So the flag's name shows it, even if the schema had no tables.
+
+A schema that was missing or empty has a marker table until it is complete. The marks name its ``run``, and
+say whether the restore ``made`` the schema.
+
+A restore of a missing table replaces nothing. For its undo, it leaves an "old" schema without tables, whose
+marks say that it ``made`` that ``table``. Older releases did the same for a whole copy. An "old" schema
+without a stage cannot be put back.
 """
 
 from __future__ import annotations
@@ -39,16 +43,19 @@ from hasteward_sql.mysql.quoting import literal, qualified, use
 
 #: row of an "old" schema that holds what a failed restore had loaded; no undo brings that back
 FAILED = "failed"
-#: row of an "old" schema whose one table may be in the live schema; see `parked`
+#: row of an "old" schema whose one table may still be parked in the live schema
 MOVING = "moving"
-#: rows of an "old" schema that keeps the rows of one live table, the second until its `replacement` has ended
-ONLY_ROWS, REPLACING = "only_rows", "replacing"
+#: row of an "old" schema that keeps only the replaced rows of one live table
+ONLY_ROWS = "only_rows"
+#: row of such a schema until the replacement has ended
+REPLACING = "replacing"
 
 
 class Stage(StrEnum):
-    """Written before the step that it names; `KEPT` after the last one.
+    """The progress that a marker table records.
 
-    `WHOLE` marks a schema that was loaded under its own name and is complete.
+    `SWAPPING` is written before the swap, and `KEPT` after its last step. `WHOLE` marks a schema that was
+    loaded under its own name and is complete.
     """
 
     SWAPPING = "swapping"
@@ -65,21 +72,23 @@ class Remedy(StrEnum):
 
 
 def unfinished(marks: Mapping[str, bytes]) -> bool:
-    """Whether a run died during a swap."""
+    """Return whether these marker rows belong to a swap that was begun but never finished."""
     return marks.get("stage") == Stage.SWAPPING.value.encode()
 
 
 def begun(marks: Mapping[str, bytes]) -> bool:
-    """Whether a swap may have started: the stage is written last, after everything that is needed to revert
-    it.
+    """Return whether the swap of these marker rows may have started.
+
+    The stage is written last, after everything that is needed to revert the swap.
     """
     return "stage" in marks
 
 
 def remedy(marks: Mapping[str, bytes], old: Schema) -> Remedy:
-    """Decide by the name of the empty table, which the atomic RENAME of the swap changes.
+    """Decide whether an interrupted swap must be reverted or finished. `old` receives the replaced tables.
 
-    Without that table, a schema that holds others counts as swapped.
+    The swap's atomic RENAME also renames a flag table in `old`, so the flag's name shows whether it happened.
+    If the flag is missing, the swap counts as done if `old` holds other tables.
     """
     if not unfinished(marks):
         return Remedy.NOTHING
@@ -90,42 +99,47 @@ def remedy(marks: Mapping[str, bytes], old: Schema) -> Remedy:
 
 @dataclass(frozen=True, slots=True)
 class Kept:
-    """A schema that holds what a run replaced. `half` is set if that run died during the swap.
+    """What a run has changed in one live schema, and where the replaced data is kept for an undo."""
 
-    `of` is the run that an undo reverted; "" for a restore. With `table`, only that table was added to the
-    live schema or taken out. `made` is set if the schema or table did not exist before.
-    `name` is empty if the run has filled a missing or empty schema. `beside` are all schemas that it
-    replaced. With `only_rows`, the table has stayed, and its rows were replaced.
-    """
-
+    #: The schema with the replaced data, or "" if the run has filled a missing or empty schema.
     name: str
     live: str
     run: str
     job: str
+    #: Whether the run was an undo.
     undo: bool
+    #: Whether the run died during the swap.
     half: bool
+    #: The run that this undo reverted, or "" for a restore.
     of: str = ""
+    #: If set, the run has only added, removed or refilled this table.
     table: str = ""
+    #: Whether the schema or table did not exist before the run.
     made: bool = False
+    #: All live schemas that the run has replaced.
     beside: tuple[str, ...] = ()
+    #: Whether the table has stayed in place, and only its rows were replaced.
     only_rows: bool = False
 
 
 def filled(live: str, run: str, job: str, *, made: bool, beside: Iterable[str] = ()) -> Kept:
-    """For a schema that was missing (`made`) or empty before `run`."""
+    """Return the undo entry for a schema that was missing (`made`) or empty before `run` filled it.
+
+    Nothing was replaced, so the entry names no kept schema.
+    """
     return Kept("", live, run, job, undo=False, half=False, made=made, beside=tuple(beside))
 
 
 def whole(marks: Mapping[str, bytes]) -> bool:
-    """Whether a schema of a user is complete, although it still has these marks."""
+    """Return whether a schema that was loaded in place is complete, although it still has a marker table."""
     return marks.get("stage") == Stage.WHOLE.value.encode()
 
 
 def incomplete(marks: Mapping[str, Mapping[str, bytes]]) -> list[Kept]:
-    """The schemas of users that a restore has not completed.
+    """Return an entry for each user schema that a restore has begun to fill but has not completed.
 
-    Earlier versions stored no time. The words for that sort last, which is right: any later run of such a
-    version would have dropped the schema.
+    Earlier versions stored no time. The text "an unknown time" sorts after every real time. That is right,
+    because any later run of such a version would have dropped the schema.
     """
     return [
         filled(
@@ -140,20 +154,35 @@ def incomplete(marks: Mapping[str, Mapping[str, bytes]]) -> list[Kept]:
 
 
 def kept_name(job: str, name: str, taken: Collection[str], *, lower_case: bool) -> str:
-    """The name of a replaced schema; with a number instead of its own if that is too long or `taken`."""
-    names = (f"{OLD_PREFIX}{job}_{end}" for end in chain([name], count(1)))
-    local = (kept.lower() if lower_case else kept for kept in names)
-    return next(kept for kept in local if len(kept) <= NAME_CHARACTERS and kept not in taken)
+    """Return a free name for the schema that keeps the replaced data of `name`.
+
+    It ends with `name`, or with the first free number if that would be too long or is `taken`.
+    """
+    suffixes = chain([name], count(1))
+    while True:
+        candidate = f"{OLD_PREFIX}{job}_{next(suffixes)}"
+        if lower_case:
+            candidate = candidate.lower()
+        if len(candidate) <= NAME_CHARACTERS and candidate not in taken:
+            return candidate
 
 
 def kept_and_loading(marks: Mapping[str, Mapping[str, bytes]]) -> tuple[list[Kept], dict[str, str]]:
-    """From the marker rows of all schemas: the kept ones, and the run of each that waits beside them."""
-    kept = [_kept(name, rows) for name, rows in marks.items() if name.startswith(OLD_PREFIX) and begun(rows)]
+    """Return the kept schemas, and the run of each schema that is loaded under a temporary name.
+
+    `marks` has the marker rows of all schemas. What a failed restore has set aside cannot be undone, so it is
+    only listed while its swap is half done.
+    """
+    kept = [
+        _parse_kept(name, rows) for name, rows in marks.items() if name.startswith(OLD_PREFIX) and begun(rows)
+    ]
     kept = [entry for entry in kept if entry.half or FAILED not in marks[entry.name]]
-    return kept, {name: text_of(rows, "run") for name, rows in marks.items() if name.startswith(NEW_PREFIX)}
+    loading = {name: text_of(rows, "run") for name, rows in marks.items() if name.startswith(NEW_PREFIX)}
+    return kept, loading
 
 
-def _kept(name: str, rows: Mapping[str, bytes]) -> Kept:
+def _parse_kept(name: str, rows: Mapping[str, bytes]) -> Kept:
+    """Parse the marker rows of the kept schema `name`."""
     return Kept(
         name=name,
         live=text_of(rows, "live"),
@@ -170,67 +199,79 @@ def _kept(name: str, rows: Mapping[str, bytes]) -> Kept:
 
 
 def text_of(rows: Mapping[str, bytes], part: str) -> str:
-    """One row; "" if it is missing."""
+    """Return the marker row `part` as text, or "" if it is missing."""
     return rows.get(part, b"").decode()
 
 
 def interrupted_run(kept: Sequence[Kept], loading: Mapping[str, str]) -> str:
-    """The restore to revert because a run died during a swap or between two swaps; "" if there is none.
-
-    Between two swaps, some schemas of a restore are live and others are still waiting; for an undo, some are
-    reverted and others not.
-    """
-    return next(iter(interrupted_runs(kept, loading)), "")
+    """Return the restore to revert first because it, or its undo, died halfway, or "" if there is none."""
+    runs = interrupted_runs(kept, loading)
+    return runs[0] if runs else ""
 
 
 def interrupted_runs(kept: Sequence[Kept], loading: Mapping[str, str]) -> list[str]:
-    """Return every `interrupted_run`, the most urgent first."""
-    half_done = [entry.of or entry.run for entry in kept if entry.half]
-    runs = {entry.run for entry in kept if entry.name}
-    between = [entry.of for entry in kept] + list(loading.values())
-    return half_done + [run for run in between if run in runs]
+    """Return the restores that are half done or half undone, the most urgent first.
+
+    Runs that died during a swap come first, then runs that died between two swaps. Between two swaps, a
+    restore has a kept schema while another schema is still `loading`, or has already been reverted by an
+    undo.
+    """
+    died_in_swap = [entry.of or entry.run for entry in kept if entry.half]
+    with_kept_schema = {entry.run for entry in kept if entry.name}
+    undone_or_loading = [entry.of for entry in kept] + list(loading.values())
+    return died_in_swap + [run for run in undone_or_loading if run in with_kept_schema]
 
 
-def obsolete(marks: Mapping[str, bytes], found: Mapping[str, Schema]) -> bool:
-    """Whether these rows record a schema or a table under a new name that was dropped since."""
-    live, table = found.get(text_of(marks, "live")), text_of(marks, "table")
-    return "made" in marks and (live is None or (bool(table) and table not in {*live.tables, *live.unread}))
+def obsolete(marks: Mapping[str, bytes], schemas: Mapping[str, Schema]) -> bool:
+    """Return whether a run has created a schema or table that was dropped since, leaving nothing to undo."""
+    live = schemas.get(text_of(marks, "live"))
+    table = text_of(marks, "table")
+    if "made" not in marks:
+        return False
+    if live is None:
+        return True
+    return bool(table) and table not in live.tables and table not in live.unread
 
 
 def origin_sql(context: EngineContext, schema: str, live: str, **more: str) -> list[str]:
-    """The statements that tell the marker table of `schema` that this run uses it for `live`."""
+    """Return SQL that records in the marker table of `schema` that this run uses it for the schema `live`.
+
+    `more` are further marker rows.
+    """
     rows = {"run": context.run.id, "job": context.run.job, "live": live, **more}
     values = ", ".join(f"({literal(part)}, {literal(text)})" for part, text in rows.items())
     return [f"REPLACE INTO {qualified(schema, MARK)} VALUES {values}"]
 
 
 def record_sql(context: EngineContext, schema: str, live: str, **more: str) -> list[str]:
-    """The same for a run that has changed `live`."""
+    """Return SQL that marks `schema` as kept by this run, so that its change of `live` can be undone."""
     return origin_sql(context, schema, live, **more, stage=Stage.KEPT.value)
 
 
 def unmark_sql(schema: str) -> list[str]:
-    """The statements that drop the marker table."""
+    """Return the statements that drop the marker table of `schema`."""
     return [use(schema), f"DROP TABLE IF EXISTS {qualified(schema, MARK)}"]
 
 
 def mark_table(schema: str) -> str:
-    """The statement that creates the marker table."""
+    """Return the statement that creates the marker table, in which a restore stores its state."""
     columns = "part VARCHAR(32) CHARACTER SET ascii PRIMARY KEY, body LONGBLOB NOT NULL"
     return f"CREATE TABLE {qualified(schema, MARK)} ({columns}) ENGINE=InnoDB"
 
 
 def swap_flag_table(schema: str) -> str:
-    """The statement that creates the empty table that the swap renames."""
+    """Return the statement that creates the empty flag table, whose name shows whether a swap happened."""
     return f"CREATE TABLE {qualified(schema, WAITING)} (n INT PRIMARY KEY) ENGINE=InnoDB"
 
 
 def rename_swap_flag(schema: str, *, back: bool = False) -> str:
-    """The part of a RENAME that records the swap, or its reversal (`back`)."""
+    """Return the RENAME clause for the flag table, which atomically records a swap or its reversal
+    (`back`).
+    """
     names = (SWAPPED, WAITING) if back else (WAITING, SWAPPED)
     return " TO ".join(qualified(schema, name) for name in names)
 
 
 def mark(schema: str, part: str, body: bytes) -> str:
-    """The statement that writes one row of the marker table."""
+    """Return the statement that writes one row of the marker table of `schema`."""
     return f"REPLACE INTO {qualified(schema, MARK)} VALUES ({literal(part)}, {literal(body)})"

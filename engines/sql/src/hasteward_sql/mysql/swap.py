@@ -49,6 +49,7 @@ from hasteward_sql.mysql.state import (
     origin_sql,
     remedy,
     swap_flag_table,
+    text_of,
     unmark_sql,
 )
 
@@ -59,17 +60,16 @@ _Marks = Mapping[str, bytes]
 
 @dataclass(frozen=True, slots=True)
 class Names:
-    """The live schema, the one with the restored tables if any, and the one that receives the replaced
-    tables.
-
-    With `vacate`, the live schema is dropped once it is empty. A `fresh` one is missing or empty, and needs
-    no swap.
-    """
+    """The names of the three schemas in one swap."""
 
     live: str
+    #: The schema with the restored tables, or "" if the live schema is only emptied.
     new: str
+    #: The schema that receives the replaced tables.
     old: str
+    #: Whether to drop the live schema once it is empty.
     vacate: bool = False
+    #: Whether the live schema is missing or empty, and so needs no swap.
     fresh: bool = False
 
     @property
@@ -86,15 +86,19 @@ def swap(
     announce: Callable[[], None],
     rows: Mapping[str, str],
 ) -> dict[str, bytes]:
-    """Make the tables of each `new` live and keep the replaced ones in `old`, whose marker also gets `rows`.
+    """Make the tables of each `new` schema live, and move the replaced tables to its `old` schema.
 
-    `announce` is called right before. On an error everything is as before, unless a warning says otherwise.
-    Returns the views that refer to something that is not there yet, for `finish`.
+    The swap is retried while other sessions lock the tables. `announce` is called just before the first
+    attempt, and `rows` are added to the marker table of `old`. After an error everything is as before, unless
+    a warning says otherwise.
+
+    Return, for `finish`, the SQL of the views that refer to something that does not exist yet, by schema.
     """
     incoming = {names: read_marks(context, server, names.new) for names in swaps}
-    moves = [_forward(names, marks.get("programs", b"")) for names, marks in incoming.items()]
+    moves = [_forward_move(names, marks.get("programs", b"")) for names, marks in incoming.items()]
     made: set[str] = set()
-    patience = LockPatience(context, server, [name for names in swaps for name in (names.live, names.new)])
+    locked_schemas = [names.live for names in swaps] + [names.new for names in swaps]
+    patience = LockPatience(context, server, locked_schemas)
     try:
         for attempt in count(1):
             before, crossings = _prepare_all(context, server, swaps, rows, made)
@@ -106,11 +110,11 @@ def swap(
             except RunFailed as error:
                 old = read_schemas(context, server, swaps[0].old).get(swaps[0].old)
                 if old is not None and SWAPPED in old.tables:
-                    break  # `activate` deals with a trigger that the server has refused
+                    break  # The RENAME has worked. `activate` deals with the trigger that was refused.
                 if not is_blocked(error):
                     raise
                 for names in swaps:
-                    _abandon(context, server, names.old)
+                    _drop_unused_old_schema(context, server, names.old)
                 patience.pause_after(error)
             else:
                 break
@@ -120,15 +124,20 @@ def swap(
         raise
 
 
-def _forward(names: Names, programs: bytes = b"") -> Move:
+def _forward_move(names: Names, programs: bytes = b"") -> Move:
+    """Return the move that brings the restored tables into the live schema, and the live tables into
+    `old`.
+    """
     return Move(names.live, names.new, names.old, names.old, programs)
 
 
 def _prepare_all(
     context: EngineContext, server: Server, swaps: Sequence[Names], rows: Mapping[str, str], made: set[str]
 ) -> tuple[dict[str, Schema], list[Crossing]]:
-    """Each attempt records the schemas anew, because others may have changed them while the last one
-    waited. `made` collects those that were missing, which an undo drops again.
+    """Prepare the `old` schema of every swap. Return all schemas, and the foreign keys between schemas.
+
+    This is repeated for each attempt, because others may have changed the schemas while the last attempt
+    waited. Missing live schemas are created and added to `made`, so that an undo drops them again.
     """
     schemas, crossings = read_all(context, server)
     for names in swaps:
@@ -137,21 +146,23 @@ def _prepare_all(
             made.add(names.live)
         live = schemas[names.live]
         more = {**rows, "made": "1"} if names.live in made and live.bare else rows
-        _prepare(context, server, names, live, crossings, swaps=swaps, more=more)
+        _prepare_old_schema(context, server, names, live, crossings, swaps=swaps, more=more)
     return schemas, crossings
 
 
 def create_missing(
     context: EngineContext, server: Server, names: Names, schemas: Mapping[str, Schema]
 ) -> Schema:
-    """Create a live schema that was dropped since, so that tables can be moved into it."""
+    """Create and return a live schema that has been dropped meanwhile, so that tables can be moved into
+    it.
+    """
     options = schema_options_sql(schemas[names.new]) if names.new else ""
     context.check_lease()
     server.run(context, f"CREATE DATABASE {identifier(names.live)} {options}", what=f"creating {names.live}")
     return read_schemas(context, server, names.live)[names.live]
 
 
-def _prepare(
+def _prepare_old_schema(
     context: EngineContext,
     server: Server,
     names: Names,
@@ -161,13 +172,18 @@ def _prepare(
     swaps: Sequence[Names],
     more: Mapping[str, str],
 ) -> None:
-    """Create `names.old` with all that is needed to bring the live schema back."""
+    """Create the schema `names.old`, and store in its marker table all that is needed to revert the swap.
+
+    That is the live schema's programs, views, grants on routines and foreign keys across schemas, and the
+    marker rows in `more`. The stage is written last, so a schema that has a stage is fully prepared.
+    """
     swapped = [other.live for other in swaps]
     keys = read_keys(context, server, involving(crossings, names.live))
     programs, views = live_definitions(context, server, live)
     texts = {"new": names.new, "beside": json.dumps(swapped), _BACK: "", **more}
     texts["tables"] = json.dumps(live.content)
-    texts |= {"vacate": "1"} if names.vacate else {}
+    if names.vacate:
+        texts["vacate"] = "1"
     rows = {"programs": programs, "views": views, RIGHTS: read_rights(context, server, live)}
     rows[OWN] = serialized(key for key in keys if key.schema == names.live)
     rows[INCOMING] = serialized(key for key in keys if key.schema not in swapped)
@@ -188,25 +204,34 @@ def _prepare(
 def _activate_restored(
     context: EngineContext, server: Server, incoming: Mapping[Names, _Marks], before: Mapping[str, Schema]
 ) -> dict[str, bytes]:
-    """All that follows the RENAME. `before` has the schemas that this run has just recorded."""
+    """After the RENAME, give the restored tables their programs, views, foreign keys and routine grants.
+
+    `incoming` has the marker rows of the restored schemas. `before` has the schemas as this run has just
+    recorded them, and is empty when an interrupted run is finished. Return the SQL of the views that cannot
+    be created yet, by schema.
+    """
     outgoing = {names: read_marks(context, server, names.old) for names in incoming}
-    schemas = settle(context, server, {_forward(names): marks for names, marks in outgoing.items()})
-    waiting = {}
+    schemas = settle(context, server, {_forward_move(names): marks for names, marks in outgoing.items()})
+    pending_views = {}
     for names, stored in incoming.items():
-        live, marks, spared = schemas[names.live], stored, set[Title]()
+        live = schemas[names.live]
+        marks = stored
+        spared: set[Title] = set()
+        # Programs and views that somebody may have created since they were recorded must not be lost.
         if names.live not in before or before[names.live].unmovable != live.unmovable:
             marks, spared = sparing(context, server, live, stored, outgoing[names], altered=True)
         if not activate(context, server, names.live, marks, like=names.new, spared=spared):
-            waiting[names.live] = marks.get("views", b"")
+            pending_views[names.live] = marks.get("views", b"")
         add_keys(context, server, [(stored, OWN), (outgoing[names], INCOMING)])
         grant_again(context, server, stored, outgoing[names])
-        _open(context, server, live)
-    return waiting
+        _allow_writes(context, server, live)
+    return pending_views
 
 
-def _open(context: EngineContext, server: Server, live: Schema) -> None:
-    """Remove the barriers of tables that got their names before their triggers. An incomplete schema that an
-    undo brings back stays closed.
+def _allow_writes(context: EngineContext, server: Server, live: Schema) -> None:
+    """Remove the write barriers from tables that became live before they had their triggers.
+
+    An incomplete schema that an undo brings back keeps its barriers.
     """
     if has_barrier_triggers(live) and not live.loading:
         remove_barriers(context, server, [live.name])
@@ -215,41 +240,49 @@ def _open(context: EngineContext, server: Server, live: Schema) -> None:
 def finish(
     context: EngineContext, server: Server, swaps: Sequence[Names], views: Mapping[str, bytes]
 ) -> None:
-    """Create the `views` that had to wait for other schemas, and end the swaps."""
+    """Create the `views` that waited for other schemas, drop the emptied schemas, and mark the swaps done."""
     complete(context, server, views)
     for names in swaps:
         schemas = read_schemas(context, server, names.live, names.new)
-        live, new = schemas.get(names.live), schemas.get(names.new)
-        emptied = [f"DROP DATABASE IF EXISTS {identifier(names.new)}"] if new else []
-        # kept tables that could not be moved stay kept
+        live = schemas.get(names.live)
+        new = schemas.get(names.new)
+        statements = []
         if new and new.name.startswith(OLD_PREFIX) and not new.empty:
-            emptied = unmark_sql(new.name)
-        server.run(
-            context,
-            *emptied,
-            *([f"DROP DATABASE {identifier(names.live)}"] if names.vacate and live and live.bare else []),
-            mark(names.old, "stage", Stage.KEPT.value.encode()),
-            what=f"finishing the swap of {names.live}",
-        )
+            # An undo could not move all kept tables, so their schema stays.
+            statements += unmark_sql(new.name)
+        elif new:
+            statements.append(f"DROP DATABASE IF EXISTS {identifier(names.new)}")
+        if names.vacate and live and live.bare:
+            statements.append(f"DROP DATABASE {identifier(names.live)}")
+        statements.append(mark(names.old, "stage", Stage.KEPT.value.encode()))
+        server.run(context, *statements, what=f"finishing the swap of {names.live}")
 
 
-def _abandon(context: EngineContext, server: Server, name: str) -> None:
-    """Remove the schema that was to receive the replaced tables; only its marks, if it holds any table."""
+def _drop_unused_old_schema(context: EngineContext, server: Server, name: str) -> None:
+    """Drop the schema that was prepared for the replaced tables of a swap that did not happen.
+
+    If it holds any other table, only its flag and marker tables are dropped, so that no data is lost.
+    """
     old = read_schemas(context, server, name).get(name)
     if old is None:
         return
-    # The RENAME of a killed run may still wait for a lock. Either it fails without the flag, or this does.
-    flag = [f"DROP TABLE {qualified(name, WAITING)}"] if {WAITING, SWAPPED} & old.tables.keys() else []
-    rest = (
-        f"TABLE IF EXISTS {qualified(name, MARK)}"
-        if old.content or old.unread
-        else f"DATABASE {identifier(name)}"
-    )
-    server.run(context, *flag, f"DROP {rest}", what="removing an empty schema")
+    statements = []
+    if WAITING in old.tables or SWAPPED in old.tables:
+        # The RENAME of a killed run may still be waiting for a lock. Either that RENAME fails because the
+        # flag is gone, or it has renamed the flag, and this DROP fails before the schema is dropped.
+        statements.append(f"DROP TABLE {qualified(name, WAITING)}")
+    if old.content or old.unread:
+        statements.append(f"DROP TABLE IF EXISTS {qualified(name, MARK)}")
+    else:
+        statements.append(f"DROP DATABASE {identifier(name)}")
+    server.run(context, *statements, what="removing an empty schema")
 
 
 def revert(context: EngineContext, server: Server, swaps: Sequence[Names]) -> None:
-    """After a failure: move the tables back and restore their stored programs."""
+    """Revert failed swaps: move the original tables back, and recreate their stored programs.
+
+    If that fails too, only warn. The next run then finishes or reverts the swaps.
+    """
     try:
         schemas = read_schemas(context, server)
         begun = {names: read_marks(context, server, names.old) for names in swaps if names.old in schemas}
@@ -258,7 +291,7 @@ def revert(context: EngineContext, server: Server, swaps: Sequence[Names]) -> No
             begun = {names: read_marks(context, server, names.old) for names in begun}
             _activate_replaced(context, server, begun, altered=False)
         for names in begun:
-            _abandon(context, server, names.old)
+            _drop_unused_old_schema(context, server, names.old)
     except HastewardError as error:
         live = ", ".join(names.live for names in swaps)
         text = f"the swap of {live} could not be reverted: {error.message}; run the restore again"
@@ -266,10 +299,14 @@ def revert(context: EngineContext, server: Server, swaps: Sequence[Names]) -> No
 
 
 def _move_back(context: EngineContext, server: Server, begun: Mapping[Names, _Marks]) -> None:
-    """The restored tables were live and may have taken writes, so they are kept."""
+    """Move the original tables back into the live schemas, after a swap has failed past its RENAME.
+
+    The restored tables were live for a moment and may have taken writes, so they are moved to a kept schema.
+    """
     context.check_lease()
-    taken = set(settle(context, server, {_forward(names): marks for names, marks in begun.items()}))
-    moves, statements = [], []
+    taken = set(settle(context, server, {_forward_move(names): marks for names, marks in begun.items()}))
+    moves = []
+    statements = []
     for names, marks in begun.items():
         aside = names.new
         if not aside.startswith(OLD_PREFIX):
@@ -283,6 +320,7 @@ def _move_back(context: EngineContext, server: Server, begun: Mapping[Names, _Ma
     try:
         exchange(context, server, moves, *read_all(context, server))
     except RunFailed:
+        # The error only matters if the RENAME itself has not happened.
         if SWAPPED in read_schemas(context, server)[moves[0].journal].tables:
             raise
     for move in moves:
@@ -295,68 +333,105 @@ def _move_back(context: EngineContext, server: Server, begun: Mapping[Names, _Ma
 def _activate_replaced(
     context: EngineContext, server: Server, begun: Mapping[Names, _Marks], *, altered: bool
 ) -> None:
-    """Give the tables that were live before the swap their programs, views and keys again."""
+    """After a swap is reverted, give the original tables their programs, views, keys and grants again.
+
+    `begun` has the marker rows that were stored before the swap. `altered` means that somebody may have
+    changed programs or views since then.
+    """
     moves = {
         Move(names.live, names.old, marks[_BACK].decode(), names.old): marks
         for names, marks in begun.items()
         if _BACK in marks
     }
-    schemas, waiting = settle(context, server, moves), {}
+    schemas = settle(context, server, moves)
+    pending_views = {}
     for names, stored in begun.items():
         restored = read_marks(context, server, names.new)
         marks, spared = sparing(context, server, schemas[names.live], stored, restored, altered=altered)
         if not activate(context, server, names.live, marks, like=names.old, spared=spared):
-            waiting[names.live] = marks.get("views", b"")
+            pending_views[names.live] = marks.get("views", b"")
         add_keys(context, server, [(stored, OWN), (stored, INCOMING)])
         grant_again(context, server, stored)
-        _open(context, server, schemas[names.live])
-    complete(context, server, waiting)
+        _allow_writes(context, server, schemas[names.live])
+    complete(context, server, pending_views)
 
 
 def finish_interrupted(context: EngineContext, server: Server, restored: Collection[str] = ()) -> list[str]:
-    """Finish or revert the swaps of interrupted runs, and remove their leftovers; returns messages. The Lease
-    or the lock excludes runs that are still alive. Runs of other clusters are left alone, unless they have
-    worked on a schema that is `restored` now.
+    """Finish or revert the swaps of interrupted runs, remove their leftovers, and return what was done.
+
+    The caller holds the Lease or the server's lock, so none of these runs is still alive. Runs of other
+    clusters are left alone, unless they have worked on a schema that is being `restored` now.
     """
     spared: set[str] = set()
     if not context.share.is_whole:
         spared = read_survey(context, server).of_other_clusters(restored)
     schemas = read_schemas(context, server)
-    chosen: dict[Remedy, dict[Names, _Marks]] = {kind: {} for kind in Remedy}
+    old_schemas = [name for name in schemas if name.startswith(OLD_PREFIX) and name not in spared]
+    by_remedy: dict[Remedy, dict[Names, _Marks]] = {kind: {} for kind in Remedy}
     messages = []
-    for name in (name for name in schemas if name.startswith(OLD_PREFIX) and name not in spared):
-        marks = read_marks(context, server, name)
-        live, new = marks.get("live", b"").decode(), marks.get("new", b"").decode()
-        if REPLACING in marks:
-            outcome = "finished" if journal.settle(context, server, name) else "reverted"
-            table = f"{live}.{marks['table'].decode()}"
-            messages.append(f"{outcome} the replacement of {table}, which an interrupted run had started")
-        if MOVING in marks:
-            send_home(context, server, name, marks)
-            messages.append(f"table {marks['table'].decode()} is in {name}; an interrupted run was moving it")
-        chosen[remedy(marks, schemas[name])][Names(live, new, name, vacate="vacate" in marks)] = marks
-    back, forward = chosen[Remedy.BACK], list(chosen[Remedy.FORWARD])
-    if back or forward:
+    for old in old_schemas:
+        marks = read_marks(context, server, old)
+        names = Names(text_of(marks, "live"), text_of(marks, "new"), old, vacate="vacate" in marks)
+        messages += _finish_interrupted_table(context, server, names, marks)
+        by_remedy[remedy(marks, schemas[old])][names] = marks
+    to_revert = by_remedy[Remedy.BACK]
+    to_finish = list(by_remedy[Remedy.FORWARD])
+    if to_revert or to_finish:
         context.check_lease()
-        # a swap without the row is of a version that dropped triggers before the RENAME
-        if changed := {
-            names: marks for names, marks in back.items() if marks.get(_BACK) != b"" and names.live in schemas
-        }:
-            _activate_replaced(context, server, changed, altered=True)
-        for names in back:
-            _abandon(context, server, names.old)
-        incoming = {
-            names: read_marks(context, server, names.new) for names in forward if names.live in schemas
-        }
-        # without its marks only the last step was left, which drops that schema; its programs are live
-        incoming = {names: marks for names, marks in incoming.items() if marks or not names.new}
-        finish(context, server, forward, _activate_restored(context, server, incoming, {}))
-    if back or forward or messages:
+        _revert_interrupted_swaps(context, server, to_revert, schemas)
+        _finish_interrupted_swaps(context, server, to_finish, schemas)
+    if to_revert or to_finish or messages:
         schemas = read_schemas(context, server)
     started = "which an interrupted run had started"
-    messages += [f"reverted the swap of schema {names.live}, {started}" for names in back]
-    messages += [f"finished the restore of schema {names.live}, {started}" for names in forward]
+    messages += [f"reverted the swap of schema {names.live}, {started}" for names in to_revert]
+    messages += [f"finished the restore of schema {names.live}, {started}" for names in to_finish]
     messages += remove_leftovers(context, server, schemas, spared)
     for text in messages:
         context.reporter.emit(StepDone("restore", text))
     return messages
+
+
+def _finish_interrupted_table(
+    context: EngineContext, server: Server, names: Names, marks: _Marks
+) -> list[str]:
+    """Resolve the replacement of rows or the move of a table that `marks` show as unfinished, if any.
+
+    Return messages that say what was done.
+    """
+    messages = []
+    if REPLACING in marks:
+        outcome = "finished" if journal.settle(context, server, names.old) else "reverted"
+        table = f"{names.live}.{marks['table'].decode()}"
+        messages.append(f"{outcome} the replacement of {table}, which an interrupted run had started")
+    if MOVING in marks:
+        send_home(context, server, names.old, marks)
+        messages.append(
+            f"table {marks['table'].decode()} is in {names.old}; an interrupted run was moving it"
+        )
+    return messages
+
+
+def _revert_interrupted_swaps(
+    context: EngineContext, server: Server, swaps: Mapping[Names, _Marks], schemas: Mapping[str, Schema]
+) -> None:
+    """Clean up interrupted swaps whose original tables are live, and recreate programs that may be lost."""
+    # An empty "back" row means that the live schema was never changed. If the row is missing, the swap comes
+    # from a version that dropped the triggers before the RENAME.
+    changed = {
+        names: marks for names, marks in swaps.items() if marks.get(_BACK) != b"" and names.live in schemas
+    }
+    if changed:
+        _activate_replaced(context, server, changed, altered=True)
+    for names in swaps:
+        _drop_unused_old_schema(context, server, names.old)
+
+
+def _finish_interrupted_swaps(
+    context: EngineContext, server: Server, swaps: Sequence[Names], schemas: Mapping[str, Schema]
+) -> None:
+    """Complete interrupted swaps whose RENAME has happened, by giving the restored tables their programs."""
+    incoming = {names: read_marks(context, server, names.new) for names in swaps if names.live in schemas}
+    # Only the last step drops the marker table of `new`. So if that is gone, the programs are live already.
+    incoming = {names: marks for names, marks in incoming.items() if marks or not names.new}
+    pending_views = _activate_restored(context, server, incoming, before={})
+    finish(context, server, swaps, pending_views)

@@ -1,8 +1,9 @@
 """Moves one table into a live schema, and out again.
 
-The marker table that records this for an undo is moved by the RENAME that gives or takes the table's name, so
-both happen or neither. Under that name it is never without its triggers and keys: see `parked`. What a crash
-leaves is empty, parked or marked as loading, and the next run clears it away.
+The RENAME that gives the table its live name, or takes it away, also moves the marker table that records this
+for an undo. So both happen or neither. Triggers and keys are changed while the table is parked, so it never
+lacks them under its live name. What a crash leaves is empty, parked or marked as loading, and the next run
+removes it.
 """
 
 from __future__ import annotations
@@ -29,11 +30,12 @@ from hasteward_sql.mysql.sections import read_definitions
 from hasteward_sql.mysql.state import MOVING, Kept, mark, mark_table, record_sql
 from hasteward_sql.mysql.swap import Names, finish_interrupted
 
+#: The source and the destination of a RENAME TABLE.
 _Move = tuple[Table, Table]
 _ERROR = re.compile(r"ERROR (\d+) \(\w+\) at line (\d+): (.*)", re.DOTALL)
 #: errors that a second try would have too
-_LASTING = {
-    *(1044, 1142, 1143),  # a right is missing
+_PERMANENT_ERRORS = {
+    *(1044, 1142, 1143),  # a privilege is missing
     *(1005, 1054, 1215, 1506, 1821, 1822, 1824, 1825, 3734, 3780, 6125),  # a column or a parent does not fit
     *(1022, 1359, 1823, 1826),  # a name is taken
     *(1133, 1410),  # an account is gone
@@ -42,7 +44,7 @@ _LASTING = {
 
 @dataclass(frozen=True, slots=True)
 class _Part:
-    """A part of the script. One with a `title` is left out, and named, if the server will not take it."""
+    """A part of a script. A part with a `title` is optional: if it is rejected, a warning names it."""
 
     sql: bytes
     title: str = ""
@@ -58,17 +60,24 @@ def add_table(
     rows: Mapping[str, str] | None,
     belongings: Belongings | None = None,
 ) -> None:
-    """Move the table `loaded` of `names.new` into the live schema as `name`. With `rows` for the marker
-    table, it can be undone.
+    """Move the table `loaded` from `names.new` into the live schema as `name`, and drop `names.new`.
+
+    `belongings` are the table's triggers, foreign keys, sequences and grants. `rows` are extra rows for the
+    marker table. If `rows` is None, no marker table is kept, so the move cannot be undone.
     """
-    before, marks = record_sql(context, names.new, names.live, table=name, made="1", **rows or {}), []
+    extra_rows = rows or {}
+    preparation = record_sql(context, names.new, names.live, table=name, made="1", **extra_rows)
+    marker_moves = []
     if rows is not None:
-        before.append(_create(names.old))
-        marks.append(((names.new, MARK), (names.old, MARK)))
+        preparation.append(_create_schema_sql(names.old))
+        marker_moves.append(((names.new, MARK), (names.old, MARK)))
     if belongings and belongings.sequences:
-        before += _sequences_sql(context, server, names, belongings)
-    parts = _entering(server, ((names.new, loaded), (names.live, name)), belongings or Belongings(), marks)
-    _run(context, server, [*_each(before), *parts, *_dropping(names.new)], [names.live])
+        preparation += _sequences_sql(context, server, names, belongings)
+    move = ((names.new, loaded), (names.live, name))
+    parts = _as_parts(preparation)
+    parts += _move_in_parts(server, move, belongings or Belongings(), marker_moves)
+    parts += _drop_schema_parts(names.new)
+    _run_script(context, server, parts, [names.live])
     if belongings:
         for text in belongings.notes:
             context.reporter.emit(Warned("restore.left_out", text))
@@ -76,45 +85,62 @@ def add_table(
 
 
 def _sequences_sql(context: EngineContext, server: Server, names: Names, belongings: Belongings) -> list[str]:
-    """Moves the missing ones in. Other tables may use them too, so no undo takes them out again."""
+    """Return the statements that move the table's sequences into the live schema, if they are missing there.
+
+    Sequences that exist stay as they are, and may cause a warning. An undo does not remove the moved
+    sequences, because other tables may use them too.
+    """
     schemas = read_schemas(context, server, names.new, names.live)
     named = {name.lower() if server.lower_case else name for name in belongings.sequences}
-    used, there = named & set(schemas[names.new].sequences), set(schemas[names.live].sequences)
-    warn_of_sequences(context, server, sorted(used & there), live=names.live, loaded=names.new)
-    return [_rename(((names.new, name), (names.live, name))) for name in sorted(used - there)]
+    used = named & set(schemas[names.new].sequences)
+    existing = set(schemas[names.live].sequences)
+    warn_of_sequences(context, server, sorted(used & existing), live=names.live, loaded=names.new)
+    return [_rename_sql(((names.new, name), (names.live, name))) for name in sorted(used - existing)]
 
 
 def move_back(context: EngineContext, server: Server, kept: Kept, new: str, old: str) -> None:
-    """Undo what `kept` records: move its table out of the live schema into `old`, or back in.
+    """Undo the move that `kept` records: take an added table out into `old`, or put a removed table back.
 
-    `new` is a schema to work in.
+    `new` is a temporary schema to work in. `old` records this undo, so that it can be undone in turn.
     """
-    live, before = (kept.live, kept.table), [_create(new), mark_table(new), _create(old)]
-    rows = {"table": kept.table, "undo": "1", "of": kept.run} | ({} if kept.made else {"made": "1"})
-    before += record_sql(context, new, kept.live, **rows)
-    marks, last = [((new, MARK), (old, MARK)), ((kept.name, MARK), (new, MARK))], _dropping(kept.name, new)
+    live_table = (kept.live, kept.table)
+    rows = {"table": kept.table, "undo": "1", "of": kept.run}
+    if not kept.made:
+        rows["made"] = "1"
+    preparation = [_create_schema_sql(new), mark_table(new), _create_schema_sql(old)]
+    preparation += record_sql(context, new, kept.live, **rows)
+    # The table's RENAME also puts this undo's marker table in place, and retires that of the undone run.
+    marker_moves = [((new, MARK), (old, MARK)), ((kept.name, MARK), (new, MARK))]
+    clean_up = _drop_schema_parts(kept.name, new)
+
     if kept.made:
-        ties = _read_ties(context, server, live)
-        before += [mark(new, part, body) for part, body in ties.items()]
-        target = (kept.live, parked_name(old)) if ties else (old, kept.table)
-        _run(context, server, [*_each([*before, _rename((live, target), *marks)]), *last], [kept.live])
-        if ties:
+        triggers_and_keys = _read_triggers_and_keys(context, server, live_table)
+        preparation += [mark(new, part, body) for part, body in triggers_and_keys.items()]
+        destination = (kept.live, parked_name(old)) if triggers_and_keys else (old, kept.table)
+        move_out = _rename_sql((live_table, destination), *marker_moves)
+        _run_script(context, server, _as_parts([*preparation, move_out]) + clean_up, [kept.live])
+        if triggers_and_keys:
             send_home(context, server, old, read_marks(context, server, old))
         return
+
     stored = read_marks(context, server, kept.name)
     keys = [encoded(Key(*key).clause) for key in json.loads(stored.get(OWN, b"[]"))]
-    before += [mark(kept.name, MOVING, b"1")] if OWN in stored else []
+    if OWN in stored:
+        preparation.append(mark(kept.name, MOVING, b"1"))
     belongings = Belongings(stored.get("programs", b""), keys)
-    parts = _entering(server, ((kept.name, kept.table), live), belongings, marks)
-    _run(context, server, [*_each(before), *parts, *last], [kept.live, kept.name])
-    warn_of_orphans(context, server, live)
+    parts = _as_parts(preparation)
+    parts += _move_in_parts(server, ((kept.name, kept.table), live_table), belongings, marker_moves)
+    _run_script(context, server, parts + clean_up, [kept.live, kept.name])
+    warn_of_orphans(context, server, live_table)
 
 
-def _read_ties(context: EngineContext, server: Server, table: Table) -> dict[str, bytes]:
-    """The marker rows for the triggers and foreign keys of a live table; none if it has neither."""
+def _read_triggers_and_keys(context: EngineContext, server: Server, table: Table) -> dict[str, bytes]:
+    """Return marker rows that save a live table's triggers and foreign keys, or {} if it has neither."""
     live, name = table
     schema = read_schemas(context, server, live)[live]
-    programs = read_definitions(context, server, schema)[0] if name in schema.trigger_tables.values() else b""
+    programs = b""
+    if name in schema.trigger_tables.values():
+        programs, _views = read_definitions(context, server, schema)
     keys = read_keys(context, server, read_links(context, server, table))
     if not (programs or keys):
         return {}
@@ -126,60 +152,81 @@ def _read_ties(context: EngineContext, server: Server, table: Table) -> dict[str
     }
 
 
-def _entering(server: Server, move: _Move, belongings: Belongings, marks: Sequence[_Move]) -> Iterator[_Part]:
+def _move_in_parts(
+    server: Server, move: _Move, belongings: Belongings, marker_moves: Sequence[_Move]
+) -> Iterator[_Part]:
+    """Yield the script that moves a table into the live schema, with its keys, triggers and grants.
+
+    The table gets its keys and triggers under a temporary name, so that no write can bypass them. The RENAME
+    to its final name also performs `marker_moves`.
+    """
     source, (live, name) = move
-    parked, late = parked_name(source[0]), []
-    here, mariadb = script(["SET NAMES utf8mb4", use(live)]), server.flavour is Flavour.MARIADB
+    home, _ = source
+    parked = parked_name(home)
+    use_live = script(["SET NAMES utf8mb4", use(live)])
     if belongings.keys or belongings.triggers:
-        yield _Part(script([_rename((source, (live, parked)))]))
+        yield _Part(script([_rename_sql((source, (live, parked)))]))
         source = (live, parked)
     for clause in belongings.keys:
-        add = b"ALTER TABLE %b ADD %b;\n" % (parked.encode(), _while_parked(clause, name, parked))
-        yield _Part(here + add, clause.decode(errors="replace"))
+        add = b"ALTER TABLE %b ADD %b;\n" % (parked.encode(), _key_for_parked_table(clause, name, parked))
+        yield _Part(use_live + add, clause.decode(errors="replace"))
+    late_triggers = []
     for trigger, table in trigger_tables(belongings.triggers).items():
+        title = f"trigger {trigger}"
         create = loadable(server, only_triggers(belongings.triggers, [trigger])) + b"\n"
-        early, title = triggers_on(create, {table: parked}), f"trigger {trigger}"
-        if trigger_tables(early):
-            yield _Part(here + early, title)
-        else:  # the RENAME would garble it
-            late.append(_Part(here + create, title))
-    yield _Part(here + script([_rename((source, (live, name)), *marks)]))
-    yield from late
-    # otherwise MariaDB would create an account that was dropped meanwhile, without a password
-    mode = f"SET sql_mode = '{'NO_AUTO_CREATE_USER' if mariadb else ''}'"
-    yield from (_Part(here + script([mode, grant]), grant) for grant in belongings.grants)
+        create_on_parked = triggers_on(create, {table: parked})
+        if trigger_tables(create_on_parked):
+            yield _Part(use_live + create_on_parked, title)
+        else:  # The RENAME would garble this trigger, so it is created afterwards.
+            late_triggers.append(_Part(use_live + create, title))
+    yield _Part(use_live + script([_rename_sql((source, (live, name)), *marker_moves)]))
+    yield from late_triggers
+    # Without this mode, MariaDB's GRANT would recreate a dropped account, without a password.
+    mode = "NO_AUTO_CREATE_USER" if server.flavour is Flavour.MARIADB else ""
+    for grant in belongings.grants:
+        yield _Part(use_live + script([f"SET sql_mode = '{mode}'", grant]), grant)
 
 
-def _while_parked(clause: bytes, name: str, parked: str) -> bytes:
-    """A foreign key may refer to its own table."""
+def _key_for_parked_table(clause: bytes, name: str, parked: str) -> bytes:
+    """Return a foreign key of table `name`, with a reference to itself changed to its `parked` name."""
     key = FOREIGN_KEY.match(clause)
-    if key is None or key[1] or unquoted(key[2]) != name:
+    if key is None:
         return clause
-    return clause[: key.start(2)] + parked.encode() + clause[key.end(2) :]
+    parent_schema, parent, _column = key.groups()
+    if parent_schema or unquoted(parent) != name:
+        return clause
+    parent_start, parent_end = key.span(2)
+    return clause[:parent_start] + parked.encode() + clause[parent_end:]
 
 
-def _create(schema: str) -> str:
+def _create_schema_sql(schema: str) -> str:
     return f"CREATE DATABASE {identifier(schema)}"
 
 
-def _rename(*moves: _Move) -> str:
+def _rename_sql(*moves: _Move) -> str:
     return "RENAME TABLE " + ", ".join(f"{qualified(*old)} TO {qualified(*new)}" for old, new in moves)
 
 
-def _each(statements: Iterable[str]) -> list[_Part]:
-    """One part for each statement, so that the script can go on at any of them."""
+def _as_parts(statements: Iterable[str]) -> list[_Part]:
+    """Make each statement a part of its own, so that the script can be resumed at any of them."""
     return [_Part(script([statement])) for statement in statements]
 
 
-def _dropping(*schemas: str) -> list[_Part]:
-    return _each(f"DROP DATABASE {identifier(name)}" for name in schemas)
+def _drop_schema_parts(*schemas: str) -> list[_Part]:
+    return _as_parts(f"DROP DATABASE {identifier(name)}" for name in schemas)
 
 
-def _run(context: EngineContext, server: Server, parts: Sequence[_Part], schemas: Sequence[str]) -> None:
-    """In one script, which the client finishes even if we are killed. It locks tables of `schemas`."""
+def _run_script(
+    context: EngineContext, server: Server, parts: Sequence[_Part], schemas: Sequence[str]
+) -> None:
+    """Run `parts` as one script, which the client finishes even if hasteward is killed.
+
+    The script locks tables of `schemas`. It is resumed after a part that was blocked or left out. After any
+    other error, the half-done move is cleaned up.
+    """
     patience = LockPatience(context, server, schemas)
     while parts:
-        parts = [*_each([session_sql(context, patience.seconds)]), *parts]
+        parts = [*_as_parts([session_sql(context, patience.seconds)]), *parts]
         context.check_lease()
         try:
             parts = _attempt(context, server, parts, patience)
@@ -192,27 +239,36 @@ def _run(context: EngineContext, server: Server, parts: Sequence[_Part], schemas
 def _attempt(
     context: EngineContext, server: Server, parts: Sequence[_Part], patience: LockPatience
 ) -> Sequence[_Part]:
-    """Return the parts that are still to run, because one was blocked or had to be left out."""
+    """Run the script once, and return the parts that still have to run.
+
+    A part that was blocked by a lock is returned for a retry, after a pause. An optional part that can never
+    succeed is left out with a warning. Any other error is raised.
+    """
     try:
         server.load(context, [part.sql for part in parts], what="moving the table", short=True)
     except RunFailed as error:
         failure = _ERROR.search(error.message)
-        if failure is None or not (rest := _from_line(parts, int(failure[2]))):
+        if failure is None:
+            raise
+        number, line, reason = failure.groups()
+        remaining = _from_line(parts, int(line))
+        if not remaining:
             raise
         if is_blocked(error):
             patience.pause_after(error)
-            return rest
-        if int(failure[1]) not in _LASTING or not rest[0].title:
+            return remaining
+        failed = remaining[0]
+        if int(number) not in _PERMANENT_ERRORS or not failed.title:
             raise
-        context.reporter.emit(Warned("restore.left_out", f"{rest[0].title} is left out: {failure[3]}"))
-        return rest[1:]
+        context.reporter.emit(Warned("restore.left_out", f"{failed.title} is left out: {reason}"))
+        return remaining[1:]
     return []
 
 
 def _from_line(parts: Sequence[_Part], line: int) -> Sequence[_Part]:
     """Return the part that has this line of the script, and all later parts."""
-    for at, part in enumerate(parts):
+    for index, part in enumerate(parts):
         line -= part.sql.count(b"\n")
         if line <= 0:
-            return parts[at:]
+            return parts[index:]
     return []

@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
+from typing import NamedTuple
 
 from hasteward import (
     ClusterRef,
@@ -74,12 +75,13 @@ from hasteward_sql.revived_accounts import revival_note
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """What the restore needs, after all checks have passed."""
+    """A restore that has passed all checks: its plan, and everything that is needed to carry it out."""
 
     items: tuple[Item, ...]
+    #: the accounts to create
     accounts: tuple[str, ...]
     plan: Plan
-    #: messages about existing accounts that lack rights
+    #: warnings about accounts that lack privileges or cannot be created
     lacks: tuple[str, ...]
     survey: Survey
     #: the remote servers and the tablespaces to create
@@ -91,6 +93,16 @@ class Target:
     clearable: Sequence[Names]
 
 
+class _AccountPlan(NamedTuple):
+    """What a restore does about the accounts of its snapshot."""
+
+    to_create: tuple[str, ...]
+    #: Messages about accounts that lack privileges or cannot be created.
+    warnings: tuple[str, ...]
+    #: The accounts of another cluster, each with the local account that takes its place.
+    twins: dict[User, User]
+
+
 def prepare(
     context: EngineContext,
     cluster: ClusterRef,
@@ -100,78 +112,171 @@ def prepare(
     *,
     grouped: bool = False,
 ) -> Target:
-    """Run all checks and build the plan. Changes nothing."""
+    """Run all checks of a restore and build its plan, without changing anything.
+
+    `grouped` means that the server is a member of a Galera group.
+    """
     manifest = source.manifest
     entries = entries_of(manifest, options)
+    notes = _check_destination(context, server, manifest, entries, options, grouped=grouped)
+    survey = read_survey(context, server)
+    followers = read_followers(context, server, server.peers)
+
+    # Filtered replicas, which may not be visible from here, follow only what is loaded under its own name.
+    in_place = followers.logged or not _can_load_beside(context, server, manifest, entries)
+    items = _build_items(context, server, entries, survey.schemas, options, in_place=in_place)
+    moved = _schemas_in_renames(items)
+    loaded = [item.names.live for item in items if item.names.in_place]
+    notes += followers.check(moved=moved, loaded=loaded, force=options.force)
+    check_writable(item.live for item in items)
+    replaced = _replaced_schemas(items)
+    _check_replaceable(context, server, replaced)
+
+    accounts = _plan_accounts(context, server, source, survey, options)
+    items, rewrite_notes = _with_rewrites(
+        context, server, manifest, items, options=options, accounts=accounts
+    )
+    notes += rewrite_notes
+    if _restores_dropped_table(items, options):
+        item = items[0]
+        table = (item.name, options.table)
+        belongings = read_belongings(context, server, source, table, live=item.live, rewrite=item.rewrite)
+        items = (replace(item, belongings=belongings),)
+        notes += belongings.notes
+
+    notes += check_restore(context, server, source, items, options)
+    notes += accounts.warnings
+    if not options.only_adds:
+        notes += _scope_notes(manifest, survey.schemas, list(entries), options, has_swaps=bool(replaced))
+    notes += copy_notes(manifest, items, options, accounts.twins)
+    notes += blocker_notes(context, server, _locked_schemas(items, options))
+    clearable = [item.names for item in items if _can_set_aside(server, item.names, followers)]
+    notes += _reversal_notes(server, clearable)
+
+    servers = missing_servers(context, server, _needed_remote_servers(manifest, entries, options))
+    tablespaces = missing_tablespaces(context, server, catalog_of(manifest).get("tablespaces", ()))
+    first_steps = leftover_steps(survey, [item.names.live for item in items])
+    first_steps += _creation_steps(accounts.to_create, servers, tablespaces)
+    plan = _plan(context, cluster, server, source, items=items, options=options)
+    plan = replace(
+        plan, steps=(*first_steps, *plan.steps), notes=(*plan.notes, *notes), after=survey.restores.last
+    )
+    return Target(
+        items=items,
+        accounts=accounts.to_create,
+        plan=plan,
+        lacks=accounts.warnings,
+        survey=survey,
+        servers=servers,
+        tablespaces=tablespaces,
+        filtered=bool(followers.blocking(moved)),
+        clearable=clearable,
+    )
+
+
+def _check_destination(
+    context: EngineContext,
+    server: Server,
+    manifest: Manifest,
+    entries: Mapping[str, SchemaEntry],
+    options: RestoreOptions,
+    *,
+    grouped: bool,
+) -> list[str]:
+    """Raise unless the server suits the snapshot, is writable, is idle and has space. Return plan notes."""
     check_server(server, manifest, options)
     check_role(context, server, force=options.force, grouped=grouped)
     check_takes_writes(context, server)
     require_idle(context, server)
     notes = check_space(context, server, entries, options)
-    notes += check_replicated(entries, options) if grouped else []
-    survey, followers = read_survey(context, server), read_followers(context, server, server.peers)
-    found = survey.schemas
-    # filtered replicas, which may be out of sight, follow only what is loaded under its own name
-    in_place = followers.logged or not _can_wait(context, server, manifest, entries)
-    items = _items(context, server, entries, found, options, in_place=in_place)
-    beside = [item.names for item in items if not item.names.in_place]
-    moved = [name for names in beside for name in (names.live, names.new, names.old)]
-    loaded = [item.names.live for item in items if item.names.in_place]
-    notes += followers.check(moved=moved, loaded=loaded, force=options.force)
-    check_writable(item.live for item in items)
-    replaced = [item.live for item in items if not (item.names.fresh or item.table)]
-    _check_replaceable(context, server, replaced)
-    missing, lacks, twins = _accounts(context, server, source, survey, options)
+    if grouped:
+        notes += check_replicated(entries, options)
+    return notes
+
+
+def _schemas_in_renames(items: Sequence[Item]) -> list[str]:
+    """Return all schemas between which the restore moves tables with RENAME TABLE."""
+    schemas = []
+    for item in items:
+        if not item.names.in_place:
+            schemas += [item.names.live, item.names.new, item.names.old]
+    return schemas
+
+
+def _replaced_schemas(items: Sequence[Item]) -> list[Schema]:
+    """Return the live schemas that have content and are replaced as a whole."""
+    return [item.live for item in items if not (item.names.fresh or item.table)]
+
+
+def _restores_dropped_table(items: Sequence[Item], options: RestoreOptions) -> bool:
+    """Return whether the restore brings back one missing table under its own name."""
+    return bool(options.table) and not (options.rename or items[0].replaces_rows)
+
+
+def _with_rewrites(
+    context: EngineContext,
+    server: Server,
+    manifest: Manifest,
+    items: tuple[Item, ...],
+    *,
+    options: RestoreOptions,
+    accounts: _AccountPlan,
+) -> tuple[tuple[Item, ...], list[str]]:
+    """Return `items` with the changes that their programs and views need, and notes for the plan.
+
+    A copy must not act as the original. In an ordinary restore, events must get the right status.
+    """
     if options.is_copy:
-        items = tuple(replace(one, rewrite=rewrite_of(server, manifest, one, twins)) for one in items)
-    elif not (server.scratch or options.table):
-        events = live_events(context, server, replaced)
-        items = tuple(_with_events(manifest, item, events, twins) for item in items)
-        notes += events.notes(server, replaced)
-        notes += of_old_host(missing, manifest.namespace, context.run.host) if context.via is not None else []
-    if options.table and not (options.rename or items[0].replaces_rows):
-        own = read_belongings(
-            context,
-            server,
-            source,
-            (items[0].name, options.table),
-            live=items[0].live,
-            rewrite=items[0].rewrite,
-        )
-        items = (replace(items[0], belongings=own),)
-        notes += own.notes
-    notes += check_restore(context, server, source, items, options) + list(lacks)
-    if options.is_copy and options.databases and not options.only_adds:
-        notes.append(
-            "of the other cluster's accounts, only definers and those with rights on these schemas come"
-        )
-    notes += [] if options.only_adds else _notes(manifest, found, list(entries), swaps=len(replaced))
-    notes += copy_notes(manifest, items, options, twins)
-    notes += blocker_notes(context, server, _locked_schemas(items, options))
-    clearable = [item.names for item in items if _can_clear(server, item.names, followers)]
+        copies = [replace(item, rewrite=rewrite_of(server, manifest, item, accounts.twins)) for item in items]
+        return tuple(copies), []
+    if server.scratch or options.table:
+        return items, []
+    replaced = _replaced_schemas(items)
+    events = live_events(context, server, replaced)
+    items = tuple(_with_events(manifest, item, events, accounts.twins) for item in items)
+    notes = list(events.notes(server, replaced))
+    if context.via is not None:
+        notes += of_old_host(accounts.to_create, manifest.namespace, context.run.host)
+    return items, notes
+
+
+def _reversal_notes(server: Server, clearable: Sequence[Names]) -> list[str]:
+    """Return the plan's notes on what a failure sets aside, and on an undo that will not be recorded."""
+    notes = []
     if clearable:
-        free = some_of([names.live for names in clearable])
-        notes.append(f"if the restore fails, all that is in {free} by then is set aside and kept")
+        schemas = some_of([names.live for names in clearable])
+        notes.append(f"if the restore fails, all that is in {schemas} by then is set aside and kept")
     if not may_record(server):
         notes.append(
             f"{server.user} has no rights on {RECORD}, so hasteward undo will not know of this restore"
         )
-    # a remote server holds a password of the other cluster
-    unneeded = options.table or (
-        _takes_only_needs(manifest, options) and all(map(self_contained, entries.values()))
-    )
-    servers = missing_servers(context, server, () if unneeded else catalog_of(manifest).get("servers", ()))
-    tablespaces = missing_tablespaces(context, server, catalog_of(manifest).get("tablespaces", ()))
-    first = leftover_steps(survey, [item.names.live for item in items]) + [
+    return notes
+
+
+def _needed_remote_servers(
+    manifest: Manifest, entries: Mapping[str, SchemaEntry], options: RestoreOptions
+) -> Sequence[str]:
+    """Return the snapshot's remote servers (CREATE SERVER) that must exist after this restore.
+
+    They are not created without need, because a remote server holds a password of the other cluster.
+    """
+    if options.table:
+        return ()
+    if _creates_only_needed(manifest, options) and all(self_contained(entry) for entry in entries.values()):
+        return ()
+    return catalog_of(manifest).get("servers", ())
+
+
+def _creation_steps(
+    accounts: Sequence[str], servers: Sequence[str], tablespaces: Sequence[str]
+) -> list[Step]:
+    """Return the plan's steps that create the missing accounts, remote servers and tablespaces."""
+    missing = {"accounts": accounts, "remote servers": servers, "tablespaces": tablespaces}
+    return [
         Step(f"create the {kind} that are missing: {', '.join(names)}", Reversal.REVERSIBLE)
-        for kind, names in (("accounts", missing), ("remote servers", servers), ("tablespaces", tablespaces))
+        for kind, names in missing.items()
         if names
     ]
-    plan = _plan(context, cluster, server, source, items=items, options=options)
-    plan = replace(plan, steps=(*first, *plan.steps), notes=(*plan.notes, *notes), after=survey.restores.last)
-    return Target(
-        items, missing, plan, lacks, survey, servers, tablespaces, bool(followers.blocking(moved)), clearable
-    )
 
 
 def preview(
@@ -183,17 +288,20 @@ def preview(
     *,
     schemas: Sequence[str],
 ) -> Plan:
-    """The checks and the plan of `prepare` for a snapshot that is yet to be made from `source`, as far as
-    they do not depend on its content.
+    """Check and plan the restore of a snapshot that a point-in-time recovery has yet to make from `source`.
+
+    This covers the parts of `prepare` that do not depend on the snapshot's content.
     """
     check_role(context, server, force=options.force)
     check_takes_writes(context, server)
     require_idle(context, server)
     blank = SchemaEntry(charset="", collation="", bytes=0, tables={options.table: ""}, counts=None)
     survey = read_survey(context, server)
-    items = _items(context, server, dict.fromkeys(schemas, blank), survey.schemas, options, in_place=False)
+    items = _build_items(
+        context, server, dict.fromkeys(schemas, blank), survey.schemas, options, in_place=False
+    )
     check_schemas(server, FOR_TABLES, [item.names.live for item in items])
-    replaced = [item.live for item in items if not (item.names.fresh or item.table)]
+    replaced = _replaced_schemas(items)
     _check_replaceable(context, server, replaced)
     plan = _plan(context, cluster, server, source, items=items, options=options)
     notes = [
@@ -201,12 +309,14 @@ def preview(
         for step in leftover_steps(survey, [item.names.live for item in items])
     ]
     if replaced:
-        ours = [name for item in items for name in (item.names.new, item.names.old)]
-        notes += check_swap(context, server, replaced, ours=ours, incoming=(), force=options.force)
+        work_schemas = []
+        for item in items:
+            work_schemas += [item.names.new, item.names.old]
+        notes += check_swap(context, server, replaced, ours=work_schemas, incoming=(), force=options.force)
     elif options.table:
         check_schemas(server, FOR_TABLES, [items[0].names.new])
     notes += blocker_notes(context, server, _locked_schemas(items, options))
-    if options.table and not (options.rename or items[0].replaces_rows):
+    if _restores_dropped_table(items, options):
         notes.append("the table comes back with its foreign keys, triggers, sequences and grants")
     if not options.only_adds and server.sees_accounts:
         expected = _dropped_accounts(context, server, source.manifest, options.databases)
@@ -219,17 +329,18 @@ def preview(
 def _dropped_accounts(
     context: EngineContext, server: Server, manifest: Manifest, schemas: Sequence[str]
 ) -> list[str]:
-    """The accounts of a backup that the server lacks; with `schemas`, only those with rights on these."""
-    rights = catalog_of(manifest).get("rights", {})
-    missing, _ = compare(context, server, rights, stale=[])
-    needed = needed_accounts(rights, schemas, ()) if schemas else rights
+    """Return the backup's accounts that the server lacks, limited to users of `schemas` if any are given."""
+    grants = catalog_of(manifest).get("rights", {})
+    missing, _ = compare(context, server, grants, stale=[])
+    needed = needed_accounts(grants, schemas, ()) if schemas else grants
     return [name for name in missing if name in needed]
 
 
-def _takes_only_needs(manifest: Manifest, options: RestoreOptions) -> bool:
-    """Whether to create only the accounts and remote servers that the named schemas need.
+def _creates_only_needed(manifest: Manifest, options: RestoreOptions) -> bool:
+    """Return whether to create only the accounts and remote servers that the named schemas need.
 
-    A recovery goes into the same server, so any other that is missing was dropped on purpose.
+    This applies to a copy and to a point-in-time recovery. A recovery goes into the same server, so any other
+    account that is missing was dropped on purpose.
     """
     return bool(options.databases) and (options.is_copy or "recovered" in manifest.catalog)
 
@@ -240,13 +351,19 @@ def _locked_schemas(items: Sequence[Item], options: RestoreOptions) -> list[str]
 
 
 def _check_replaceable(context: EngineContext, server: Server, replaced: Sequence[Schema]) -> None:
+    """Raise Refused if the tables, triggers or functions of these live schemas could not be kept for an
+    undo.
+    """
     check_ignored(server, (schema for schema in replaced if schema.triggers))
     check_functions(context, server, replaced)
     check_movable(context, server, replaced)
 
 
 def _with_events(manifest: Manifest, item: Item, live: Events, twins: Mapping[User, User]) -> Item:
-    """An event of which the snapshot cannot tell whether it was enabled follows the live one."""
+    """Return `item` with a rewrite that sets the status of its events, and replaces definers by `twins`.
+
+    If the snapshot does not record whether an event was enabled, the event gets the status of the live event.
+    """
     if not (twins or may_have_events(item.entry)):
         return item
     recorded = catalog_of(manifest).get("events", {}).get(item.name, {})
@@ -254,15 +371,19 @@ def _with_events(manifest: Manifest, item: Item, live: Events, twins: Mapping[Us
     return replace(item, rewrite=Rewrite(enabled=enabled, definers=twins))
 
 
-def _can_clear(server: Server, names: Names, followers: Followers) -> bool:
+def _can_set_aside(server: Server, names: Names, followers: Followers) -> bool:
+    """Return whether a missing or empty schema can be set aside if the restore fails while filling it.
+
+    That takes privileges on the kept schema, and no replication filter may affect the move.
+    """
     hindered = server.privileges.lacks(FOR_TABLES, names.old) or followers.blocking([names.live, names.old])
     return names.fresh and not (server.scratch or hindered)
 
 
-def _can_wait(
+def _can_load_beside(
     context: EngineContext, server: Server, manifest: Manifest, entries: Mapping[str, SchemaEntry]
 ) -> bool:
-    """Whether missing schemas can be loaded under names of ours, with the same result."""
+    """Return whether missing schemas can be loaded under temporary names and moved, with the same result."""
     if server.scratch or server.privileges.lacks(FOR_TABLES, loading_name(server, context.run.job, 1)):
         return False
     return all(
@@ -270,36 +391,49 @@ def _can_wait(
     )
 
 
-def _items(
+def _build_items(
     context: EngineContext,
     server: Server,
     entries: Mapping[str, SchemaEntry],
-    found: Mapping[str, Schema],
+    schemas: Mapping[str, Schema],
     options: RestoreOptions,
     *,
     in_place: bool,
 ) -> tuple[Item, ...]:
-    here = local_names(server, [options.rename] if options.rename and not options.table else entries)
-    job, items, taken = context.run.job, [], set(found)
-    for number, ((name, entry), there) in enumerate(zip(entries.items(), here, strict=True), 1):
-        live = found.get(there) or Schema(there, "", "")
+    """Return an `Item` for each schema to restore, with the names to load it under and to keep the old data
+    in.
+
+    `schemas` are the server's schemas. With `in_place`, a missing or empty schema is loaded under its own
+    name. Raise if the name for a copy is taken, or if there is no space to replace a table's rows.
+    """
+    renames_schema = options.rename and not options.table
+    live_names = local_names(server, [options.rename] if renames_schema else entries)
+    job = context.run.job
+    taken = set(schemas)
+    items = []
+    for number, (name, live_name) in enumerate(zip(entries, live_names, strict=True), start=1):
+        live = schemas.get(live_name) or Schema(live_name, "", "")
         fresh = live.empty and not options.table
-        new = there if fresh and in_place else loading_name(server, job, number)
+        new = live_name if fresh and in_place else loading_name(server, job, number)
         old = kept_name(
-            job, options.rename or options.table or there, taken, lower_case=bool(server.lower_case)
+            job, options.rename or options.table or live_name, taken, lower_case=bool(server.lower_case)
         )
         taken.add(old)
-        items.append(Item(name, Names(there, new, old, fresh=fresh), entry, live, table=options.table))
+        names = Names(live_name, new, old, fresh=fresh)
+        items.append(Item(name, names, entries[name], live, table=options.table))
     if options.may_replace_table and local_names(server, [options.table])[0] in items[0].live.tables:
-        items = [_only_rows(items[0])]
+        items = [_as_row_replacement(items[0])]
         _check_space_for_rows(context, server, items[0], options)
     if options.only_adds:
-        check_new_name(server, found, items[0], options.rename or options.table)
+        check_new_name(server, schemas, items[0], options.rename or options.table)
     return tuple(items)
 
 
-def _only_rows(item: Item) -> Item:
-    """The live table stays, so the sequences of the snapshot are not loaded."""
+def _as_row_replacement(item: Item) -> Item:
+    """Return `item` changed to replace only the rows of its table.
+
+    The live table stays in place, so the snapshot's sequences are not loaded.
+    """
     tables = {item.table: item.entry["tables"][item.table]}
     return replace(item, entry={**item.entry, "tables": tables, "sequences": []}, replaces_rows=True)
 
@@ -307,68 +441,93 @@ def _only_rows(item: Item) -> Item:
 def _check_space_for_rows(
     context: EngineContext, server: Server, item: Item, options: RestoreOptions
 ) -> None:
-    """The restored rows are written twice, and the live rows once more."""
+    """Check the disk space for replacing rows: the restored rows are written twice, and the live rows
+    once.
+    """
     (name,) = local_names(server, [item.table])
     needed = 2 * item.entry["bytes"] + item.live.sizes[name]
     check_space(context, server, {item.name: {**item.entry, "bytes": needed}}, options)
 
 
-def _accounts(
+def _plan_accounts(
     context: EngineContext,
     server: Server,
     source: RestoreSource,
     survey: Survey,
     options: RestoreOptions,
-) -> tuple[tuple[str, ...], tuple[str, ...], dict[User, User]]:
-    """The accounts to create, messages about those that lack rights, and the `twins_of` another cluster's.
+) -> _AccountPlan:
+    """Decide which accounts of the snapshot to create, and which local accounts take the place of others.
 
-    A restore under a new name creates none: their grants are on the original. Nor does that of a table.
+    A restore under a new name creates no accounts, because their grants are on the original schema. Neither
+    does the restore of a table.
     """
     if options.only_adds and not options.from_cluster:
-        return (), (), {}
+        return _AccountPlan(to_create=(), warnings=(), twins={})
     catalog = catalog_of(source.manifest)
-    rights = catalog.get("rights") or {name: [] for name in catalog.get("accounts", [])}
+    grants = catalog.get("rights") or {name: [] for name in catalog.get("accounts", [])}
     if not server.sees_accounts:
-        unseen = f"{server.user} cannot see accounts, so none is created: {some_of(list(rights))}"
-        return (), (unseen,) if rights and not options.only_adds else (), {}
-    stale = [name for rows in survey.marks.values() for name in untouched(context, server, rows)]
-    missing, lacks = compare(context, server, rights, stale=stale)
+        warning = f"{server.user} cannot see accounts, so none is created: {some_of(list(grants))}"
+        would_create = grants and not options.only_adds
+        return _AccountPlan(to_create=(), warnings=(warning,) if would_create else (), twins={})
+    # Accounts that an interrupted restore has created, and nobody has changed since, count as missing.
+    stale: list[str] = []
+    for rows in survey.marks.values():
+        stale += untouched(context, server, rows)
+    missing, warnings = compare(context, server, grants, stale=stale)
     twins = twins_of(context, server, missing, stale=stale) if options.from_cluster else {}
-    if options.original_is_gone:  # only an account for many hosts can be locked out by another
-        twins = {theirs: ours for theirs, ours in twins.items() if "%" in str(ours[1])}
+    if options.original_is_gone:  # Only an account with a wildcard host can be locked out by a new account.
+        twins = {theirs: (user, host) for theirs, (user, host) in twins.items() if "%" in str(host)}
     if options.only_adds:
-        return (), (), twins
+        return _AccountPlan(to_create=(), warnings=(), twins=twins)
     missing = tuple(name for name in missing if split(name) not in twins)
-    # the oldest manifests have no grants to tell by
-    if missing and _takes_only_needs(source.manifest, options) and "rights" in catalog:
-        needed = needed_accounts(rights, options.databases, _definers(source, options.databases))
+    # The oldest manifests have no grants, so they do not show which accounts are needed.
+    if missing and _creates_only_needed(source.manifest, options) and "rights" in catalog:
+        needed = needed_accounts(grants, options.databases, _read_definers(source, options.databases))
         missing = tuple(name for name in missing if name in needed)
     if missing and not may_create(context, server):
-        return (), (*lacks, f"{server.user} cannot create the missing accounts: {some_of(missing)}"), twins
-    return missing, lacks, twins
+        warning = f"{server.user} cannot create the missing accounts: {some_of(missing)}"
+        return _AccountPlan(to_create=(), warnings=(*warnings, warning), twins=twins)
+    return _AccountPlan(to_create=missing, warnings=warnings, twins=twins)
 
 
-def _definers(source: RestoreSource, schemas: Sequence[str]) -> set[str]:
-    sections = source.read([f"{part}:{name}" for name in schemas for part in ("programs", "views")])
-    return {
-        account_name(*user) for _, chunks in sections for user in definers_in(b"".join(map(bytes, chunks)))
-    }
+def _read_definers(source: RestoreSource, schemas: Sequence[str]) -> set[str]:
+    """Read the programs and views of `schemas` from the snapshot, and return the names of their definers."""
+    keys = []
+    for name in schemas:
+        keys += [f"programs:{name}", f"views:{name}"]
+    definers: set[User] = set()
+    for _, chunks in source.read(keys):
+        definers |= definers_in(b"".join(map(bytes, chunks)))
+    return {account_name(user, host) for user, host in definers}
 
 
 def loading_name(server: Server, job: str, number: int) -> str:
-    """The name of a schema while it is loaded beside the live ones."""
+    """Return the temporary name under which a run loads its schema `number` beside the live schemas."""
     return local_names(server, [f"{NEW_PREFIX}{job}_{number}"])[0]
 
 
-def _notes(manifest: Manifest, found: Mapping[str, Schema], wanted: list[str], *, swaps: int) -> list[str]:
-    notes = ["accounts that exist keep their passwords and grants"]
-    skipped = [name for name in catalog_of(manifest)["schemas"] if name not in wanted]
+def _scope_notes(
+    manifest: Manifest,
+    existing: Mapping[str, Schema],
+    restored: list[str],
+    options: RestoreOptions,
+    *,
+    has_swaps: bool,
+) -> list[str]:
+    """Return the plan's notes on the accounts and schemas that are left alone, and on the swap's downtime."""
+    notes = []
+    if options.is_copy and options.databases:
+        notes.append(
+            "of the other cluster's accounts, only definers and those with rights on these schemas come"
+        )
+    notes.append("accounts that exist keep their passwords and grants")
+    skipped = [name for name in catalog_of(manifest)["schemas"] if name not in restored]
     if skipped:
         notes.append(f"in the snapshot, but not restored: {', '.join(skipped)}")
-    others = [name for name in found if name not in catalog_of(manifest)["schemas"] and not is_ours(name)]
+    others = [name for name in existing if name not in catalog_of(manifest)["schemas"] and not is_ours(name)]
     if others:
         notes.append(f"not in the snapshot, left as they are: {', '.join(others)}")
-    if swaps:
+    if has_swaps:
         notes.append("in the swap, views, routines and tables with triggers are missing for a moment")
     return notes
 
@@ -382,36 +541,55 @@ def _plan(
     items: tuple[Item, ...],
     options: RestoreOptions,
 ) -> Plan:
+    """Return the plan that loads `items` and makes them live, with the live data that it replaces."""
     title = f"restore snapshot {source.snapshot_id[:8]} of {source.manifest.dated} into {cluster}"
-    title += f" in {server.where}" if server.address else ""
-    steps, gives_up = [], []
-    using = sessions(context, server) if any(not one.names.fresh for one in items) else Counter[str]()
-    for item in items:
-        names = item.names
-        size = human(int(item.entry.get("bytes") or 0))
-        where = "under its own name" if names.in_place else "beside the live schemas"
-        where = f"as {names.live}" if options.rename and names.in_place else where
-        what = f"table {item.table} of {item.name}" if item.table else item.name
-        steps.append(Step(f"load {what} ({size}) {where}", Reversal.REVERSIBLE))
+    if server.address:
+        title += f" in {server.where}"
+    session_counts: Counter[str] = Counter()
+    if any(not item.names.fresh for item in items):
+        session_counts = sessions(context, server)
+    steps = [_load_step(item, options) for item in items]
+    gives_up = []
     for item in items:
         names = item.names
         if item.replaces_rows:
             replacing = plan_restore(context, server, item, keep_old=options.keep_old)
             return replace(replacing, title=title, steps=(*steps, *replacing.steps))
-        if item.belongings:
-            move = f"move it into {names.live}, with its foreign keys, triggers and missing sequences"
-            steps.append(Step(move, Reversal.REVERSIBLE))
-            steps += [Step(grant, Reversal.FORWARD_ONLY) for grant in item.belongings.grants]
-        elif item.table:
-            steps.append(Step(f"move it into {names.live} as {options.rename}", Reversal.REVERSIBLE))
-        if names.fresh and not names.in_place:
-            steps.append(Step(f"make {item.name} live as {names.live}", Reversal.REVERSIBLE))
+        steps += _move_steps(item, options)
         if names.fresh or item.table:
             continue
         steps.append(Step(f"swap the tables of {names.live} in one RENAME", Reversal.REVERSIBLE))
-        users = counted(using[names.live], "session")
-        kept = f"kept as {names.old}" if options.keep_old else "DROPPED after the swap"
-        gives_up.append(f"schema {names.live} ({describe_live(item.live, users)}; {kept})")
+        users = counted(session_counts[names.live], "session")
+        fate = f"kept as {names.old}" if options.keep_old else "DROPPED after the swap"
+        gives_up.append(f"schema {names.live} ({describe_live(item.live, users)}; {fate})")
     if gives_up and not options.keep_old:
         steps.append(Step("drop the replaced schemas", Reversal.FORWARD_ONLY))
     return Plan(title, tuple(steps), tuple(gives_up))
+
+
+def _load_step(item: Item, options: RestoreOptions) -> Step:
+    """Return the plan's step that says what is loaded for `item`, how large it is, and where it goes."""
+    size = human(int(item.entry.get("bytes") or 0))
+    if not item.names.in_place:
+        where = "beside the live schemas"
+    elif options.rename:
+        where = f"as {item.names.live}"
+    else:
+        where = "under its own name"
+    what = f"table {item.table} of {item.name}" if item.table else item.name
+    return Step(f"load {what} ({size}) {where}", Reversal.REVERSIBLE)
+
+
+def _move_steps(item: Item, options: RestoreOptions) -> list[Step]:
+    """Return the plan's steps that make a loaded table or schema live, if it replaces nothing."""
+    names = item.names
+    steps = []
+    if item.belongings:
+        move = f"move it into {names.live}, with its foreign keys, triggers and missing sequences"
+        steps.append(Step(move, Reversal.REVERSIBLE))
+        steps += [Step(grant, Reversal.FORWARD_ONLY) for grant in item.belongings.grants]
+    elif item.table:
+        steps.append(Step(f"move it into {names.live} as {options.rename}", Reversal.REVERSIBLE))
+    if names.fresh and not names.in_place:
+        steps.append(Step(f"make {item.name} live as {names.live}", Reversal.REVERSIBLE))
+    return steps

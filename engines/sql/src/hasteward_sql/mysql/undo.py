@@ -1,7 +1,7 @@
-"""Undoes a restore: swaps the kept schemas with the restored ones.
+"""Undoes a restore by swapping the kept schemas with the restored schemas.
 
-Everything it needs is stored in the server (see `state`). A schema that the restore has filled is swapped
-with nothing. After a crash, the same command does the rest.
+Everything that an undo needs is stored in the server's marker tables. A schema that was missing or empty
+before the restore is only emptied into a kept schema. After a crash, the same command does the rest.
 """
 
 from __future__ import annotations
@@ -64,71 +64,90 @@ def undo_restore(
     grouped: bool = False,
     replicas: Sequence[Server] = (),
 ) -> PutBack:
-    """Undo the restore of `run`. Without `run`: the interrupted one, else the last one.
+    """Undo the restore of `run`. If `run` is "", undo the interrupted restore, or else the last restore.
 
-    An interrupted undo is finished, not reverted: its marker names the restore it was undoing.
-
-    `grouped` and `replicas` are as in `restore`.
+    An interrupted undo is finished, not reverted: its marker table names the restore that it was undoing.
+    `grouped` means that the server is a member of a Galera group. `replicas` are the servers that must
+    follow.
     """
     server = replace(server, peers=tuple(replicas))
     require_idle(context, server)
     survey = read_survey(context, server)
     own_kept = [kept for kept in survey.kept if survey.concerns(kept.run)]
     loading = {name: loader for name, loader in survey.loading.items() if survey.concerns(loader)}
-    died = interrupted_run(own_kept, loading)
-    unfinished = max((loader or "(not known)" for loader in loading.values()), default="")
-    wanted = run or died or unfinished or survey.restores.within(survey.share).to_undo()
-    if not wanted:
+    died_in_swap = interrupted_run(own_kept, loading)
+    died_in_load = max((loader or "(not known)" for loader in loading.values()), default="")
+    run_to_undo = run or died_in_swap or died_in_load or survey.restores.within(survey.share).to_undo()
+    if not run_to_undo:
         return PutBack()
-    chosen = _chosen(context, server, survey, wanted)
+    chosen = _swaps_to_undo(context, server, survey, run_to_undo)
     schemas = [kept.live for kept in chosen]
-    survey.share.require_undoable(wanted, schemas, survey.restores.subjects.get(wanted), named=bool(run))
-    if not chosen and wanted not in {died, unfinished, *loading.values()}:
+    survey.share.require_undoable(
+        run_to_undo, schemas, survey.restores.subjects.get(run_to_undo), named=bool(run)
+    )
+    if not chosen and run_to_undo not in {died_in_swap, died_in_load, *loading.values()}:
         raise Refused(
             f"run {run} has kept nothing in the server that could be restored: it replaced nothing, or the"
             " replaced schemas were dropped (--no-keep-old, hasteward discard, or by hand)",
             hint="hasteward get backups   (restore from a backup instead)",
             code="undo.nothing_kept",
         )
-    (check_role if chosen else check_primary)(context, server, force=False, grouped=grouped)
+    if chosen:
+        check_role(context, server, force=False, grouped=grouped)
+    else:  # Only leftovers are removed.
+        check_primary(context, server, force=False, grouped=grouped)
     _check_order(survey, chosen)
-    notes = [] if wanted == died else _check_whole(survey, chosen, named=bool(run))
-    notes += _check_server(context, server, survey, chosen) if chosen else []
+    notes = [] if run_to_undo == died_in_swap else _check_complete(survey, chosen, named=bool(run))
+    if chosen:
+        notes += _check_server(context, server, survey, chosen)
     plan = _plan(context, server, survey, chosen)
-    there = f" in {server.where}" if server.address else ""
-    title = f"undo the restore of run {wanted} in {cluster}{there}"
+    location = f" in {server.where}" if server.address else ""
+    title = f"undo the restore of run {run_to_undo} in {cluster}{location}"
     if not context.approve(replace(plan, title=title, notes=(*plan.notes, *notes))):
-        return PutBack(wanted, planned_only=True)
-    with locked(context, server) as held:
-        end_orphans(held, server.place)
-        now = survey_again(held, server, survey)
-        for kept in chosen:
-            if kept not in now.kept or (kept.live in now.schemas) > (kept.live in survey.schemas):
-                raise outdated(f"schema {kept.live}, or what is kept of it, has changed")
-        messages = finish_interrupted(held, server, schemas)
-        held.reporter.emit(PhaseStarted("undo", title))
-        back = _put_back(held, server, wanted, chosen, read_survey(held, server) if messages else now)
-        record_baselines(held, server, back.kept)
-    return replace(back, undone=(*messages, *back.undone))
+        return PutBack(run_to_undo, planned_only=True)
+    with locked(context, server) as locked_context:
+        end_orphans(locked_context, server.place)
+        current = survey_again(locked_context, server, survey)
+        _require_unchanged(chosen, planned=survey, current=current)
+        messages = finish_interrupted(locked_context, server, schemas)
+        locked_context.reporter.emit(PhaseStarted("undo", title))
+        if messages:
+            current = read_survey(locked_context, server)
+        outcome = _put_back(locked_context, server, run_to_undo, chosen, current)
+        record_baselines(locked_context, server, outcome.kept)
+    return replace(outcome, undone=(*messages, *outcome.undone))
 
 
-def _chosen(context: EngineContext, server: Server, survey: Survey, run: str) -> dict[Kept, Names]:
-    chosen, taken = {}, set(survey.schemas)
-    for kept in sorted((kept for kept in survey.kept if kept.run == run), key=lambda kept: kept.live):
+def _require_unchanged(chosen: Iterable[Kept], *, planned: Survey, current: Survey) -> None:
+    """Raise if, since the plan, kept data has changed or a missing live schema has been created."""
+    for kept in chosen:
+        has_appeared = kept.live in current.schemas and kept.live not in planned.schemas
+        if kept not in current.kept or has_appeared:
+            raise outdated(f"schema {kept.live}, or what is kept of it, has changed")
+
+
+def _swaps_to_undo(context: EngineContext, server: Server, survey: Survey, run: str) -> dict[Kept, Names]:
+    """Return everything that `run` has kept, each with the schema names of the swap that puts it back."""
+    kept_by_run = [kept for kept in survey.kept if kept.run == run]
+    taken = set(survey.schemas)
+    swaps = {}
+    for kept in sorted(kept_by_run, key=lambda kept: kept.live):
         old = kept_name(context.run.job, kept.table or kept.live, taken, lower_case=bool(server.lower_case))
         taken.add(old)
-        chosen[kept] = Names(kept.live, kept.name, old, vacate=kept.made)
-    return chosen
+        swaps[kept] = Names(live=kept.live, new=kept.name, old=old, vacate=kept.made)
+    return swaps
 
 
 def _check_order(survey: Survey, chosen: Iterable[Kept]) -> None:
+    """Raise Refused if a later restore has replaced one of these schemas again. That must be undone first."""
     for kept in chosen:
         replacing = {
             other.run
             for other in survey.kept
             if other.live == kept.live and other.name and not (other.undo or other.table)
         }
-        if later := [run for run in survey.restores.after(kept.run) if run in replacing]:
+        later = [run for run in survey.restores.after(kept.run) if run in replacing]
+        if later:
             raise Refused(
                 f"run {later[-1]} has replaced schema {kept.live} after run {kept.run}",
                 hint=f"hasteward undo {later[-1]}   (that one first, with the same options)",
@@ -136,18 +155,25 @@ def _check_order(survey: Survey, chosen: Iterable[Kept]) -> None:
             )
 
 
-def _taken_out(survey: Survey, kept: Kept) -> list[str]:
-    """The tables that somebody has removed from a kept schema."""
+def _removed_tables(survey: Survey, kept: Kept) -> list[str]:
+    """Return the tables that somebody has removed from a kept schema, and that an undo cannot bring back."""
     if not kept.name:
         return []
-    schema, tables = survey.schemas[kept.name], json.loads(survey.marks[kept.name].get("tables", b"[]"))
+    schema = survey.schemas[kept.name]
+    tables = json.loads(survey.marks[kept.name].get("tables", b"[]"))
     return sorted(set(tables) - {*schema.tables, *schema.unread})
 
 
-def _check_whole(survey: Survey, chosen: Collection[Kept], *, named: bool) -> list[str]:
-    """Only a run that is `named` is undone in part. Returns notes for the plan."""
-    gone = {live for kept in chosen for live in kept.beside} - {kept.live for kept in chosen}
-    gone |= {f"{kept.live}.{table}" for kept in chosen for table in _taken_out(survey, kept)}
+def _check_complete(survey: Survey, chosen: Collection[Kept], *, named: bool) -> list[str]:
+    """Raise Refused if kept schemas or tables of the run are gone, so that it can only be undone in part.
+
+    If the user has `named` the run, the partial undo is allowed, and a note for the plan is returned.
+    """
+    still_kept = {kept.live for kept in chosen}
+    gone: set[str] = set()
+    for kept in chosen:
+        gone.update(live for live in kept.beside if live not in still_kept)
+        gone.update(f"{kept.live}.{table}" for table in _removed_tables(survey, kept))
     if not gone:
         return []
     run = next(iter(chosen)).run
@@ -160,39 +186,52 @@ def _check_whole(survey: Survey, chosen: Collection[Kept], *, named: bool) -> li
 def _check_server(
     context: EngineContext, server: Server, survey: Survey, chosen: Mapping[Kept, Names]
 ) -> list[str]:
-    found, sources = survey.schemas, [kept.name for kept in chosen if kept.name]
-    replaced = [found[kept.live] for kept in chosen if kept.live in found and not kept.table]
-    incoming = [survey.marks[name].get(part, b"") for name in sources for part in ("programs", "views")]
-    ours = [*sources, *(names.old for names in chosen.values())]
-    # the kept schemas record the definers as they are, and an undo by a superuser brings them back
-    notes = check_swap(context, server, replaced, ours=ours, incoming=incoming, force=True)
+    """Raise Refused if the user, the tables or the replicas do not allow these swaps. Return plan notes."""
+    schemas = survey.schemas
+    sources = [kept.name for kept in chosen if kept.name]
+    replaced = [schemas[kept.live] for kept in chosen if kept.live in schemas and not kept.table]
+    incoming = []
+    for name in sources:
+        incoming += [survey.marks[name].get(part, b"") for part in ("programs", "views")]
+    work_schemas = sources + [names.old for names in chosen.values()]
+    # Forced, because the kept schemas record the definers as they are: an undo by a superuser restores them.
+    notes = check_swap(context, server, replaced, ours=work_schemas, incoming=incoming, force=True)
     check_ignored(server, (schema for schema in replaced if schema.triggers))
     check_functions(context, server, replaced)
-    check_movable(context, server, [*replaced, *(found[name] for name in sources)])
+    check_movable(context, server, replaced + [schemas[name] for name in sources])
     notes += live_events(context, server, replaced).notes(server, replaced)
-    notes += [
-        f"stays off, because nothing tells whether it ran: {how_to_enable(kept.live, *event)}"
-        for kept in chosen
-        for event in Rewrite().apply(survey.marks.get(kept.name, {}).get("programs", b"")).events.items()
-    ]
-    forced = any(FILTERED in survey.marks[name] for name in sources)
-    moved = [*ours, *(kept.live for kept in chosen)]
+    for kept in chosen:
+        notes += _disabled_event_notes(survey, kept)
+    # If replicas did not follow the restore, its undo breaks nothing more.
+    was_filtered = any(FILTERED in survey.marks[name] for name in sources)
+    moved = work_schemas + [kept.live for kept in chosen]
     notes += blocker_notes(context, server, moved)
-    return notes + read_followers(context, server, server.peers).check(moved=moved, force=forced)
+    return notes + read_followers(context, server, server.peers).check(moved=moved, force=was_filtered)
+
+
+def _disabled_event_notes(survey: Survey, kept: Kept) -> list[str]:
+    """Return a note for each kept event that comes back disabled, because its real status is not known."""
+    programs = survey.marks.get(kept.name, {}).get("programs", b"")
+    return [
+        f"stays off, because nothing tells whether it ran: {how_to_enable(kept.live, name, definer)}"
+        for name, definer in Rewrite().apply(programs).events.items()
+    ]
 
 
 def _plan(context: EngineContext, server: Server, survey: Survey, chosen: Mapping[Kept, Names]) -> Plan:
+    """Return the undo's plan, without a title: its steps, and the live data that it takes out of service."""
     steps = leftover_steps(survey, [kept.live for kept in chosen])
-    gives_up, using = [], sessions(context, server)
+    gives_up = []
+    session_counts = sessions(context, server)
     for kept, names in chosen.items():
         if kept.only_rows:  # such a run has kept nothing else
             interrupted = any(other.half and kept.run in {other.run, other.of} for other in survey.kept)
             plan = plan_undo(context, server, kept, names.old, interrupted=interrupted)
             return replace(plan, steps=(*steps, *plan.steps), after=survey.restores.last)
-        steps.append(Step(_step(kept, names.old), Reversal.REVERSIBLE))
+        steps.append(Step(_describe_step(kept, names.old), Reversal.REVERSIBLE))
         live = survey.schemas.get(kept.live)
         if live is not None and not kept.table:
-            users = counted(using[kept.live], "session")
+            users = counted(session_counts[kept.live], "session")
             gives_up.append(f"schema {kept.live} ({describe_live(live, users)}; kept as {names.old})")
         elif live is not None and kept.made and kept.table in live.tables:
             gives_up.append(f"table {kept.table} of {kept.live} (kept in {names.old})")
@@ -201,7 +240,8 @@ def _plan(context: EngineContext, server: Server, survey: Survey, chosen: Mappin
     return Plan("", tuple(steps), tuple(gives_up), notes, after=survey.restores.last)
 
 
-def _step(kept: Kept, old: str) -> str:
+def _describe_step(kept: Kept, old: str) -> str:
+    """Describe for the plan how `kept` is undone. `old` is the schema that receives what is live now."""
     if kept.table:
         source, target = (kept.live, old) if kept.made else (kept.name, kept.live)
         return f"move table {kept.table} from {source} to {target}"
@@ -213,40 +253,51 @@ def _step(kept: Kept, old: str) -> str:
 def _put_back(
     context: EngineContext, server: Server, run: str, planned: Mapping[Kept, Names], survey: Survey
 ) -> PutBack:
-    # `finish_interrupted` may have done the work
-    left = {(kept.run, kept.live, kept.name) for kept in survey.kept}
-    chosen = {kept: names for kept, names in planned.items() if (run, kept.live, kept.name) in left}
+    """Carry out the approved undo of `run`: swap its schemas back, or put its table back, and report that."""
+    # `finish_interrupted` may already have done some of the planned work.
+    still_kept = {(kept.run, kept.live, kept.name) for kept in survey.kept}
+    chosen = {kept: names for kept, names in planned.items() if (run, kept.live, kept.name) in still_kept}
     recorder = Recorder(context, server, survey, [kept.live for kept in planned])
     announce = partial(recorder.swapped, undo=True)
-    swaps, views = [names for kept, names in chosen.items() if not kept.table], dict[str, bytes]()
+    swaps = [names for kept, names in chosen.items() if not kept.table]
+    pending_views: dict[str, bytes] = {}
     try:
         with recorder.attempt():
             if swaps:
                 counters = CounterRaiser(context, server)
                 counters.for_schemas([names for names in swaps if names.new], {})
-                views = swap(context, server, swaps, announce=announce, rows={"undo": "1", "of": run})
+                pending_views = swap(context, server, swaps, announce=announce, rows={"undo": "1", "of": run})
                 counters.after_swap()
-            for kept in (kept for kept in chosen if kept.table):
-                _put_table_back(context, server, kept, chosen[kept], survey, announce=announce)
+            for kept, names in chosen.items():
+                if kept.table:
+                    _put_table_back(context, server, kept, names, survey, announce=announce)
     except HastewardError as error:
         if any(kept.only_rows for kept in chosen):
-            raise  # it tells the state of the table
+            raise  # This error already describes the state of the table.
         raise RunFailed(
             f"{error.message}; schema {', '.join(kept.live for kept in chosen)} is not restored",
             hint=f"hasteward undo {run}   (with the same options; does the rest)",
             code="undo.partly",
         ) from error
-    finish(context, server, swaps, views)
+    finish(context, server, swaps, pending_views)
     recorder.undone(run)
     undone = []
     for kept in chosen:
-        what = f"table {kept.table} of {kept.live}" if kept.table else f"schema {kept.live}"
-        undone.append(f"{what} is gone" if kept.made else f"{what} is as before the restore")
-        if lost := _taken_out(survey, kept):
-            undone[-1] = f"{what} is put back without {', '.join(lost)}"
-        context.reporter.emit(StepDone("undo", undone[-1]))
-    stayed = (names.old for kept, names in chosen.items() if kept.made or kept.only_rows or not kept.table)
-    return PutBack(run, tuple(undone), tuple(stayed))
+        message = _describe_result(survey, kept)
+        undone.append(message)
+        context.reporter.emit(StepDone("undo", message))
+    newly_kept = (
+        names.old for kept, names in chosen.items() if kept.made or kept.only_rows or not kept.table
+    )
+    return PutBack(run, tuple(undone), tuple(newly_kept))
+
+
+def _describe_result(survey: Survey, kept: Kept) -> str:
+    """Return the message that says what an undo has done to one schema or table."""
+    what = f"table {kept.table} of {kept.live}" if kept.table else f"schema {kept.live}"
+    if lost := _removed_tables(survey, kept):
+        return f"{what} is put back without {', '.join(lost)}"
+    return f"{what} is gone" if kept.made else f"{what} is as before the restore"
 
 
 def _put_table_back(
@@ -258,6 +309,9 @@ def _put_table_back(
     *,
     announce: Callable[[], None],
 ) -> None:
+    """Undo the restore of one table: put its old rows back, or reverse its move. `announce` records the
+    undo.
+    """
     if kept.only_rows:
         table = (kept.live, kept.table)
         rows = {"undo": "1", "of": kept.run}

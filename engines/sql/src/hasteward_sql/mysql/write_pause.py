@@ -35,19 +35,23 @@ def missing_privileges(server: Server) -> list[str]:
 
 @contextmanager
 def paused_writes(context: EngineContext, server: Server, control: Coprocess) -> Iterator[None]:
-    """Hold back new writes. Those that have begun can still commit. Raises RunFailed if the server refuses.
+    """Make new writes wait during the block, for at most `PAUSE_SECONDS`. Raise RunFailed if that fails.
 
-    `control` is a third session, which ends the pause early.
+    One session runs a harmless, slow write (the blocker). A second session requests a global read lock, which
+    queues behind the blocker and is never granted. New writes queue behind that request; writes that have
+    begun can still commit. `control` is a third session, which ends the pause early.
     """
     token = secrets.token_hex(8)
-    blocker_name, request_name = f"'hasteward blocker {token}'", f"'hasteward pause {token}'"
+    blocker_name = f"'hasteward blocker {token}'"
+    request_name = f"'hasteward pause {token}'"
     timeouts = f"SET SESSION lock_wait_timeout = {PAUSE_SECONDS}, wait_timeout = {_BLOCKER_SECONDS};"
     with open_session(context, server, "the session of --binlog-lock") as blocker:
         blocker.ask(f"{timeouts} SELECT {_IDLE_WRITE};")
         with open_session(context, server, "the session of --binlog-lock") as request:
             request.ask(f"{timeouts} SELECT GET_LOCK({request_name}, 0);")
             # `ask` returns at the first line of output, so the statements after SELECT 1 run on.
-            # The blocker gives up its name halfway: a request that finds the name times out before it ends.
+            # The blocker releases its named lock halfway. So a request that still finds that lock held is
+            # sure to time out before the blocker ends.
             sleep = f"SLEEP({_BLOCKER_SECONDS / 2})"
             blocker.ask(
                 f"SELECT 1; DO {_IDLE_WRITE}, GET_LOCK({blocker_name}, 0), {sleep},"
@@ -65,6 +69,7 @@ def paused_writes(context: EngineContext, server: Server, control: Coprocess) ->
 
 
 def _await_holder(session: Coprocess, name: str) -> None:
+    """Wait until some session holds the named lock `name`. Raise RunFailed after about a second."""
     for _ in range(_POLLS):
         if session.ask(f"DO SLEEP(0.01); SELECT IS_USED_LOCK({name});") != "NULL":
             return
@@ -72,7 +77,10 @@ def _await_holder(session: Coprocess, name: str) -> None:
 
 
 def _interrupt_holder(control: Coprocess, name: str) -> None:
-    """The server itself resolves the name, so that no other session can be hit, even behind a proxy."""
+    """Kill the running statement of the session that holds the named lock `name`, if there is one.
+
+    The server itself looks up the session, so that no other session can be hit, even behind a proxy.
+    """
     control.ask(
         f"SET @interrupt = IFNULL(CONCAT('KILL QUERY ', IS_USED_LOCK({name})), 'DO 0');"
         " PREPARE interrupt FROM @interrupt; EXECUTE interrupt; SELECT 1;"
