@@ -1,25 +1,22 @@
 # ruff: noqa: S608 - every name and value goes through quoting.py
-"""Parks a table in a live schema under a temporary name, while its triggers and keys are added or dropped.
+"""The temporary names of parked tables, and the foreign keys that tie a table to other tables.
 
-This is needed because a table with triggers cannot be renamed into another schema, and a foreign key follows
-its table through a rename. The temporary name identifies the table's "home": the hasteward schema that it
-comes from or goes to.
+A table is parked in a live schema while its triggers and keys are added or dropped, because a table with
+triggers cannot be renamed into another schema, and a foreign key follows its table through a rename. The
+temporary name identifies the table's "home": the hasteward schema that it comes from or goes to.
 """
 
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Collection, Mapping
+from collections.abc import Collection
 from dataclasses import dataclass, replace
 from itertools import groupby
 
 from hasteward import EngineContext
-from hasteward_sql.mysql.blockers import LockPatience
-from hasteward_sql.mysql.catalog import MARK, Crossing, Schema, of_users, read_schemas
+from hasteward_sql.mysql.catalog import Crossing, Schema, of_users
 from hasteward_sql.mysql.client import Server, shown
-from hasteward_sql.mysql.keys import INCOMING, Key, add_keys
-from hasteward_sql.mysql.quoting import encoded, literal, qualified
-from hasteward_sql.mysql.state import MOVING, text_of
+from hasteward_sql.mysql.quoting import encoded, literal
 
 PARKED_PREFIX = "hasteward_parked_"
 #: The name of a schema, and the name of a table in it.
@@ -84,28 +81,3 @@ def without_parked(schema: Schema, parked: Collection[str]) -> Schema:
         triggers=tuple(triggers),
         trigger_tables=triggers,
     )
-
-
-def send_home(context: EngineContext, server: Server, home: str, marks: Mapping[str, bytes]) -> None:
-    """Drop the triggers and foreign keys of a parked table, and move it into the kept schema `home`.
-
-    `marks` are the rows of the marker table of `home`. Afterwards, foreign keys of other tables refer to the
-    table's original name in the live schema, as they do after DROP TABLE. The call is safe to repeat.
-    """
-    live = text_of(marks, "live")
-    parked = parked_name(home)
-    schema = read_schemas(context, server, live).get(live)
-    context.check_lease()
-    if schema is not None and parked in {*schema.tables, *schema.unread}:
-        triggers = [trigger for trigger, table in schema.trigger_tables.items() if table == parked]
-        links = read_links(context, server, (live, parked))
-        patience = LockPatience(context, server, [live] + [link.schema for link in links])
-        statements = [f"DROP TRIGGER {qualified(live, trigger)}" for trigger in triggers]
-        statements += [Key(link.schema, link.table, link.key, "").drop for link in links]
-        destination = qualified(home, text_of(marks, "table"))
-        statements.append(f"RENAME TABLE {qualified(live, parked)} TO {destination}")
-        for statement in statements:
-            patience.run(statement, what=f"moving the table to {home}")
-    add_keys(context, server, [(marks, INCOMING)])
-    mark_done = f"DELETE FROM {qualified(home, MARK)} WHERE part IN ('{MOVING}', '{INCOMING}')"
-    server.run(context, mark_done, what="ending the move of the table")

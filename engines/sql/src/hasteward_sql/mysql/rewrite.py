@@ -11,8 +11,18 @@ from hasteward import InvalidInput
 from hasteward_sql.mysql.charsets import CODECS
 from hasteward_sql.mysql.compatibility import unwrapped
 from hasteward_sql.mysql.quoting import account, encoded, identifier
-from hasteward_sql.mysql.scanner import ANY_NAME, NAME, Dialect, Kind, Unit, is_code, scan, tokens, unquoted
-from hasteward_sql.mysql.views import LOST
+from hasteward_sql.mysql.scanner import (
+    ANY_NAME,
+    INVALID_VIEW_COMMENT,
+    NAME,
+    Dialect,
+    Kind,
+    Unit,
+    is_code,
+    scan,
+    tokens,
+    unquoted,
+)
 
 #: user and host; a role of MariaDB has no host
 User = tuple[str, str | None]
@@ -22,7 +32,8 @@ User = tuple[str, str | None]
 _HEAD = re.compile(
     rb"(?P<before>/\*!50001 CREATE ALGORITHM=\w+ \*/\n)?"
     rb"(?P<head>(?:%b)?(?:CREATE (?:OR REPLACE )?(?:ALGORITHM=\w+ )?|/\*!50013 )(?:DEFINER=|(?=SQL SEC)))"
-    rb"(?P<definer>(?<==)(?P<user>%b)(?:@(?P<host>%b))?|)" % (re.escape(LOST.encode()), ANY_NAME, ANY_NAME)
+    rb"(?P<definer>(?<==)(?P<user>%b)(?:@(?P<host>%b))?|)"
+    % (re.escape(INVALID_VIEW_COMMENT.encode()), ANY_NAME, ANY_NAME)
 )
 #: The dump has this statement around a program that was created when its schema had another collation.
 #: With the name removed, it applies to the current schema.

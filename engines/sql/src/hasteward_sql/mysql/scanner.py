@@ -45,6 +45,8 @@ ANY_NAME = rb"(?:%b|%b|[\w$\x80-\xff]++)" % (NAME, _quoted_pattern(b'"'))
 #: MariaDB's dump program starts its output with this command of the client
 SANDBOX = re.compile(rb"/\*M?!999999\\- enable the sandbox mode \*/ *\n")
 ROWS_END = b";\n"
+#: Begins the comment in which hasteward dumps a view that no server would create.
+INVALID_VIEW_COMMENT = "-- refers to what is not there: "
 
 _COMMENT = re.compile(rb"\n?(?:--[^\n]*\n)*")
 _HEADING = re.compile(rb"\n?--\n-- ([A-Za-z :]+?) (?:(%b)|'(.*)')\n--\n" % ANY_NAME, re.DOTALL)

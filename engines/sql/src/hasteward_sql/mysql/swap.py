@@ -32,7 +32,6 @@ from hasteward_sql.mysql.events import live_definitions
 from hasteward_sql.mysql.exchange import Move, exchange, settle
 from hasteward_sql.mysql.keys import INCOMING, OWN, add_keys, involving, read_keys, serialized
 from hasteward_sql.mysql.leftovers import remove_leftovers
-from hasteward_sql.mysql.parked import send_home
 from hasteward_sql.mysql.quoting import identifier, qualified
 from hasteward_sql.mysql.record import read_survey
 from hasteward_sql.mysql.replacement import journal
@@ -52,6 +51,7 @@ from hasteward_sql.mysql.state import (
     text_of,
     unmark_sql,
 )
+from hasteward_sql.mysql.unparking import send_home
 
 #: row of the marker table: the schema to which a reversal moves the live tables; empty until one begins
 _BACK = "back"

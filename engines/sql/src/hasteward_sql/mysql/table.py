@@ -22,13 +22,14 @@ from hasteward_sql.mysql.client import Flavour, Server
 from hasteward_sql.mysql.definitions import only_triggers, trigger_tables, triggers_on
 from hasteward_sql.mysql.dropped import Belongings, triggers_of, warn_of_orphans, warn_of_sequences
 from hasteward_sql.mysql.keys import INCOMING, OWN, Key, read_keys, serialized
-from hasteward_sql.mysql.parked import Table, parked_name, read_links, send_home
+from hasteward_sql.mysql.parked import Table, parked_name, read_links
 from hasteward_sql.mysql.parts import FOREIGN_KEY
 from hasteward_sql.mysql.quoting import encoded, identifier, qualified, script, use
 from hasteward_sql.mysql.scanner import unquoted
 from hasteward_sql.mysql.sections import read_definitions
 from hasteward_sql.mysql.state import MOVING, Kept, mark, mark_table, record_sql
 from hasteward_sql.mysql.swap import Names, finish_interrupted
+from hasteward_sql.mysql.unparking import send_home
 
 #: The source and the destination of a RENAME TABLE.
 _Move = tuple[Table, Table]

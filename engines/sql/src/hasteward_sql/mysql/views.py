@@ -18,7 +18,7 @@ from hasteward_sql.mysql.charsets import CODECS
 from hasteward_sql.mysql.client import Server, shown
 from hasteward_sql.mysql.order import needed_first
 from hasteward_sql.mysql.quoting import batches, encoded, identifier, qualified, text_literal, use
-from hasteward_sql.mysql.scanner import NAME_STR, Kind, Unit, scan, unquoted
+from hasteward_sql.mysql.scanner import INVALID_VIEW_COMMENT, NAME_STR, Kind, Unit, scan, unquoted
 
 #: marks the DROP statements of a restore, so that they are not taken for accidents in the binary log
 OUR_DROP = "/* hasteward */"
@@ -36,8 +36,6 @@ _IN_COMMENTS = re.compile(
 #: errors of a view whose definer is missing, or that is built on such a view
 _MISSING_DEFINER = ("ERROR 1449", "ERROR 1356")
 _SYNTAX_ERROR = "ERROR 1064"
-#: begins the comment that holds a view which no server would create
-LOST = "-- refers to what is not there: "
 
 
 @dataclass(frozen=True, slots=True)
@@ -190,7 +188,7 @@ def views_sql(views: Iterable[View], accounts: Collection[str]) -> bytes:
     orphans = []
     for view in views:
         if view.invalid:
-            parts.append(encoded(f"{LOST}{view.create}".replace("\n", " ").rstrip()) + b"\n")
+            parts.append(encoded(f"{INVALID_VIEW_COMMENT}{view.create}".replace("\n", " ").rstrip()) + b"\n")
             continue
         is_orphan = bool(view.definer) and view.definer not in accounts
         parts.append(view.sql(without_definer=is_orphan))
@@ -249,9 +247,9 @@ def invalid_in(text: bytes) -> Mapping[str, str]:
     by_name = {}
     comments = b"".join(unit.data for unit in scan([text]) if unit.kind is Kind.COMMENT)
     for line in comments.split(b"\n"):
-        if not line.startswith(LOST.encode()):
+        if not line.startswith(INVALID_VIEW_COMMENT.encode()):
             continue
         if name := _VIEW_NAME.search(line):
-            create = line[len(LOST) :].decode(errors="surrogateescape")
+            create = line[len(INVALID_VIEW_COMMENT) :].decode(errors="surrogateescape")
             by_name[unquoted(name[1])] = create
     return by_name
