@@ -1,7 +1,8 @@
-"""Loads a proven snapshot into new databases beside the live ones and swaps them by rename.
+"""Loads a verified snapshot into new databases beside the live databases, and swaps them by renaming.
 
-If the run dies before the swap commits, the live databases are unchanged and the next run drops what was
-loaded under names of ours. After the commit, the restored databases are live and the replaced ones are kept.
+If the run dies before the swap commits, the live databases are unchanged, and the next run drops what was
+loaded under hasteward's temporary names. After the commit, the restored databases are live and the replaced
+databases are kept.
 """
 
 from __future__ import annotations
@@ -92,130 +93,186 @@ def restore(
     notes_for: NotesFor,
     check_capacity: CapacityCheck,
 ) -> RestoreOutcome:
-    """Check, show the plan, and restore the databases or the table."""
-    # the server is queried first, while the manifest is still being fetched
-    found = survey(context, destination.login, loading=not options.table)
-    require_free(context, destination.login, found.holders)
-    context = with_free_job(context, found)
-    asked = (context, destination, found, source, options)
+    """Run the checks, ask for approval of the plan, and restore the databases or the table."""
+    # The server is queried first, while the manifest is still being fetched.
+    server = survey(context, destination.login, loading=not options.table)
+    require_free(context, destination.login, server.holders)
+    context = with_free_job(context, server)
     if options.table:
-        return restore_table(*asked, notes_for=notes_for, check_capacity=check_capacity)
-    target = prepare(*asked, notes_for=notes_for, check_capacity=check_capacity)
-    if not context.approve(replace(target.plan, after=restores_of(found).last)):
+        return restore_table(
+            context, destination, server, source, options, notes_for=notes_for, check_capacity=check_capacity
+        )
+    target = prepare(
+        context, destination, server, source, options, notes_for=notes_for, check_capacity=check_capacity
+    )
+    if not context.approve(replace(target.plan, after=restores_of(server).last)):
         return RestoreOutcome(planned_only=True)
+
     names = [item.name for item in target.items]
-    with exclusive(context, destination, names) as held:
-        held.require_as(found, names, target.new_roles)
-        drop_leftovers(held, target.leftovers.names)
-        held.begin(target.items)
-        swap_context = held.swap_context([*names, *target.leftovers.names], more=target.swap_context.more)
+    with exclusive(context, destination, names) as locked:
+        locked.require_as(server, names, target.new_roles)
+        drop_leftovers(locked, target.leftovers.names)
+        locked.begin(target.items)
+        swap_context = locked.swap_context([*names, *target.leftovers.names], more=target.swap_context.more)
         target = replace(target, swap_context=swap_context)
         if target.in_place:
             try:
-                outcome = fill(held, target, source)
+                outcome = fill(locked, target, source)
             except HastewardError as error:
-                raise _explained(context, destination, error) from error.__cause__
+                raise _explain_failure(context, destination, error) from error.__cause__
         else:
-            with vacated(held, target) as loadable:
-                outcome = execute(held.context, loadable, source)
-            idle = workers.start(held.context, destination.login, target.items)
-            outcome = replace(outcome, switched_off=(*outcome.switched_off, *idle))
+            with vacated(locked, target) as loadable:
+                outcome = execute(locked.context, loadable, source)
+            not_running = workers.start(locked.context, destination.login, target.items)
+            outcome = replace(outcome, switched_off=(*outcome.switched_off, *not_running))
             if not target.keep_old:
-                outcome = replace(outcome, kept=drop_replaced(held, target.items))
-            record_writes(held, outcome.kept)
-    caught_up = standbys_caught_up(context, destination.login)
-    return replace(outcome, checks=(*outcome.checks, *filter(None, [caught_up])))
+                outcome = replace(outcome, kept=drop_replaced(locked, target.items))
+            record_writes(locked, outcome.kept)
+
+    replica_status = standbys_caught_up(context, destination.login)
+    if replica_status:
+        return replace(outcome, checks=(*outcome.checks, replica_status))
+    return outcome
 
 
 def prepare(
     context: EngineContext,
     destination: Destination,
-    found: Survey,
+    server: Survey,
     source: RestoreSource,
     options: RestoreOptions,
     *,
     notes_for: NotesFor,
     check_capacity: CapacityCheck,
 ) -> Target:
-    """Check the snapshot and the server, and build the plan. Changes nothing."""
+    """Check the snapshot against the server, and return the restore with its plan. Changes nothing."""
     manifest = source.manifest
-    wanted = check_source(manifest, select_databases(context, destination.login, manifest, found, options))
-    if not destination.login.superuser:
-        wanted = owned_only(found, options, wanted)
+    wanted = _databases_to_restore(context, destination, server, manifest, options)
     check_version(manifest, destination.server, destination.texts.whole)
     check_name(options.rename)
-    left, foreign = leftovers(found)
+    leftover, lookalikes = leftovers(server)
     items = tuple(
-        _item(context, manifest, found, options, name, number=n) for n, name in enumerate(wanted, 1)
+        _build_item(context, manifest, server, options, name, number=number)
+        for number, name in enumerate(wanted, 1)
     )
-    empty = to_fill(context, destination.login, found, items)
+    empty = to_fill(context, destination.login, server, items)
     if options.rename and items[0].live and not items[0].live.incomplete and not empty:
         raise name_taken(f"{destination.texts.whole} has a database {options.rename} already")
+
     names = [item.name for item in items]
-    notes = [*notes_for(names), *copies.notes(items), *workers.notes(items), *found.replica_notes]
-    notes += [note for item in items for note in counts.differences(manifest, item)]
+    notes = [*notes_for(names), *copies.notes(items), *workers.notes(items), *server.replica_notes]
+    notes += _load_notes(manifest, items)
+    snapshot_roles = select_roles(manifest.catalog, options)
+    new_roles = tuple(name for name in snapshot_roles if name not in server.roles)
+    check_commits(destination.texts, server)
+    items_to_swap = () if empty else items
+    check_live(destination.texts, items_to_swap, server, server.roles | set(snapshot_roles))
+    for item in items:
+        unlogged = item.entry.get("unlogged", ())
+        check_unlogged(context, destination.login, item.live, unlogged, force=options.force)
+        notes += unlogged_notes(item.name, unlogged)
+    notes += check_needs(destination, server, items, options)
+    notes += check_capacity(items, server.wal_growth)
+
+    grants, membership_notes = _memberships_to_grant(manifest, server, new_roles)
+    setting_statements, server_notes = server_settings(
+        manifest.catalog, server, new_roles, whole=_restores_whole_server(manifest, options)
+    )
+    notes += _scope_notes(manifest, server, wanted, lookalikes, leftover.names)
+    notes += _omission_notes(manifest.catalog, server, wanted)
+    if options.from_cluster and new_roles and "unseen" not in manifest.catalog:
+        notes.append(f"the missing roles get the passwords that they have in {options.from_cluster}")
+    session = session_database(context, server, {*names, *leftover.names})
+    target = Target(
+        swap_context=SwapContext(destination.surveyed(server), session, server.superuser, setting_statements),
+        items=items,
+        new_roles=new_roles,
+        role_keys=_role_section_keys(manifest, new_roles),
+        grants=tuple(grants),
+        leftovers=leftover,
+        tablespaces=tuple(space for space in server.tablespaces if space != "pg_global"),
+        keep_old=options.keep_old,
+        as_superuser=options.as_superuser,
+        analyse=not server.autovacuum,
+        source_major=source_major(manifest),
+        sessions=sessions_for(items, server.sessions),
+        plan=Plan("", ()),
+        may_skip=options.may_skip,
+    )
+
+    if not destination.login.superuser:
+        # This login cannot restore the server's settings, so the notes about them are replaced.
+        target, server_notes = within_rights(
+            context, target, source, server, force=options.force, empty=empty
+        )
+    if not empty and not destination.disposable:
+        target, admission_notes = _check_logins(context, target, server, options)
+        notes += admission_notes
+    target, upgrade_notes = for_newer_version(context, target, source, server)
+    notes += upgrade_notes
+    notes += [f"role {row['member']} becomes a member of {row['role']}" for row in target.grants]
+    return replace(target, plan=_build_plan(target, source, server, notes + membership_notes + server_notes))
+
+
+def _databases_to_restore(
+    context: EngineContext,
+    destination: Destination,
+    server: Survey,
+    manifest: Manifest,
+    options: RestoreOptions,
+) -> list[str]:
+    """Return the names of the snapshot's databases that the options and the login's privileges select."""
+    selection = select_databases(context, destination.login, manifest, server, options)
+    wanted = check_source(manifest, selection)
+    if destination.login.superuser:
+        return wanted
+    return owned_only(server, options, wanted)
+
+
+def _restores_whole_server(manifest: Manifest, options: RestoreOptions) -> bool:
+    """Return whether all databases of the dumped server are restored under their own names."""
+    selects_all = not options.databases or set(manifest.catalog["databases"]) <= set(options.databases)
+    return selects_all and not options.rename and not manifest.selected.databases
+
+
+def _role_section_keys(manifest: Manifest, roles: Sequence[str]) -> tuple[str, ...]:
+    """Return the keys of the snapshot's sections that create `roles` and their settings."""
+    keys = [f"role:{name}" for name in roles]
+    keys += [f"role-settings:{name}" for name in roles]
+    return tuple(key for key in keys if manifest.section(key) is not None)
+
+
+def _load_notes(manifest: Manifest, items: Sequence[Item]) -> list[str]:
+    """Return the plan's notes about changes during the backup, and about loads that do not finish."""
+    notes: list[str] = []
+    for item in items:
+        notes += counts.differences(manifest, item)
     notes += [
         f"{item.name} was left incomplete by run {item.live.loaded_by}, and may have been written to since"
         for item in items
         if item.live and item.live.incomplete
     ]
-    if free := [item.name for item in items if item.loaded_as == item.name]:
-        notes.append(f"if the load fails, what has arrived of {', '.join(free)} is set aside and kept")
-    snapshot_roles = select_roles(manifest.catalog, options)
-    new_roles = tuple(name for name in snapshot_roles if name not in found.roles)
-    check_commits(destination.texts, found)
-    check_live(destination.texts, () if empty else items, found, found.roles | set(snapshot_roles))
-    for item in items:
-        unlogged = item.entry.get("unlogged", ())
-        check_unlogged(context, destination.login, item.live, unlogged, force=options.force)
-        notes += unlogged_notes(item.name, unlogged)
-    notes += check_needs(destination, found, items, options)
-    notes += check_capacity(items, found.wal_growth)
-    grants, of_grants = _grants(manifest, found, new_roles)
-    whole = not options.databases or set(manifest.catalog["databases"]) <= set(options.databases)
-    whole &= not options.rename and not manifest.selected.databases
-    more, of_server = server_settings(manifest.catalog, found, new_roles, whole=whole)
-    notes += _notes(manifest, found, wanted, foreign, left.names)
-    if options.from_cluster and new_roles and "unseen" not in manifest.catalog:
-        notes.append(f"the missing roles get the passwords that they have in {options.from_cluster}")
-    keys = [f"{kind}:{name}" for kind in ("role", "role-settings") for name in new_roles]
-    session = session_database(context, found, {*names, *left.names})
-    target = Target(
-        swap_context=SwapContext(destination.surveyed(found), session, found.superuser, more),
-        items=items,
-        new_roles=new_roles,
-        role_keys=tuple(key for key in keys if manifest.section(key) is not None),
-        grants=tuple(grants),
-        leftovers=left,
-        tablespaces=tuple(space for space in found.tablespaces if space != "pg_global"),
-        keep_old=options.keep_old,
-        as_superuser=options.as_superuser,
-        analyse=not found.autovacuum,
-        source_major=source_major(manifest),
-        sessions=sessions_for(items, found.sessions),
-        plan=Plan("", ()),
-        may_skip=options.may_skip,
-    )
-    if not destination.login.superuser:
-        target, of_server = within_rights(context, target, source, found, force=options.force, empty=empty)
-    if not empty and not destination.disposable:
-        target, of_admission = _admitted(context, target, found, options)
-        notes += of_admission
-    target, upgrade_notes = for_newer_version(context, target, source, found)
-    notes += upgrade_notes
-    notes += [f"role {row['member']} becomes a member of {row['role']}" for row in target.grants]
-    return replace(target, plan=_plan(target, source, found, [*notes, *of_grants, *of_server]))
+    loaded_directly = [item.name for item in items if item.loaded_as == item.name]
+    if loaded_directly:
+        notes.append(
+            f"if the load fails, what has arrived of {', '.join(loaded_directly)} is set aside and kept"
+        )
+    return notes
 
 
-def _admitted(
-    context: EngineContext, target: Target, found: Survey, options: RestoreOptions
+def _check_logins(
+    context: EngineContext, target: Target, server: Survey, options: RestoreOptions
 ) -> tuple[Target, list[str]]:
-    """Return `target` as the server lets it be loaded, and the notes about what stands in its way."""
+    """Check that the sessions of the load can log in, and return the adjusted target with notes for the plan.
+
+    A database is marked `vacates` if pg_hba.conf forces the load to use the live database's name. The notes
+    also warn of a shortage of connections, and of locks that would block the swap.
+    """
     names = [item.name for item in target.items]
     needs_staging = any(item.name != item.dumped_as or item.uses(CRON) for item in target.items)
     destination = target.swap_context.destination
-    vacating = check_admission(context, destination, found, options, names, needs_staging=needs_staging)
-    notes = vacancy_notes(vacating) + connection_notes(destination, found, options)
+    vacating = check_admission(context, destination, server, options, names, needs_staging=needs_staging)
+    notes = vacancy_notes(vacating) + connection_notes(destination, server, options)
     for item in target.items:
         if item.live:
             notes += blocker_notes(item.live.lock_holders)
@@ -223,7 +280,10 @@ def _admitted(
     return replace(target, items=items), notes
 
 
-def _plan(target: Target, source: RestoreSource, found: Survey, notes: Sequence[str]) -> Plan:
+def _build_plan(target: Target, source: RestoreSource, server: Survey, notes: Sequence[str]) -> Plan:
+    """Build the plan that the user approves: to fill an empty database, or to load and swap."""
+    if target.may_skip:
+        notes = [*notes, MAY_SKIP]
     facts = RestoreFacts(
         snapshot=source.snapshot_id,
         member=source.manifest.member,
@@ -233,8 +293,8 @@ def _plan(target: Target, source: RestoreSource, found: Survey, notes: Sequence[
         new_roles=target.new_roles,
         leftovers=target.leftovers.names,
         keep_old=target.keep_old,
-        notes=(*notes, MAY_SKIP) if target.may_skip else tuple(notes),
-        has_replicas=found.has_replicas,
+        notes=tuple(notes),
+        has_replicas=server.has_replicas,
         vacating=tuple(item.name for item in target.items if item.vacates),
     )
     if target.in_place:
@@ -243,60 +303,70 @@ def _plan(target: Target, source: RestoreSource, found: Survey, notes: Sequence[
 
 
 def execute(context: EngineContext, target: Target, source: RestoreSource) -> RestoreOutcome:
-    """Load, compare and swap, after the plan was approved."""
-    superuser = target.swap_context.destination.login.superuser
+    """Load the databases of an approved plan, verify them, and swap them in.
+
+    After a failure, what was loaded is removed. If it is unknown whether the swap was committed, nothing is
+    removed, because the loaded databases may be live.
+    """
+    swap_context = target.swap_context
     loader = Loader(context, target)
     context.reporter.emit(PhaseStarted("restore", "loading beside the live databases"))
-    if target.as_superuser and superuser:
+    if target.as_superuser and swap_context.destination.login.superuser:
         text = "the dump is replayed as superuser: its functions can do anything"
         context.reporter.emit(Warned("restore.as_superuser", text))
-    swap_context, run, live = target.swap_context, context.run, False
+    is_live = False
     try:
         loader.load(source)
         with swap_session(context, swap_context, [item.name for item in target.items]):
             swap_context.destination.check_unchanged(context)
             exchanges = _exchanges(context, target)
-            noted = swap_record(exchanges, run.id, run.job, undo=False, keep=target.keep_old)
-            swap_context = replace(swap_context, record=swap_context.record.with_swap(noted))
+            swap_entry = swap_record(
+                exchanges, context.run.id, context.run.job, undo=False, keep=target.keep_old
+            )
+            swap_context = replace(swap_context, record=swap_context.record.with_swap(swap_entry))
             try:
-                swap_all(context, swap_context, exchanges, noted)
+                swap_all(context, swap_context, exchanges, swap_entry)
             except SwapUnknown:
                 raise
             except BaseException:
-                live = swapped(context, swap_context, exchanges)
-                _resume_jobs(context, target, [item for item in target.items if item.live])
+                is_live = swapped(context, swap_context, exchanges)
+                _resume_timescale_jobs(context, target, [item for item in target.items if item.live])
                 raise
-            live = True
+            is_live = True
     except SwapUnknown:
         raise
     except HastewardError as error:
-        told = _explained(context, swap_context.destination, error)
-        _revert(context, target, loader, live=live)
-        raise told from (error.__cause__ if told is error else error)
+        explained = _explain_failure(context, swap_context.destination, error)
+        _revert(context, target, loader, is_live=is_live)
+        cause = error.__cause__ if explained is error else error
+        raise explained from cause
     except BaseException:
-        _revert(context, target, loader, live=live)
+        _revert(context, target, loader, is_live=is_live)
         raise
     context.reporter.emit(StepDone("restore", describe_swap(target.items)))
-    _resume_jobs(context, target, target.items)
+    _resume_timescale_jobs(context, target, target.items)
     return RestoreOutcome(
         tuple(item.name for item in target.items),
-        tuple(item.old_name for item in target.items if item.live is not None),
-        tuple(loader.checks),
+        kept=tuple(item.old_name for item in target.items if item.live is not None),
+        checks=tuple(loader.checks),
         switched_off=tuple(loader.switched_off),
         skipped=tuple(loader.skipped),
     )
 
 
-def _resume_jobs(context: EngineContext, target: Target, items: Sequence[Item]) -> None:
-    """A swap ends their scheduler, also if it fails."""
+def _resume_timescale_jobs(context: EngineContext, target: Target, items: Sequence[Item]) -> None:
+    """Restart TimescaleDB's job scheduler in `items`. A swap terminates it, even a swap that fails."""
     destination = target.swap_context.destination
     if not destination.disposable:
         timescale.resume(context, destination.login, [item.name for item in items if timescale.uses(item)])
 
 
-def _explained(context: EngineContext, destination: Destination, error: HastewardError) -> HastewardError:
-    """The failure of a load with what the server lacks, or with what it has waited for."""
-    if (killed := with_oom_kill(error)) is not error:
+def _explain_failure(
+    context: EngineContext, destination: Destination, error: HastewardError
+) -> HastewardError:
+    """Add the likely cause to a load's error: an OOM kill, something the server lacks, or a blocked wait."""
+    killed = with_oom_kill(error)
+    if killed is not error:
         return killed
     hint = what_to_provide(error.message, destination.texts.setting)
     if hint and isinstance(error, RunFailed) and not error.hint:
@@ -305,9 +375,14 @@ def _explained(context: EngineContext, destination: Destination, error: Hastewar
 
 
 def _exchanges(context: EngineContext, target: Target) -> tuple[Exchange, ...]:
-    known = read_databases(context, target.swap_context.destination.login)
+    """Return the renames that make the loaded databases live.
+
+    Raises RunFailed if a loaded database was dropped or replaced, so that no other database is swapped in.
+    """
+    databases = read_databases(context, target.swap_context.destination.login)
     for item in target.items:
-        loaded, mark = known.get(item.loaded_as), new_mark(context.run.id, item.name)
+        loaded = databases.get(item.loaded_as)
+        mark = new_mark(context.run.id, item.name)
         if loaded is None or (item.loaded_as == item.name and loaded["comment"] != mark):
             raise RunFailed(
                 f"database {item.loaded_as} was dropped or replaced meanwhile; nothing was swapped",
@@ -318,7 +393,7 @@ def _exchanges(context: EngineContext, target: Target) -> tuple[Exchange, ...]:
             name=item.name,
             incoming=Incoming(
                 item.loaded_as,
-                known[item.loaded_as]["oid"],
+                databases[item.loaded_as]["oid"],
                 comment=item.entry["comment"],
                 limit=int(item.entry["connection_limit"]),
                 template=bool(item.entry["is_template"]),
@@ -331,9 +406,9 @@ def _exchanges(context: EngineContext, target: Target) -> tuple[Exchange, ...]:
     )
 
 
-def _revert(context: EngineContext, target: Target, loader: Loader, *, live: bool) -> None:
-    """After a failure: remove what was loaded, unless the swap was committed."""
-    if live:
+def _revert(context: EngineContext, target: Target, loader: Loader, *, is_live: bool) -> None:
+    """Remove what a failed run has loaded. If the swap has made it live, only warn."""
+    if is_live:
         names = ", ".join(item.name for item in target.items)
         text = f"the restored databases {names} are live, but the steps after the swap were not finished"
         context.reporter.emit(Warned("restore.interrupted_after_swap", text))
@@ -342,30 +417,39 @@ def _revert(context: EngineContext, target: Target, loader: Loader, *, live: boo
 
 
 def describe_swap(items: Sequence[Item]) -> str:
-    """The replaced and the new databases, for the report."""
+    """Return the report's line that names the replaced and the newly created databases."""
     replaced = [item.name for item in items if item.live is not None]
     new = [item.name for item in items if item.live is None]
-    done = [f"swapped in one transaction: {', '.join(replaced)}"] if replaced else []
+    parts = []
+    if replaced:
+        parts.append(f"swapped in one transaction: {', '.join(replaced)}")
     if new:
-        done.append(f"created: {', '.join(new)}")
-    return "; ".join(done)
+        parts.append(f"created: {', '.join(new)}")
+    return "; ".join(parts)
 
 
-def _grants(
-    manifest: Manifest, found: Survey, new_roles: Sequence[str]
+def _memberships_to_grant(
+    manifest: Manifest, server: Survey, new_roles: Sequence[str]
 ) -> tuple[list[Mapping[str, Any]], list[str]]:
-    """Memberships to restore, and notes for the plan about the others."""
-    absent = {role["name"] for role in manifest.catalog.get("roles", [])} - {*found.roles, *new_roles}
-    missing = [
-        {**row, "grantor": None} if row["grantor"] in absent else row
-        for row in manifest.catalog.get("memberships", [])
-        if (row["role"], row["member"]) not in found.memberships and not absent & {row["role"], row["member"]}
-    ]
-    grants, left = split_memberships(missing, new_roles)
+    """Return the role memberships to grant, and the plan's notes about memberships revoked since the backup.
+
+    A role that neither exists nor is restored loses its memberships, and is not named as a grantor.
+    """
+    dumped_roles = {role["name"] for role in manifest.catalog.get("roles", [])}
+    absent = dumped_roles - server.roles - set(new_roles)
+    missing = []
+    for row in manifest.catalog.get("memberships", []):
+        if (row["role"], row["member"]) in server.memberships:
+            continue
+        if row["role"] in absent or row["member"] in absent:
+            continue
+        grantor = None if row["grantor"] in absent else row["grantor"]
+        missing.append({**row, "grantor": grantor})
+    grants, revoked = split_memberships(missing, new_roles)
     notes = [
         f"role {row['member']} was a member of {row['role']} and is not added: both roles exist, so the"
         " membership was revoked"
-        for row in left
+        for row in revoked
     ]
     return grants, notes
 
@@ -378,66 +462,88 @@ def split_memberships(
     return grants, [row for row in missing if row not in grants]
 
 
-def _item(
+def _build_item(
     context: EngineContext,
     manifest: Manifest,
-    found: Survey,
+    server: Survey,
     options: RestoreOptions,
     name: str,
     *,
     number: int,
 ) -> Item:
+    """Describe how the snapshot's database `name` is restored. `number` makes its temporary name unique.
+
+    Settings that the server's version does not have are left out.
+    """
     section = manifest.section(f"database:{name}")
     assert section is not None  # noqa: S101  check_source made sure; for the type checker
     entry = manifest.catalog["databases"][name]
-    settings = [
-        {**one, "config": [each for each in one["config"] if found.knows(each)]} for one in entry["settings"]
-    ]
+    settings = []
+    for row in entry["settings"]:
+        supported = [setting for setting in row["config"] if server.knows(setting)]
+        settings.append({**row, "config": supported})
     return Item(
         name=options.rename or name,
         new_name=f"{NEW_PREFIX}{context.run.job}_{number}",
         old_name=kept_name(context.run.job, number, options.rename or name),
         section=section,
         entry={**entry, "settings": settings, "counts": expected_counts(manifest, name)},
-        live=found.databases.get(options.rename or name),
-        search_path=_search_path(entry, manifest.catalog.get("roles", [])),
+        live=server.databases.get(options.rename or name),
+        search_path=_owner_search_path(entry, manifest.catalog.get("roles", [])),
         copy=options.is_copy,
-        # the same names prove nothing: a rehearsal on another machine has them too
+        # Equal names do not prove that the original is gone: a rehearsal on another machine has them too.
         subscribes=options.original_is_gone,
     )
 
 
-def _search_path(entry: Mapping[str, Any], roles: Sequence[Mapping[str, Any]]) -> tuple[str, ...]:
-    """The search path that is set for the owner, else the owner's schema; the load appends the default."""
+def _owner_search_path(entry: Mapping[str, Any], roles: Sequence[Mapping[str, Any]]) -> tuple[str, ...]:
+    """Return the schemas in the search path of the database's owner. The load appends the default path.
+
+    The owner's setting in this database wins over its general setting. Without either, the path is the
+    schema that is named after the owner.
+    """
     owner = entry["owner"]
-    told = [one["config"] for one in entry["settings"] if one["role"] == owner]
-    told += [role["settings"] or [] for role in roles if role["name"] == owner]
-    for setting in (setting for config in told for setting in config):
-        name, _, value = setting.partition("=")
-        if name == "search_path":
-            return tuple(owner if space == "$user" else space for space in setting_items(value) if space)
+    in_database = [row["config"] for row in entry["settings"] if row["role"] == owner]
+    general = [role["settings"] or [] for role in roles if role["name"] == owner]
+    for settings in in_database + general:
+        for setting in settings:
+            name, _, value = setting.partition("=")
+            if name == "search_path":
+                schemas = [schema for schema in setting_items(value) if schema]
+                return tuple(owner if schema == "$user" else schema for schema in schemas)
     return (owner,)
 
 
 def kept_name(job: str, number: int, name: str) -> str:
-    """The name of a replaced database; with its number instead of its name if that would be truncated."""
+    """Return the name under which a replaced database is kept.
+
+    It ends in `number` instead of `name` if PostgreSQL would otherwise truncate it.
+    """
     kept = f"{OLD_PREFIX}{job}_{name}"
     return kept if len(kept.encode()) <= NAME_BYTES else f"{OLD_PREFIX}{job}_{number}"
 
 
 def _replacement(item: Item) -> Replacement:
+    """Return what the plan shows about a restored database and the live database that it replaces."""
     live = item.live
     if live is None:
-        return Replacement(
-            item.name, item.old_name, None, "" if item.dumped_as == item.name else item.dumped_as
-        )
-    words = Live(live.size, live.sessions, live.applications, live.activity)
-    return Replacement(item.name, item.old_name, words)
+        renamed_from = "" if item.dumped_as == item.name else item.dumped_as
+        return Replacement(item.name, item.old_name, live=None, dumped_as=renamed_from)
+    usage = Live(live.size, live.sessions, live.applications, live.activity)
+    return Replacement(item.name, item.old_name, usage)
 
 
-def _notes(
-    manifest: Manifest, found: Survey, wanted: Sequence[str], foreign: Sequence[str], dropped: Sequence[str]
+def _scope_notes(
+    manifest: Manifest,
+    server: Survey,
+    wanted: Sequence[str],
+    lookalikes: Sequence[str],
+    dropped: Sequence[str],
 ) -> list[str]:
+    """Return the plan's notes about a diverged snapshot, and about databases that the restore leaves alone.
+
+    `dropped` are the leftovers of earlier runs; `lookalikes` are only named like leftovers.
+    """
     catalog = manifest.catalog
     notes = []
     if manifest.type == "diverged":
@@ -446,30 +552,38 @@ def _notes(
     if skipped:
         notes.append(f"in the snapshot, but not restored: {', '.join(skipped)} (name them to restore them)")
     known = {*catalog.get("databases", {}), "template0", *catalog.get("excluded", [])}
-    others = [name for name in found.databases if name not in known and name not in dropped]
+    others = [name for name in server.databases if name not in known and name not in dropped]
     if others:
         notes.append(f"not in the snapshot, left as they are: {', '.join(sorted(others))}")
-    if foreign:
+    if lookalikes:
         notes.append(
             "named like databases of a restore, but not created by one, left as they are:"
-            f" {', '.join(sorted(foreign))}"
+            f" {', '.join(sorted(lookalikes))}"
         )
+    return notes
+
+
+def _omission_notes(catalog: Mapping[str, Any], server: Survey, wanted: Sequence[str]) -> list[str]:
+    """Return the plan's notes about what a restore of the `wanted` databases does not bring back."""
+    notes = []
     if unseen := catalog.get("unseen"):
         notes.append(f"not in the snapshot, which no superuser has made: {'; '.join(unseen)}")
-    notes += [
-        f"foreign key {key} of {name}.{schema}.{table} refers to excluded rows, and is created NOT VALID"
-        for name in wanted
-        for schema, table, key in catalog["databases"][name].get("not_valid", ())
-    ]
-    left_out = [table for name in wanted for table in catalog["databases"][name].get("left_out", ())]
+    left_out: list[str] = []
+    for name in wanted:
+        entry = catalog["databases"][name]
+        notes += [
+            f"foreign key {key} of {name}.{schema}.{table} refers to excluded rows, and is created NOT VALID"
+            for schema, table, key in entry.get("not_valid", ())
+        ]
+        left_out += entry.get("left_out", ())
     if left_out:
         notes.append(f"not in the snapshot: the rows of {', '.join(left_out)}, which belong to extensions")
-    notes += [
-        f"database {name} had the setting {setting}, which this version does not have"
-        for name in wanted
-        for one in catalog["databases"][name]["settings"]
-        for setting in one["config"]
-        if not found.knows(setting)
-    ]
+    for name in wanted:
+        for row in catalog["databases"][name]["settings"]:
+            notes += [
+                f"database {name} had the setting {setting}, which this version does not have"
+                for setting in row["config"]
+                if not server.knows(setting)
+            ]
     notes.append("roles that exist keep their passwords and attributes")
     return notes

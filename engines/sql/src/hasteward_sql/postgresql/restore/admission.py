@@ -1,4 +1,4 @@
-"""Checks for a plan that the sessions of the load will be let in."""
+"""Checks, before the plan is shown, that the server will accept the logins of the load."""
 
 from __future__ import annotations
 
@@ -15,12 +15,14 @@ from hasteward_sql.postgresql.restore.role import role_rejected
 from hasteward_sql.postgresql.restore.target import Destination, LiveDatabase, Survey
 
 
-def _role_hosts(destination: Destination, options: RestoreOptions) -> Sequence[str]:
+def _load_role_hosts(destination: Destination, options: RestoreOptions) -> Sequence[str]:
+    """Return the hosts through which the loading role may log in; none if the load uses no such role."""
     has_load_role = destination.login.superuser and not options.as_superuser
     return destination.login_hosts if has_load_role else ()
 
 
-def _error(destination: Destination, rejection: Rejection) -> RunFailed:
+def _rejection_error(destination: Destination, rejection: Rejection) -> RunFailed:
+    """Return the error for a rejected login, either of the loading role or of the user's own role."""
     if rejection.of_load_role:
         return role_rejected(destination, rejection.reason)
     return RunFailed(
@@ -33,7 +35,7 @@ def _error(destination: Destination, rejection: Rejection) -> RunFailed:
 
 def connection_notes(destination: Destination, server: Survey, options: RestoreOptions) -> list[str]:
     """Return a note if the loading role may get no connection. The count is too rough for a refusal."""
-    if server.connections > 0 or not _role_hosts(destination, options):
+    if server.connections > 0 or not _load_role_hosts(destination, options):
         return []
     return [
         (
@@ -47,14 +49,14 @@ def check_table_admission(
     context: EngineContext, destination: Destination, live: LiveDatabase, options: RestoreOptions
 ) -> None:
     """Raise RunFailed if the role that loads a table cannot enter the `live` database."""
-    hosts = _role_hosts(destination, options)
+    hosts = _load_role_hosts(destination, options)
     if not hosts:
         return
     if 0 <= live.connection_limit <= live.sessions:
         problem = f"database {live.name} is at its CONNECTION LIMIT of {live.connection_limit}"
         raise role_rejected(destination, problem, remedy="raise that limit, or end a session")
     if rejection := find_rejection(context, destination.login, hosts, live.name):
-        raise _error(destination, rejection)
+        raise _rejection_error(destination, rejection)
 
 
 def check_admission(
@@ -66,21 +68,24 @@ def check_admission(
     *,
     needs_staging: bool,
 ) -> list[str]:
-    """Return the live databases among `names` that have to give up their names before the load.
+    """Return the live databases among `names` that must be renamed before the load can start.
 
-    That is the way if pg_hba.conf lists databases by name, unless the load `needs_staging` under a name of
-    ours. Raises RunFailed if there is no way in, or if that way was not asked for with --force.
+    If pg_hba.conf lists databases by name, it rejects the temporary name, so the load has to use the final
+    name. That takes the application down, so it needs --force. It is impossible with `needs_staging` (the
+    load needs a temporary name), and for the login's home database. Raises RunFailed in those cases, and if
+    the final name is rejected too.
     """
-    login, hosts = destination.login, _role_hosts(destination, options)
+    login = destination.login
+    hosts = _load_role_hosts(destination, options)
     rejection = find_rejection(context, login, hosts, staging_name(context))
     if rejection is None:
         return []
-    error = _error(destination, rejection)
+    error = _rejection_error(destination, rejection)
     if needs_staging:
         raise error
     for name in names:
         if under_own_name := find_rejection(context, login, hosts, name):
-            raise _error(destination, under_own_name)
+            raise _rejection_error(destination, under_own_name)
     if login.home in names:
         if not login.superuser:
             error.add_hint(f"or back up {login.home} and drop all that is in it: it is then filled in place")

@@ -21,11 +21,11 @@ from hasteward_sql.postgresql.facts.table_names import Name
 from hasteward_sql.postgresql.restore.sql import ENDABLE
 
 _LOCK_NOT_AVAILABLE = "55P03"
-#: describes the row `a` of pg_stat_activity
+#: Describes the row `a` of pg_stat_activity.
 SESSION: Final = """format('session %s (%s)', a.pid, concat_ws(', ', 'user ' || a.usename,
   'application ' || nullif(a.application_name, ''), 'from ' || host(a.client_addr), a.state,
   'begun ' || extract(epoch FROM now() - a.xact_start)::int || ' s ago'))"""
-#: describes the holder of the lock `l`
+#: Describes the holder of the lock `l`.
 _HOLDER = f"""CASE WHEN l.pid IS NOT NULL THEN {SESSION} ELSE concat('prepared transaction ',
   (SELECT min(gid) FROM pg_prepared_xacts JOIN pg_locks own ON own.transactionid = transaction
    WHERE own.virtualtransaction = l.virtualtransaction)) END"""
@@ -36,7 +36,7 @@ _LASTING_LOCKS = """pg_locks l LEFT JOIN pg_stat_activity a USING (pid)
 #: Pairs of a database's oid and the holder of its lock. A swap ends only the sessions in that database.
 DATABASE_LOCKS: Final = f"""SELECT DISTINCT l.objid, {_HOLDER} FROM {_LASTING_LOCKS}
   AND l.classid = 'pg_database'::regclass AND a.datid IS DISTINCT FROM l.objid"""
-_OF_SWAP = f"""
+_SWAP_BLOCKERS = f"""
 SELECT to_json(array(SELECT holder FROM ({DATABASE_LOCKS}
   UNION SELECT datid, {SESSION} FROM pg_stat_activity a WHERE usename IS NOT NULL AND NOT {ENDABLE}
   UNION SELECT d.oid, 'prepared transaction ' || gid FROM pg_prepared_xacts JOIN pg_database d
@@ -44,7 +44,7 @@ SELECT to_json(array(SELECT holder FROM ({DATABASE_LOCKS}
   UNION SELECT datoid, 'replication slot ' || slot_name FROM pg_replication_slots
 ) b(database, holder) WHERE database IN ({{oids}}) ORDER BY 1))
 """
-_OF_TABLES = f"""
+_TABLE_BLOCKERS = f"""
 SELECT to_json(array(SELECT DISTINCT {_HOLDER} || ' on table ' || l.relation::regclass FROM {_LASTING_LOCKS}
   AND l.database = (SELECT oid FROM pg_database WHERE datname = current_database())
   AND (l.relation IN ({{oids}}) AND ({{readers}} OR l.mode NOT IN ('AccessShareLock', 'RowShareLock'))
@@ -54,12 +54,13 @@ SELECT to_json(array(SELECT DISTINCT {_HOLDER} || ' on table ' || l.relation::re
 
 
 def blocker_notes(blockers: Iterable[str]) -> list[str]:
-    """Return the note for a plan. It is no refusal, because the lock may be gone by the end of the load."""
+    """Return the plan's warning about `blockers`. They cause no refusal: they may be gone after the load."""
     names = some(list(blockers))
     return [f"BLOCKED: the last step fails unless these locks are gone by then: {names}"] if names else []
 
 
-def _ask(context: EngineContext, login: Login, database: str, sql: str) -> list[str]:
+def _query_blockers(context: EngineContext, login: Login, database: str, sql: str) -> list[str]:
+    """Run a query that lists blockers. Return none if it fails, because they only add detail to a message."""
     try:
         return list(printable(query(short(context), login, sql, database=database)))
     except HastewardError:
@@ -68,7 +69,7 @@ def _ask(context: EngineContext, login: Login, database: str, sql: str) -> list[
 
 def swap_blockers(context: EngineContext, login: Login, database: str, oids: Iterable[int]) -> list[str]:
     """Return what keeps the databases with these `oids` from being renamed, asking in `database`."""
-    return _ask(context, login, database, _OF_SWAP.format(oids=", ".join(map(str, oids))))
+    return _query_blockers(context, login, database, _SWAP_BLOCKERS.format(oids=", ".join(map(str, oids))))
 
 
 def name_blockers(error: HastewardError, blockers: list[str]) -> None:
@@ -82,7 +83,10 @@ def name_blockers(error: HastewardError, blockers: list[str]) -> None:
 
 
 class TableLocks:
-    """The locks of others on the tables that `links` join, the one with the oid `renamed`, and `parents`."""
+    """Finds other sessions' locks on the tables that the restore of a table has to lock.
+
+    These are both tables of each of the `links`, the table with the oid `renamed`, and the `parents`.
+    """
 
     def __init__(
         self,
@@ -104,18 +108,22 @@ class TableLocks:
             self._oids += [link.table.oid, link.other.oid]
 
     def _holders(self, *, readers: bool) -> list[str]:
+        """Describe who holds long-lasting locks on the tables. Read locks count only with `readers`."""
         if not self._oids:
             return []
-        sql = _OF_TABLES.format(oids=", ".join(self._oids), readers=readers, parents=self._parents)
-        return _ask(self._context, self._login, self._database, sql)
+        sql = _TABLE_BLOCKERS.format(oids=", ".join(self._oids), readers=readers, parents=self._parents)
+        return _query_blockers(self._context, self._login, self._database, sql)
 
     def notes(self) -> list[str]:
-        """Return the note for the plan. A new foreign key waits for writers, a rename also for readers."""
+        """Return the plan's note about locks that would block the restore.
+
+        A new foreign key waits only for writers, but a rename also waits for readers.
+        """
         return blocker_notes(self._holders(readers=bool(self._renamed)))
 
     @contextmanager
     def named_on_timeout(self) -> Iterator[None]:
-        """Name the holders in the error of a statement that has waited for a lock in vain."""
+        """If the block fails with a lock timeout, add the holders of the locks to the error."""
         try:
             yield
         except RunFailed as error:

@@ -1,7 +1,7 @@
 """Compares the object counts in a manifest with its dump, and with the loaded database. Pure.
 
-Older versions read the catalog before and after the dump, so it may describe another moment. The digests
-prove such a backup, and a difference is only reported.
+Older releases read the catalog before and after the dump, so its counts may describe another moment. Such a
+backup is verified by its digests, and a difference in the counts is only reported.
 """
 
 from __future__ import annotations
@@ -28,9 +28,9 @@ BEGIN
   {note}
 END
 """
-#: those versions recorded no more headings in one manifest
+#: Older releases recorded at most this many of the dump's headings in one manifest.
 _MOST_PARTS = 20_000
-#: the headings of the kinds of which a dump has one for each counted object
+#: The kinds for which a dump has exactly one heading per counted object.
 _HEADINGS = {
     "tables": re.compile(r"(?:foreign )?table (?!attach )"),
     "views": re.compile(r"view "),
@@ -40,35 +40,43 @@ _HEADINGS = {
 
 
 def differences(manifest: Manifest, item: Item) -> Iterator[str]:
-    """For the plan: where the catalog disagrees with the dump, as far as the manifest shows."""
+    """Yield a note for the plan if the manifest shows that objects were created or dropped during the dump.
+
+    This concerns only older backups, whose catalog was not read in the dump's transaction.
+    """
     if item.one_moment or item.entry.get("incomplete"):
         return
-    counts, names = item.entry["counts"], {name for name, *_ in item.section.parts}
-    if sum(len(section.parts) for section in manifest.sections) >= _MOST_PARTS:
-        names.clear()
-    dumped = {kind: sum(1 for _ in filter(heading.match, names)) for kind, heading in _HEADINGS.items()}
-    wrong = [
-        f"{kind}: {number} in the dump, {counts[kind]} in its catalog"
-        for kind, number in dumped.items()
-        if counts and names and counts.get(kind, number) != number
-    ]
-    if wrong or counts is None:
-        what = "; ".join(wrong) or "objects were created or dropped"
+    counts = item.entry["counts"]
+    headings = {name for name, *_ in item.section.parts}
+    has_all_headings = sum(len(section.parts) for section in manifest.sections) < _MOST_PARTS
+    mismatches = []
+    if counts and headings and has_all_headings:
+        for kind, pattern in _HEADINGS.items():
+            number = sum(1 for heading in headings if pattern.match(heading))
+            if counts.get(kind, number) != number:
+                mismatches.append(f"{kind}: {number} in the dump, {counts[kind]} in its catalog")
+    if mismatches or counts is None:
+        what = "; ".join(mismatches) or "objects were created or dropped"
         yield f"{item.dumped_as} changed during its backup ({what}); it is restored as the dump has it"
 
 
 def compare(item: Item, *, whole: bool, skipped: bool = False) -> str:
-    """The statements that count. They only note a difference if the load is known not to be `whole`.
+    """Return the SQL that compares the loaded objects with the manifest's counts; "" if it has none.
 
-    If this session or an earlier one has `skipped` an object, the kinds that can be skipped are not compared.
+    A difference is an error only if the load is `whole` (nothing was left out) and the counts were read in
+    the dump's transaction. Otherwise it is noted. If this session or an earlier one has `skipped` an object,
+    the kinds that can be skipped are not compared. Indexes of extensions count as they did in the backup.
     """
     if item.entry["counts"] is None:
         return ""
-    indexes = item.entry.get(EXTENSION_INDEXES)
+    extension_indexes = item.entry.get(EXTENSION_INDEXES)
+    index_correction = "0"
+    if extension_indexes is not None:
+        index_correction = f"{int(extension_indexes)} - (counted ->> '{EXTENSION_INDEXES}')::bigint"
     body = _COMPARE.format(
         counts=COUNTS,
         expected=literal(json.dumps(item.entry["counts"])),
-        shift=0 if indexes is None else f"{int(indexes)} - (counted ->> '{EXTENSION_INDEXES}')::bigint",
+        shift=index_correction,
         binding=f"{NOTES} = ''" if whole and item.one_moment else "false",
         skipped="true" if skipped else f"{SKIPS} <> ''",
         tag=item.new_name,
@@ -78,11 +86,11 @@ def compare(item: Item, *, whole: bool, skipped: bool = False) -> str:
 
 
 def explained(error: RunFailed, *items: Item) -> HastewardError:
-    """`error`, or Unproven if it is the failure of `compare` for one of `items`."""
+    """Return Unproven if `error` reports wrong object counts for one of `items`, otherwise `error`."""
     for item in items:
-        if found := re.search(f"counts of {item.new_name}: ([^.%]*)[.]", error.message):
+        if match := re.search(f"counts of {item.new_name}: ([^.%]*)[.]", error.message):
             return Unproven(
-                f"database {item.name} was loaded, but its object counts differ from the dump: {found[1]}",
+                f"database {item.name} was loaded, but its object counts differ from the dump: {match[1]}",
                 code="restore.counts",
             )
     return error

@@ -1,4 +1,4 @@
-"""What every restore, undo and discard does once its plan is approved: lock the server, and look again."""
+"""Locks the server and reads its state again. Every restore, undo and discard does so after approval."""
 
 from __future__ import annotations
 
@@ -20,18 +20,25 @@ from hasteward_sql.postgresql.restore.target import Destination, Item, Survey, S
 
 @dataclass(slots=True)
 class Exclusive:
-    """A server on which no other run works. `found` was read since then, and `context` checks the lock."""
+    """A server that this run has locked against other runs.
+
+    `survey` was read after the lock was taken, and `context.check_lease` also checks the lock.
+    """
 
     context: EngineContext
     destination: Destination
-    found: Survey
+    survey: Survey
     record: Record
     move_lock: Callable[[str], None]
     subject: RunSubject
 
     def require_as(self, planned: Survey, databases: Iterable[str], roles: Iterable[str] = ()) -> None:
-        """Raise Refused if another restore has run since the plan, or if these names mean something else."""
-        now = self.found
+        """Raise Refused if the server is no longer as it was when the plan was made.
+
+        That is so if another restore has run, or if one of `databases` or `roles` was created, dropped or
+        replaced. The user's approval would not cover what is there now.
+        """
+        now = self.survey
         restores_of(now).require_unchanged(restores_of(planned))
         changed = [f"database {name}" for name in databases if _oid(now, name) != _oid(planned, name)]
         changed += [f"role {name}" for name in roles if name in now.roles ^ planned.roles]
@@ -44,11 +51,12 @@ class Exclusive:
         return run_as_superuser(self.context, self.destination.login, script, what, database=database)
 
     def commit(self, record: Record, script: str, what: str, *, database: str = "") -> str:
-        """Run `script` in one transaction with storing `record`. It does not wait for long behind a lock,
-        because others would queue up behind it.
+        """Run `script` and store `record` in one transaction, and return the output.
+
+        The wait for a lock is limited, because the application's sessions would queue up behind it.
         """
-        stored = store_record(self.destination.login, self.found.superuser, record)
-        # at a stricter level, the script would miss rows that were committed while it waited for a lock
+        stored = store_record(self.destination.login, self.survey.superuser, record)
+        # At a stricter level, the script would miss rows that were committed while it waited for a lock.
         settings = "SET lock_timeout = '30s';\nSET default_transaction_isolation = 'read committed';\n"
         script = f"{ANY_BYTES}{settings}BEGIN;\n{stored}\n{script}COMMIT;\n"
         output = self.script(script, what, database=database)
@@ -56,46 +64,54 @@ class Exclusive:
         return output
 
     def begin(self, items: Iterable[Item] = ()) -> None:
-        """Record that this run is about to load."""
-        marked = {str(read_mark(database.mark).get("database")) for database in self.found.databases.values()}
-        access = {name: access for name, access in self.record.access.items() if name in marked}
+        """Record in the server that this run is about to load `items`.
+
+        The record has each database's owner and whether PUBLIC may connect, so that `discard` can open a
+        database whose load was interrupted. Older entries are kept while their database is marked as loading.
+        """
+        loading = {
+            str(read_mark(database.mark).get("database")) for database in self.survey.databases.values()
+        }
+        access = {name: access for name, access in self.record.access.items() if name in loading}
         for item in items:
-            connect = [
-                grant["grantee"] for grant in item.entry["grants"] or () if grant["privilege"] == "CONNECT"
-            ]
-            access[item.name] = Access(item.entry["owner"], item.entry["acl"] is None or None in connect)
+            grants = item.entry["grants"] or ()
+            may_connect = [grant["grantee"] for grant in grants if grant["privilege"] == "CONNECT"]
+            # The grantee None is PUBLIC, which may also connect to a database without an ACL.
+            is_public = item.entry["acl"] is None or None in may_connect
+            access[item.name] = Access(item.entry["owner"], is_public)
         run = self.context.run
-        begun = self._with(restores_of(self.found).begun(run.id, run.job))
+        begun = self._next_record(restores_of(self.survey).begun(run.id, run.job))
         self.commit(replace(begun, access=access), "", "recording the restore")
 
     def swapped(self, *, undo: bool = False) -> Record:
-        """The record to store in the transaction that changes live data."""
+        """Return the record that says this run's data is live, for the transaction that makes it live."""
         run = self.context.run
-        return self._with(restores_of(self.found).swapped(run.id, run.job, undo=undo))
+        return self._next_record(restores_of(self.survey).swapped(run.id, run.job, undo=undo))
 
     def swap_context(
         self, renamed: Collection[str], *, undo: bool = False, more: tuple[str, ...] = ()
     ) -> SwapContext:
-        """How this run swaps the `renamed` databases."""
-        found = self.found
+        """Return what a swap of the `renamed` databases needs. `more` is SQL for the same transaction."""
         return SwapContext(
-            self.destination,
-            session_database(self.context, found, renamed),
-            found.superuser,
-            more,
-            self.swapped(undo=undo),
-            self.move_lock,
-            spare_connection=found.connections > 1,
+            destination=self.destination,
+            session_database=session_database(self.context, self.survey, renamed),
+            superuser=self.survey.superuser,
+            more=more,
+            record=self.swapped(undo=undo),
+            move_lock=self.move_lock,
+            spare_connection=self.survey.connections > 1,
         )
 
-    def _with(self, restores: Restores) -> Record:
-        serial = 1 + max((record.serial for record in self.found.records), default=0)
+    def _next_record(self, restores: Restores) -> Record:
+        """Return our record with the history `restores`, and a serial number above all stored records."""
+        serial = 1 + max((record.serial for record in self.survey.records), default=0)
         restores = restores.about(self.context.run.id, self.subject)
         return replace(self.record, restores=restores.text, subjects=restores.subjects_text, serial=serial)
 
 
-def _oid(found: Survey, name: str) -> int | None:
-    database = found.databases.get(name)
+def _oid(server: Survey, name: str) -> int | None:
+    """Return the oid of the database `name`; None if it is missing or half dropped."""
+    database = server.databases.get(name)
     return database.oid if database and not database.invalid else None
 
 
@@ -103,29 +119,42 @@ def _oid(found: Survey, name: str) -> int | None:
 def exclusive(
     context: EngineContext, destination: Destination, databases: Iterable[str] = ()
 ) -> Iterator[Exclusive]:
-    """Take the lock of the server, unless the run has a Lease, and end the streams of dead runs.
+    """Lock the server for the block, end the processes of dead runs, and read the server's state again.
 
-    `databases` are recorded as those that the run works on.
+    A run that has a Kubernetes Lease takes no lock in the server. `databases` are recorded as the databases
+    that the run works on.
     """
     login = destination.login
     lock = ServerLock(context, login)
 
     def take(database: str) -> None:
+        """Take the server's lock through a session in `database`.
+
+        Only a run with --via, which has no Lease, does.
+        """
         if context.via is not None:
             lock.take(database)
 
     def check() -> None:
+        """Raise if this run has lost its Lease or the server's lock."""
         context.check_lease()
         lock.check()
 
     try:
         take(login.home)
         end_orphans(context, login.place)
-        found = survey(context, login)
-        require_free(context, login, found.holders)
-        check_commits(destination.texts, found)
-        destination = destination.surveyed(found)
+        server = survey(context, login)
+        require_free(context, login, server.holders)
+        check_commits(destination.texts, server)
+        destination = destination.surveyed(server)
         subject = context.share.subject(databases)
-        yield Exclusive(replace(context, check_lease=check), destination, found, found.record, take, subject)
+        yield Exclusive(
+            context=replace(context, check_lease=check),
+            destination=destination,
+            survey=server,
+            record=server.record,
+            move_lock=take,
+            subject=subject,
+        )
     finally:
         lock.release()

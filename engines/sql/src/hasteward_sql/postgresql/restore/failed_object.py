@@ -39,18 +39,25 @@ class ObjectLines:
         self._objects: dict[int, OptionalObject] = {}
 
     def follow(self, script: Chunks) -> Iterator[bytes | memoryview]:
-        """Pass on `script` unchanged."""
+        """Yield `script` unchanged, and remember on which line each index, constraint or view ends."""
         splitter = Splitter()
         line = -self._skipped
         for chunk in script:
             for part, text in splitter.feed(chunk):
                 line += text.count(b"\n")
-                if part is Part.STATEMENT and (subject := created_object(text.removeprefix(ATTEMPT + b"E'"))):
+                if part is not Part.STATEMENT:
+                    continue
+                subject = created_object(text.removeprefix(ATTEMPT + b"E'"))
+                if subject:
                     self._objects[line] = subject
             yield chunk
 
     def failed_object(self, output: str) -> FailedObject | None:
-        """Return the object that psql's `output` blames; None if a restore cannot go on without the cause."""
+        """Return the index, constraint or view at which psql has stopped, according to its `output`.
+
+        Returns None if skipping an object would not help. An error looks like ``psql:/dev/fd/8:97: ERROR:
+        42P17: message``, where 97 is the line in the script.
+        """
         if errors := _ERROR.findall(output):
             line, state, message = errors[-1]
             if re.match(SERVER_TROUBLE, state):
@@ -58,7 +65,7 @@ class ObjectLines:
             if subject := self._objects.get(int(line)):
                 name = bytes(subject.name).decode(self._codec, "replace")
                 return FailedObject(f"{subject.kind} {name}", without_values(state, message))
-        # A CHECK stops the COPY. A long row pushes the state out of what is kept of the output.
+        # A CHECK stops the COPY. A long row pushes the SQLSTATE out of what is kept of the output.
         constraint = _CONSTRAINT.search(output)
         if constraint and sqlstate(output) in {_CHECK_VIOLATION, ""}:
             schema, table, name = constraint.groups()

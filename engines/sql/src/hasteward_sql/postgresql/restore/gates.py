@@ -22,7 +22,10 @@ SUPERUSER_HINT = (
 
 
 def check_source(manifest: Manifest, options: RestoreOptions) -> list[str]:
-    """The databases to restore. Raises if the snapshot lacks one that was asked for."""
+    """Return the names of the databases to restore: those that were named, or else all user databases.
+
+    Raises if the snapshot has another format, lacks one of them, or has no user database.
+    """
     if manifest.format != FORMAT:
         raise Refused(
             f"the snapshot is in format {manifest.format or '(none)'!r};"
@@ -30,21 +33,22 @@ def check_source(manifest: Manifest, options: RestoreOptions) -> list[str]:
             hint="hasteward export writes any snapshot to a file",
             code="restore.format",
         )
-    have = list(manifest.catalog.get("databases", {}))
-    unknown = [name for name in options.databases if name not in have]
+    dumped = list(manifest.catalog.get("databases", {}))
+    unknown = [name for name in options.databases if name not in dumped]
     if unknown:
         raise InvalidInput(
             f"the snapshot has no database {', '.join(unknown)}",
-            hint=f"name one that it has: {', '.join(have) or 'none'}",
+            hint=f"name one that it has: {', '.join(dumped) or 'none'}",
             code="restore.no_such_database",
         )
-    wanted = [
-        n for n in have if n in options.databases or (not options.databases and n not in BUILTIN_DATABASES)
-    ]
+    if options.databases:
+        wanted = [name for name in dumped if name in options.databases]
+    else:
+        wanted = [name for name in dumped if name not in BUILTIN_DATABASES]
     if not wanted:
         raise InvalidInput(
             "the snapshot has no user database",
-            hint=f"name one that it has with --database: {', '.join(have) or 'none'}",
+            hint=f"name one that it has with --database: {', '.join(dumped) or 'none'}",
             code="restore.nothing",
         )
     lacking = [name for name in wanted if manifest.section(f"database:{name}") is None]
@@ -58,7 +62,7 @@ def check_source(manifest: Manifest, options: RestoreOptions) -> list[str]:
 
 
 def check_name(name: str) -> None:
-    """Raise InvalidInput for a value of ``--as`` that the server would change, or that is one of ours."""
+    """Raise InvalidInput for a value of ``--as`` that is unprintable, too long, or has a reserved prefix."""
     if not name.isprintable():
         why = "has characters that cannot be printed"
     elif len(name.encode()) > NAME_BYTES:
@@ -71,20 +75,23 @@ def check_name(name: str) -> None:
 
 
 def name_taken(message: str) -> Refused:
-    """The refusal of a value of ``--as``."""
+    """Return the refusal for a value of ``--as`` that names an existing database or table."""
     return Refused(
         f"{message}, and --as replaces nothing", hint="choose another name", code="restore.name_taken"
     )
 
 
 def source_major(manifest: Manifest) -> int:
-    """The major version that was dumped; 0 if the manifest does not say."""
+    """Return the major version of the dumped server; 0 if the manifest does not say."""
     match = re.match(r"\d+", manifest.server_version)
     return int(match[0]) if match else 0
 
 
 def check_version(manifest: Manifest, server: Release, whole: str) -> None:
-    """A dump is never loaded into an older major version, which may lack features that it uses."""
+    """Refuse to load a dump into an older major version, which may lack features that the dump uses.
+
+    `whole` names the destination in messages, for example "the cluster".
+    """
     if not source_major(manifest):
         raise Refused(
             f"the manifest does not say which server was dumped ({manifest.server_version!r})",
@@ -100,18 +107,21 @@ def check_version(manifest: Manifest, server: Release, whole: str) -> None:
         )
 
 
-def check_commits(texts: Texts, found: Survey) -> None:
-    """Refuse a server on which the first commit would wait for ever."""
-    if found.waiting:
+def check_commits(texts: Texts, server: Survey) -> None:
+    """Refuse a server on which the first commit would wait forever for a synchronous standby."""
+    if server.waiting:
         raise Refused(
-            f"{texts.whole} cannot finish a write now: {found.waiting}",
+            f"{texts.whole} cannot finish a write now: {server.waiting}",
             hint=STANDBY_HINT,
             code="restore.sync_standby",
         )
 
 
-def check_live(texts: Texts, items: Iterable[Item], found: Survey, roles: frozenset[str]) -> None:
-    """Check what is tied to the replaced databases, and that owners and tablespaces of the new ones exist."""
+def check_live(texts: Texts, items: Iterable[Item], server: Survey, roles: frozenset[str]) -> None:
+    """Refuse if a live database cannot be replaced, or a needed owner or tablespace is missing.
+
+    `roles` are all roles that will exist after the restore.
+    """
     for item in items:
         if item.live is not None:
             check_bound(
@@ -124,7 +134,7 @@ def check_live(texts: Texts, items: Iterable[Item], found: Survey, roles: frozen
                 hint=f"{texts.psql} -c 'CREATE ROLE ...'",
                 code="restore.owner",
             )
-        if item.entry["tablespace"] not in found.tablespaces:
+        if item.entry["tablespace"] not in server.tablespaces:
             raise Refused(
                 f"database {item.name} lies in tablespace {item.entry['tablespace']},"
                 f" which {texts.whole} does not have",
@@ -134,11 +144,15 @@ def check_live(texts: Texts, items: Iterable[Item], found: Survey, roles: frozen
 
 
 def check_bound(texts: Texts, live: LiveDatabase, *, copy: bool, resumed: Collection[str] = ()) -> None:
-    """Refuse a database that we cannot rename, and objects outside it that refer to it. A `copy` may replace
-    one whose subscriptions are switched off, as its own are. Those that are `resumed` need their slots, so
-    they only have to be disabled.
+    """Refuse a live database that this login cannot rename, or that other objects are bound to.
+
+    Prepared transactions, logical slots and subscriptions would stay with the replaced database. There are
+    two exceptions. A `copy` may replace a database whose subscriptions are switched off, as its own are.
+    Subscriptions that the restore `resumed` need their slots, so they only have to be disabled.
     """
-    spared = {*resumed, *(live.switched_off if copy else ())}
+    spared = set(resumed)
+    if copy:
+        spared.update(live.switched_off)
     subscriptions = [name for name in live.subscriptions if name not in spared]
     running = [name for name in live.subscriptions if name in resumed and name not in live.disabled]
     if not live.owned:
@@ -179,11 +193,14 @@ def check_bound(texts: Texts, live: LiveDatabase, *, copy: bool, resumed: Collec
 
 
 def check_needs(
-    destination: Destination, found: Survey, items: Iterable[Item], options: RestoreOptions
+    destination: Destination, server: Survey, items: Iterable[Item], options: RestoreOptions
 ) -> list[str]:
-    """Whether the extensions are available, and whether an unprivileged role can load the rest."""
+    """Refuse if an extension is not available, or if the dump cannot be loaded safely without a superuser.
+
+    With --as-superuser only the extensions are checked, and a warning for the plan is returned.
+    """
     for item in items:
-        missing = [row["name"] for row in item.entry["extensions"] if row["name"] not in found.extensions]
+        missing = [row["name"] for row in item.entry["extensions"] if row["name"] not in server.extensions]
         if missing:
             raise Refused(
                 f"database {item.name} uses extensions that {destination.texts.image} does not have:"
@@ -196,12 +213,12 @@ def check_needs(
         return [note] if destination.login.superuser else []
     check_restricts(destination)
     if destination.login.superuser or not options.force:
-        _check_role(destination, found, items)
+        _check_needs_no_superuser(destination, server, items)
     return []
 
 
 def check_restricts(destination: Destination) -> None:
-    """Refuse a psql that would run the commands in a dump."""
+    r"""Refuse a psql without ``\restrict``, because it would run backslash commands that a dump contains."""
     if not restricts(destination.client.number):
         raise Refused(
             f"psql of PostgreSQL {destination.client.text} has no \\restrict, so commands in the dump could"
@@ -219,8 +236,10 @@ def disables_file_fdw(destination: Destination, item: Item) -> bool:
     return destination.disposable and not item.may_have("materialized_views")
 
 
-def _check_role(destination: Destination, found: Survey, items: Iterable[Item]) -> None:
-    login, hint = destination.login, SUPERUSER_HINT
+def _check_needs_no_superuser(destination: Destination, server: Survey, items: Iterable[Item]) -> None:
+    """Refuse a database that has objects which only a superuser can create."""
+    login = destination.login
+    hint = SUPERUSER_HINT
     if not login.superuser:
         hint = f"--force leaves out those that {login.user} is denied; or give a superuser with --db-user"
     for item in items:
@@ -228,7 +247,7 @@ def _check_role(destination: Destination, found: Survey, items: Iterable[Item]) 
         if disables_file_fdw(destination, item):
             reasons = [reason for reason in reasons if not is_file_table(reason)]
         if reasons:
-            reasons = [*reasons, *_extensions(found, item)]
+            reasons = [*reasons, *_privileged_extensions(server, item)]
             raise Refused(
                 f"database {item.name} has objects that only a superuser can create: {'; '.join(reasons)}",
                 hint=hint,
@@ -236,20 +255,28 @@ def _check_role(destination: Destination, found: Survey, items: Iterable[Item]) 
             )
 
 
-def _extensions(found: Survey, item: Item) -> list[str]:
-    """Extensions in a user schema that an unprivileged role cannot create; the load creates them itself."""
+def _privileged_extensions(server: Survey, item: Item) -> list[str]:
+    """Name the extensions in a user schema that an unprivileged role cannot create.
+
+    They only add detail to a refusal and never cause one, because the load creates them itself.
+    """
     return [
         f"extension {row['name']} in schema {row['schema']}"
         for row in item.entry["extensions"]
-        if not row["outside"] and (row["config"] or not found.extensions[row["name"]])
+        if not row["outside"] and (row["config"] or not server.extensions[row["name"]])
     ]
 
 
 def space_needed(items: Iterable[Item], wal_growth: int) -> tuple[int, int]:
-    """Bytes that the restore needs on the volume of the data, and on that of the WAL.
+    """Return the bytes that the restore needs on the data volume, and on the WAL volume.
 
-    A load writes as much WAL as data. Checkpoints recycle it at `wal_growth`, unless archiving or a
-    replication slot retains it.
+    A load writes as much WAL as data. Checkpoints recycle the WAL once it reaches `wal_growth`, unless
+    archiving or a replication slot retains it.
     """
-    size = sum(max(item.section.length * 12 // 10, int(item.entry.get("bytes") or 0)) for item in items)
-    return size + 64 * MIB, min(size, wal_growth) + 64 * MIB
+    size = 0
+    for item in items:
+        dump_plus_a_fifth = item.section.length * 12 // 10
+        size_at_backup = int(item.entry.get("bytes") or 0)
+        size += max(dump_plus_a_fifth, size_at_backup)
+    margin = 64 * MIB
+    return size + margin, min(size, wal_growth) + margin

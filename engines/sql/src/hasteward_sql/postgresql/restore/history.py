@@ -1,4 +1,4 @@
-"""Which restores and undos a server has seen, from its records and marks. Pure."""
+"""Derives the history of a server's restores and undos from its records and marks. Pure."""
 
 from __future__ import annotations
 
@@ -14,68 +14,88 @@ from hasteward_sql.postgresql.restore.target import Survey
 _NO_JOB = "an unknown time"
 
 
-def swaps_of(found: Survey) -> dict[str, tuple[Swap, list[Kept]]]:
-    """By run, each swap that can be undone and the databases that it has kept.
+def swaps_of(server: Survey) -> dict[str, tuple[Swap, list[Kept]]]:
+    """Return each swap that can be undone, with the replaced databases that it has kept, by run id.
 
-    A run that has left incomplete databases counts as one that has added them.
+    A run that has left incomplete databases is treated as if it had added them, so an undo sets them aside.
     """
-    live = {name: database.oid for name, database in found.databases.items()}
+    oids = {name: database.oid for name, database in server.databases.items()}
+    swaps: dict[str, tuple[Swap, list[Kept]]] = {}
+    for swap in server.record.copies:
+        still_there = swap.free.items() & oids.items()
+        if still_there:
+            swaps[swap.run] = (swap, [])
+
     incomplete: dict[str, dict[str, int]] = {}
-    swaps: dict[str, tuple[Swap, list[Kept]]] = {
-        swap.run: (swap, []) for swap in found.record.copies if swap.free.items() & live.items()
-    }
-    for name, database in found.databases.items():
-        if name.startswith(OLD_PREFIX) and (kept := read_kept(name, database.kept)):
-            swaps.setdefault(kept.swap.run, (kept.swap, []))[1].append(kept)
+    for name, database in server.databases.items():
+        kept = read_kept(name, database.kept) if name.startswith(OLD_PREFIX) else None
+        if kept:
+            _, replaced = swaps.setdefault(kept.swap.run, (kept.swap, []))
+            replaced.append(kept)
         elif database.incomplete and database.owned:
             incomplete.setdefault(database.loaded_by, {})[name] = database.oid
-    for run, free in incomplete.items():
-        swaps.setdefault(run, (Swap(run, _NO_JOB, undo=False, keep=True, kept=(), free=free), []))
+    for run, added in incomplete.items():
+        swap = Swap(run, _NO_JOB, undo=False, keep=True, kept=(), free=added)
+        swaps.setdefault(run, (swap, []))
     return swaps
 
 
-def restores_of(found: Survey) -> Restores:
-    """Our login's record, and then the runs that other logins have recorded since.
+def restores_of(server: Survey) -> Restores:
+    """Return the history of restores: our login's runs, then the runs that other logins have recorded since.
 
-    Any role can write a record, so theirs can make an undo refuse, but never choose an older restore.
+    Any role can write a record. So the records of other logins can make an undo refuse, but can never make
+    it choose an older restore.
     """
-    own = found.record
-    swaps = (*own.copies, *(swap for swap, _ in swaps_of(found).values()))
-    kept = [KeptBy(swap.job, swap.run, swap.undo) for swap in swaps]
-    kept += [KeptBy(table.job, table.run, bool(table.former)) for table in own.tables if table.oid]
-    restores = replace(Restores.read(own.restores, kept), subjects=_evident_subjects(found))
-    restores = restores.with_subjects(own.subjects)
-    known = {entry.run for entry in restores.entries}
-    newer = sorted(
-        (other for other in found.records if other.serial > own.serial), key=lambda other: other.serial
-    )
-    theirs = {entry.run: entry for other in newer for entry in Restores.read(other.restores).entries}
-    for other in newer:
-        for run, subject in Restores().with_subjects(other.subjects).subjects.items():
-            if run not in known:
+    restores = _own_restores(server)
+    own_runs = {entry.run for entry in restores.entries}
+    own_serial = server.record.serial
+    newer_records = [record for record in server.records if record.serial > own_serial]
+    newer_records.sort(key=lambda record: record.serial)
+    other_entries = {}
+    for record in newer_records:
+        for entry in Restores.read(record.restores).entries:
+            if entry.run not in own_runs:
+                other_entries[entry.run] = entry
+        for run, subject in Restores().with_subjects(record.subjects).subjects.items():
+            if run not in own_runs:
                 restores = restores.about(run, subject)
-    return replace(
-        restores, entries=(*restores.entries, *(theirs[run] for run in theirs if run not in known))
-    )
+    return replace(restores, entries=(*restores.entries, *other_entries.values()))
 
 
-def _evident_subjects(found: Survey) -> dict[str, RunSubject]:
-    """Return what kept data tells about runs, for those of releases that recorded no subject."""
+def _own_restores(server: Survey) -> Restores:
+    """Return the history in our login's record, completed from the databases and tables that runs kept."""
+    record = server.record
+    swaps = list(record.copies)
+    swaps += [swap for swap, _ in swaps_of(server).values()]
+    kept = [KeptBy(swap.job, swap.run, swap.undo) for swap in swaps]
+    kept += [KeptBy(table.job, table.run, bool(table.former)) for table in record.tables if table.oid]
+    restores = replace(Restores.read(record.restores, kept), subjects=_inferred_subjects(server))
+    return restores.with_subjects(record.subjects)
+
+
+def _inferred_subjects(server: Survey) -> dict[str, RunSubject]:
+    """Infer from kept data which databases each run has worked on. Older releases did not record that."""
     subjects = {}
-    for run, (swap, replaced) in swaps_of(found).items():
+    for run, (swap, replaced) in swaps_of(server).items():
         if replaced:
-            subjects[run] = RunSubject((*(kept.database for kept in replaced), *swap.free))
-    for name, database in found.databases.items():
+            replaced_names = [kept.database for kept in replaced]
+            subjects[run] = RunSubject((*replaced_names, *swap.free))
+    for name, database in server.databases.items():
         kept = read_kept(name, database.kept)
-        for table in found.record.tables:
+        for table in server.record.tables:
             if table.database == database.oid:
                 subjects[table.run] = RunSubject((kept.database if kept else name,))
     return subjects
 
 
-def with_free_job(context: EngineContext, found: Survey) -> EngineContext:
-    """`context` with the next start time that is in no name yet: two runs can have the same."""
-    names, run = (*found.databases, *found.roles, *(table.job for table in found.record.tables)), context.run
+def with_free_job(context: EngineContext, server: Survey) -> EngineContext:
+    """Return `context` with the run's start time moved forward until no name in the server contains it.
+
+    Temporary and kept names contain the start time (`run.job`), and two runs can start in the same second.
+    """
+    names = [*server.databases, *server.roles]
+    names += [table.job for table in server.record.tables]
+    run = context.run
     while any(run.job in name for name in names):
         run = replace(run, started=run.started + timedelta(seconds=1))
     return replace(context, run=run)

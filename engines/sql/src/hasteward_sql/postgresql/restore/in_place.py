@@ -1,8 +1,9 @@
-"""Fills an empty database in one transaction, for a login that can make no other beside it.
+"""Fills an empty database in one transaction, for a login that cannot create another database beside it.
 
-A stream that is cut looks like one that has ended, so the COMMIT is not in it. The snapshot is read twice:
-first for the digest of the whole script, then to send it. A shell beside psql adds the COMMIT if what has
-arrived has that digest. The record of the restore is part of the transaction, and tells how it has ended.
+To psql, a truncated stream looks like a complete one, so the stream does not contain the COMMIT. The snapshot
+is read twice: first to compute the digest of the whole script, then to send it. A shell beside psql adds the
+COMMIT only if what has arrived has that digest. The transaction also stores the record of the restore, which
+shows afterwards whether it was committed.
 """
 
 from __future__ import annotations
@@ -48,55 +49,72 @@ command -v $d >/dev/null || d='openssl dgst -sha256 -r'
 { trap : TERM; { s=$(trap : TERM; tee /dev/fd/9 | $d); } 9>&1
 [ "${s%% *}" != "$h" ] || echo 'COMMIT;'; } | "$@"
 """
+_REQUIRE_STILL_EMPTY = require(NO_OTHER_TABLES, "somebody has created a table in the database meanwhile")
 _PROGRESS_BYTES = 8 * 1024 * 1024
 
 
-def fill(held: Exclusive, target: Target, source: RestoreSource) -> RestoreOutcome:
-    """Load the one database of `target`, after the plan was approved."""
-    (item,), context, destination = target.items, held.context, held.destination
-    login, key, digest = destination.login, secrets.token_hex(16), hashlib.sha256()
+def fill(locked: Exclusive, target: Target, source: RestoreSource) -> RestoreOutcome:
+    """Load the single database of an approved `target` into the empty live database, in one transaction.
+
+    The script is generated twice: to compute its digest, and to send it. It is committed only if it arrives
+    with that digest. Whatever psql reports, the server is then asked whether the commit happened.
+    """
+    (item,) = target.items
+    context = locked.context
+    destination = locked.destination
+    login = destination.login
+    restrict_key = secrets.token_hex(16)
+    digest = hashlib.sha256()
     context.reporter.emit(PhaseStarted("restore", f"filling {item.name} in one transaction"))
-    for chunk in _script(held, target, source, key, OwnedDatabase(context, target, item, None, Shared())):
+    for chunk in _transaction(
+        locked, target, source, restrict_key, OwnedDatabase(context, target, item, None, Shared())
+    ):
         digest.update(chunk)
     destination.check_unchanged(context)
     context.check_lease()
     client = psql(context, login, item.name, *target.sessions.settings, settings=LOAD_SETTINGS, role=SWAPPER)
     argv = ["sh", "-c", _COMMIT_IF_WHOLE, "fill", digest.hexdigest()]
     argv += replaying([*client, "-v", "VERBOSITY=verbose"], skipped=0, fed=bool(login.feed))
-    database, output = OwnedDatabase(context, target, item, None, Shared()), ""
+    loader = OwnedDatabase(context, target, item, None, Shared())
+    output = ""
     lines = ObjectLines(item.entry["encoding"])
-    script = lines.follow(_script(held, target, source, key, database))
+    script = lines.follow(_transaction(locked, target, source, restrict_key, loader))
     try:
         output = feed_section(
             patient(context, item_work(item)),
             replace(login, algorithm=Algorithm.SHA256),
             argv,
-            _watched(held, script, item.section.length),
+            _send_while_locked(locked, script, item.section.length),
             what=f"the load of database {item.dumped_as}",
             known=digest.hexdigest(),
         )
     except BaseException as error:
-        if not _is_filled(held, target):
+        if not _is_filled(locked, target):
             context.reporter.emit(StepDone("restore", f"rolled back: {item.name} is unchanged"))
             if isinstance(error, RunFailed):
-                raise counts.explained(database.explained(error, lines), item) from error.__cause__
+                raise counts.explained(loader.explained(error, lines), item) from error.__cause__
             raise
         if not isinstance(error, HastewardError):
             context.reporter.emit(StepDone("restore", f"{item.name} was filled before the interruption"))
             raise
     else:
-        if not _is_filled(held, target):
+        if not _is_filled(locked, target):
             raise RunFailed(f"psql reported success, but {item.name} was not filled")
-    database.finished(output)
+    loader.finished(output)
     proof = f"verified by digest in {destination.texts.where} before the commit"
-    checks = (database.check, *database.advanced, proof)
-    return RestoreOutcome((item.name,), checks=checks, in_place=True, skipped=tuple(database.skipped))
+    checks = (loader.check, *loader.advanced, proof)
+    return RestoreOutcome((item.name,), checks=checks, in_place=True, skipped=tuple(loader.skipped))
 
 
-def _is_filled(held: Exclusive, target: Target) -> bool:
-    name, texts = target.items[0].name, held.destination.texts
+def _is_filled(locked: Exclusive, target: Target) -> bool:
+    """Return whether the load's transaction was committed.
+
+    Raise SwapUnknown if the server does not answer.
+    """
+    name = target.items[0].name
+    texts = locked.destination.texts
     filled = committed(
-        held.context, replace(target.swap_context, session_database=held.destination.login.home)
+        locked.context, replace(target.swap_context, session_database=locked.destination.login.home)
     )
     if filled is None:
         raise SwapUnknown(
@@ -106,61 +124,93 @@ def _is_filled(held: Exclusive, target: Target) -> bool:
     return filled
 
 
-def _watched(held: Exclusive, chunks: Chunks, about: int) -> Iterator[bytes | memoryview]:
-    """Report the progress, and send the last chunk only if the Lease or lock is still ours."""
-    sent, last = 0, b""
+def _send_while_locked(
+    locked: Exclusive, chunks: Chunks, estimated_bytes: int
+) -> Iterator[bytes | memoryview]:
+    """Yield the chunks and report progress. Yield the last chunk only if this run still holds the lock.
+
+    Without the last chunk the digest differs, so a run that has lost its lock or Lease commits nothing.
+    """
+    sent = 0
+    held_back = b""
     for chunk in chunks:
-        yield last
+        yield held_back
         if sent % _PROGRESS_BYTES + len(chunk) >= _PROGRESS_BYTES:
-            held.context.reporter.emit(Progress("restore", min(sent, about), about))
-        sent, last = sent + len(chunk), bytes(chunk)
-    held.context.check_lease()
-    yield last
+            locked.context.reporter.emit(Progress("restore", min(sent, estimated_bytes), estimated_bytes))
+        sent += len(chunk)
+        held_back = bytes(chunk)
+    locked.context.check_lease()
+    yield held_back
 
 
-def _within(statement: bytes) -> bytes:
+def _without_begin_commit(statement: bytes) -> bytes:
+    """Return `statement`, or nothing for a BEGIN or COMMIT, which would break up the single transaction."""
     return b"" if statement in {b"BEGIN;\n", b"COMMIT;\n"} else statement
 
 
-def _script(
-    held: Exclusive, target: Target, source: RestoreSource, key: str, database: OwnedDatabase
+def _transaction(
+    locked: Exclusive, target: Target, source: RestoreSource, restrict_key: str, loader: OwnedDatabase
 ) -> Iterator[bytes | memoryview]:
-    """The transaction without its COMMIT; the same bytes for each new `database`."""
-    (item,), login = target.items, held.destination.login
+    """Yield the psql script that fills the empty database, from its BEGIN up to but without its COMMIT.
+
+    Each call with a fresh `loader` yields the same bytes, so that their digest can be computed in advance.
+    """
+    (item,) = target.items
+    login = locked.destination.login
     assert item.live is not None  # noqa: S101  it was found empty; for the type checker
-    still_empty = require(NO_OTHER_TABLES, "somebody has created a table in the database meanwhile")
     yield encoded(
         "SET search_path = pg_catalog;\nSET standard_conforming_strings = on;\n"
         f"BEGIN ISOLATION LEVEL READ COMMITTED;\n{unconverted(login)}"
-        f"{unchanged(item.name, item.live.oid)}\n{still_empty}\n"
+        f"{unchanged(item.name, item.live.oid)}\n{_REQUIRE_STILL_EMPTY}\n"
     )
-    restricted, edit = restricts(held.destination.client.number), database.edit or bytes
+    restricted = restricts(locked.destination.client.number)
+    edit = loader.edit or bytes
     wanted = {*target.role_keys, *section_keys(item.dumped_as)}
     wanted &= {section.key for section in source.manifest.sections}
     for section, stored in source.read(sorted(wanted)):
         wanted.remove(section.key)
         if section.kind == "role":
-            yield from edited([role_script(b"".join(map(bytes, stored)))], _within)
+            yield from edited([role_script(b"".join(map(bytes, stored)))], _without_begin_commit)
         elif section.kind == "database":
             yield encoded("\n".join([*map(grant_sql, target.grants), *target.role_settings, ""]))
-            yield f"\\restrict {key}\n".encode() if restricted else b""
-            content = Replayed(stored, section, lambda statement: edit(_within(statement)))
-            chunks = iter(content)
-            yield bytes(next(chunks)).split(b"\n", content.opening)[-1]
-            yield from chunks
-            yield database.closing()
+            yield f"\\restrict {restrict_key}\n".encode() if restricted else b""
+            content = Replayed(stored, section, lambda statement: edit(_without_begin_commit(statement)))
+            yield from _without_opening_lines(content)
+            yield loader.closing()
             if target.analyse:
-                yield database.widen + b"ANALYZE;\n"
-            yield f"\\unrestrict {key}\n".encode() if restricted else b""
+                yield loader.widen + b"ANALYZE;\n"
+            yield f"\\unrestrict {restrict_key}\n".encode() if restricted else b""
         else:
-            database.sections[section.kind] = b"".join(map(bytes, stored))
+            loader.sections[section.kind] = b"".join(map(bytes, stored))
     if wanted:
         raise Unproven(f"the snapshot did not deliver {', '.join(sorted(wanted))}")
-    lines = ["SET search_path = pg_catalog;", still_empty, database.rights(_within), unconverted(login)]
-    lines += [database.comparison(), *settings_of(item.name, item), still_empty]
-    lines.append(store_record(login, held.found.superuser, target.swap_context.record))
-    # the session may outlive us, with all of the script in its buffers
-    for holder in held.found.holders:
-        ours = f"SELECT bool_or(h ->> 'pid' = '{int(holder['pid'])}') FROM unnest({HOLDERS}) h"  # noqa: S608  a number
-        lines.append(require(ours, "the lock of the server was lost"))
-    yield encoded("\n".join([*lines, ""]))
+    yield encoded(_final_statements(locked, target, loader))
+
+
+def _without_opening_lines(content: Replayed) -> Iterator[bytes | memoryview]:
+    r"""Yield a dump without its first lines: the comments, the timeouts and its own ``\restrict``."""
+    chunks = iter(content)
+    head = bytes(next(chunks))
+    yield head.split(b"\n", content.opening)[-1]
+    yield from chunks
+
+
+def _final_statements(locked: Exclusive, target: Target, loader: OwnedDatabase) -> str:
+    """Return the end of the transaction: privileges, object counts, settings and the restore's record."""
+    item = loader.item
+    login = locked.destination.login
+    lines = [
+        "SET search_path = pg_catalog;",
+        _REQUIRE_STILL_EMPTY,
+        loader.rights(_without_begin_commit),
+        unconverted(login),
+        loader.comparison(),
+        *settings_of(item.name, item),
+        _REQUIRE_STILL_EMPTY,
+        store_record(login, locked.survey.superuser, target.swap_context.record),
+    ]
+    # The session may outlive this process with the whole script in its buffers, so it checks our lock itself.
+    for holder in locked.survey.holders:
+        is_held = f"SELECT bool_or(h ->> 'pid' = '{int(holder['pid'])}') FROM unnest({HOLDERS}) h"  # noqa: S608  a number
+        lines.append(require(is_held, "the lock of the server was lost"))
+    return "\n".join([*lines, ""])

@@ -20,7 +20,7 @@ from hasteward_sql.postgresql.restore.sql import store_mark
 from hasteward_sql.postgresql.restore.target import LiveDatabase
 
 _SEARCH_SECONDS = 15
-#: the workers of extensions go on writing to their own tables
+#: The workers of extensions go on writing to their own tables.
 _USER_TABLES = """SELECT c.oid FROM pg_class c
  WHERE c.oid >= 16384 AND relkind IN ('r', 'm') AND relpersistence <> 't' AND NOT EXISTS (
   SELECT FROM pg_depend WHERE classid = c.tableoid AND objid = c.oid AND deptype = 'e')"""
@@ -30,7 +30,7 @@ _COUNTED = f"""SELECT json_build_object('mark', {KEPT_OF_D},
    + pg_stat_get_tuples_deleted(oid)), 0) FROM ({_USER_TABLES}) t),
  'columns', (SELECT count(*) FROM pg_attribute WHERE attrelid IN ({_USER_TABLES})))
 FROM pg_database d WHERE datname = current_database()"""
-#: the transaction that has marked the database, or else renamed it
+#: The transaction that has marked the database, or else renamed it.
 _DATABASE_SET_ASIDE = """SELECT coalesce((SELECT s.xmin FROM pg_db_role_setting s WHERE setdatabase = d.oid
   AND setconfig::text ~ 'hasteward.kept=|application_name=[{]' LIMIT 1), d.xmin)
  FROM pg_database d WHERE datname = current_database()"""
@@ -43,23 +43,32 @@ SELECT to_json(txid_snapshot_xmax(txid_current_snapshot()) < 2 ^ 32 AND EXISTS (
   oid::regclass, age(({set_aside})) - 1), false, true, '')::text <> ''))"""
 
 
-def record_writes(held: Exclusive, databases: Sequence[str]) -> None:
-    """Add the counts to the marks of databases that were just set aside. A failure leaves the search."""
-    login = held.destination.login
+def record_writes(locked: Exclusive, databases: Sequence[str]) -> None:
+    """Store the server's write counters in the marks of databases that were just set aside.
+
+    They show later whether a database was written to. A failure is ignored, because `database_was_written`
+    can also search the tables.
+    """
+    login = locked.destination.login
     if not databases:
         return
-    # the restore is done, and must not wait for a standby because of this
+    # The restore is done, and must not wait for a standby because of this.
     script = "SET synchronous_commit = local;\n"
     with contextlib.suppress(HastewardError):
-        counted = query_each(held.context, login, _COUNTED, databases)
+        counted = query_each(locked.context, login, _COUNTED, databases)
         for name, counts in zip(databases, counted, strict=True):
             mark = json.dumps({**read_mark(counts.pop("mark")), **counts})
-            script += f"{store_mark(login, held.found.superuser, name, mark)}\n"
-        held.script(script, "marking the replaced databases")
+            script += f"{store_mark(login, locked.survey.superuser, name, mark)}\n"
+        locked.script(script, "marking the replaced databases")
 
 
 def database_was_written(context: EngineContext, login: Login, database: LiveDatabase) -> bool:
-    """Raises RunFailed if the database cannot be asked, or the search takes too long."""
+    """Return whether a kept database was written to after it was set aside.
+
+    The write counters in its mark decide, unless they are missing or the server has reset its statistics.
+    Then the tables are searched for newer rows. Raises RunFailed if a query fails or the search takes too
+    long.
+    """
     before = read_mark(database.kept)
     if "writes" in before:
         now = query(context, login, _COUNTED, database=database.name)
@@ -72,7 +81,10 @@ def database_was_written(context: EngineContext, login: Login, database: LiveDat
 
 
 def table_was_written(context: EngineContext, login: Login, database: str, oid: int) -> bool:
-    """The same for a table that an undo has renamed, together with its row type."""
+    """Return whether a kept table or its partitions have rows from after the table was set aside.
+
+    Renaming a table also renames its row type, so the type's xmin is the transaction that set it aside.
+    """
     search = _HAS_LATER_ROWS.format(
         tables=f"SELECT {oid}::oid UNION SELECT relid FROM pg_partition_tree({oid})",
         set_aside=f"SELECT xmin FROM pg_type WHERE typrelid = {oid}",

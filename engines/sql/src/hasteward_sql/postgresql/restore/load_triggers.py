@@ -16,25 +16,25 @@ parsed here; instead these event triggers are active in the database while its c
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from typing import Any
+from typing import Any, NamedTuple
 
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.names import AIDS_SCHEMA as SCHEMA
 from hasteward_sql.postgresql.restore import timescale
 from hasteward_sql.postgresql.restore.target import Item
 
-#: the setting in which a DO block tells the triggers which statement of the dump it runs
+#: The setting in which a DO block tells the triggers which statement of the dump it runs.
 STATEMENT = "hasteward.statement"
 _IN_BLOCK = f"nullif(pg_catalog.current_setting('{STATEMENT}', true), '')"
 
-#: after a kill, a person may load the database by hand
+#: The triggers ignore other sessions: after a run was killed, a person may load the database by hand.
 _ONLY_OURS = """BEGIN
   IF NOT pg_catalog.starts_with(pg_catalog.current_setting('application_name'), 'hasteward-') THEN
     RETURN;
   END IF;"""
 
-_SCHEMA = f"CREATE SCHEMA {SCHEMA};\nGRANT USAGE ON SCHEMA {SCHEMA} TO PUBLIC;"
-_TABLES = f"""
+_CREATE_SCHEMA = f"CREATE SCHEMA {SCHEMA};\nGRANT USAGE ON SCHEMA {SCHEMA} TO PUBLIC;"
+_CREATE_TABLES = f"""
 CREATE TABLE {SCHEMA}.views (n serial, id oid, space name, name name);
 CREATE TABLE {SCHEMA}.broken (what text);
 CREATE TABLE {SCHEMA}.checked (id oid PRIMARY KEY, shown boolean NOT NULL);
@@ -56,8 +56,8 @@ BEGIN
 END
 """
 
-#: Definitions are interpreted as the dump writes them. Rows are copied with the wider path, and so are the
-#: statements run that plan an expression, because the planner reads the bodies of its functions.
+#: Definitions are interpreted as the dump writes them. The wider path applies to COPY, and to statements
+#: that plan an expression, because the planner reads the bodies of its functions.
 _PATH = f"""
 DECLARE now text := pg_catalog.current_setting('search_path');
 BEGIN
@@ -72,7 +72,7 @@ BEGIN
 END
 """
 
-#: REFRESH runs on an empty view of the same name, which costs nothing
+#: Defers a REFRESH: the view is recorded, and the statement runs on an empty view of the same name.
 _VIEWS = f"""
 DECLARE wanted text := pg_catalog.substring(coalesce({_IN_BLOCK}, pg_catalog.current_query()),
     'REFRESH MATERIALIZED VIEW (.*);$');
@@ -94,7 +94,7 @@ BEGIN
 END
 """
 
-_COUNTED = "(SELECT count(*) FROM pg_constraint k WHERE k.conrelid = c.oid AND k.contype = 'c')"
+_N_CHECKS = "(SELECT count(*) FROM pg_constraint k WHERE k.conrelid = c.oid AND k.contype = 'c')"
 #: With relchecks = 0 the server skips the CHECKs of a table. The count is restored while a child table is
 #: created, so that it inherits them, and before a postponed CHECK is added to it.
 _CHECKS = f"""
@@ -111,12 +111,12 @@ BEGIN
     END IF;
   ELSIF tg_tag = 'ALTER TABLE' THEN
     IF strpos({_IN_BLOCK}, ' CHECK (') > 0 THEN
-      UPDATE pg_class c SET relchecks = {_COUNTED} FROM {SCHEMA}.checked WHERE id = c.oid AND relchecks = 0;
+      UPDATE pg_class c SET relchecks = {_N_CHECKS} FROM {SCHEMA}.checked WHERE id = c.oid AND relchecks = 0;
     END IF;
   ELSIF strpos(current_query(), 'INHERITS') > 0 THEN
     UPDATE {SCHEMA}.checked SET shown = true FROM pg_class c
       WHERE c.oid = id AND strpos(current_query(), quote_ident(c.relname)) > 0;
-    UPDATE pg_class c SET relchecks = {_COUNTED} FROM {SCHEMA}.checked WHERE id = c.oid AND shown;
+    UPDATE pg_class c SET relchecks = {_N_CHECKS} FROM {SCHEMA}.checked WHERE id = c.oid AND shown;
   END IF;
 END
 """
@@ -139,8 +139,8 @@ BEGIN
 END
 """
 
-#: In their original order, because one may need another. An extension script runs as superuser and may use
-#: unqualified names, so no function or operator of the dump may exist before it.
+#: Creates the extensions in their original order, because one may need another. An extension script runs as
+#: superuser and may use unqualified names, so no function or operator of the dump may exist before it.
 _EXTEND = f"""
 DECLARE x record;
 BEGIN
@@ -173,6 +173,7 @@ BEGIN
   END IF;
 END
 """
+#: Gives an extension, with its tables and schemas, to a role.
 #: ALTER EXTENSION has no OWNER TO, but every dump comments on extensions, which only the owner may do. The
 #: dump also holds rows of some of their tables, and creating a foreign server needs USAGE on the wrapper.
 _GIVE = f"""
@@ -205,10 +206,11 @@ BEGIN
 END
 """
 
+#: Records the statements that lend privileges to the loading role, and the statements that take them back.
 #: Views are refreshed by the loading role as a member of their owners, never as superuser. Views of a
 #: superuser, or of a role that could become one, are transferred to the loading role meanwhile, and so are
 #: their functions that are SECURITY DEFINER or have an ACL. One statement each: each locks its object.
-#: The database goes to its owner meanwhile, who may have rights only as pg_database_owner; it stays closed.
+#: The database goes to its owner meanwhile, who may have access only as pg_database_owner; it stays closed.
 #: Before PostgreSQL 14 no role reads all data, so the loading role keeps such an owner's relations and
 #: schemas, which it has created, until then.
 _LENT = f"""
@@ -246,117 +248,155 @@ UNION ALL SELECT format('ALTER %s OWNER TO $quoted', what), format('ALTER %s OWN
 """
 
 _START, _END = "ddl_command_start", "ddl_command_end"
-#: name, body, SECURITY DEFINER as superuser, and events with their tags
-_TRIGGERS: tuple[tuple[str, str, bool, tuple[tuple[str, tuple[str, ...]], ...]], ...] = (
-    ("path", _PATH, False, ((_START, ()), (_END, ()))),
-    (
+
+
+class _Trigger(NamedTuple):
+    """A function of the load, and the DDL events that call it."""
+
+    name: str
+    body: str
+    #: Whether the function is SECURITY DEFINER, and so runs as the superuser.
+    as_superuser: bool
+    #: The command tags for each event. Without tags, the trigger fires for every command.
+    events: Mapping[str, tuple[str, ...]]
+
+
+_TRIGGERS = (
+    _Trigger("path", _PATH, as_superuser=False, events={_START: (), _END: ()}),
+    _Trigger(
         "checks",
         _CHECKS,
-        True,
-        (
-            (_START, ("CREATE TABLE", "ALTER TABLE")),
-            (_END, ("CREATE TABLE", "CREATE FOREIGN TABLE", "ALTER TABLE")),
-        ),
+        as_superuser=True,
+        events={
+            _START: ("CREATE TABLE", "ALTER TABLE"),
+            _END: ("CREATE TABLE", "CREATE FOREIGN TABLE", "ALTER TABLE"),
+        },
     ),
-    (
+    _Trigger(
         "views",
         _VIEWS,
-        False,
-        ((_START, ("REFRESH MATERIALIZED VIEW",)), (_END, ("REFRESH MATERIALIZED VIEW",))),
+        as_superuser=False,
+        events={_START: ("REFRESH MATERIALIZED VIEW",), _END: ("REFRESH MATERIALIZED VIEW",)},
     ),
-    ("schemas", _SCHEMAS, True, ((_END, ("CREATE SCHEMA",)),)),
+    _Trigger("schemas", _SCHEMAS, as_superuser=True, events={_END: ("CREATE SCHEMA",)}),
 )
-_DROP_TRIGGERS = [
-    f"DROP EVENT TRIGGER IF EXISTS hasteward_{name}_{event};"
-    for name, _, _, times in _TRIGGERS
-    for event, _ in times
-]
 
 
-def _function(name: str, arguments: str, returns: str, body: str, *, superuser: bool = False) -> str:
+def _create_trigger(trigger: _Trigger) -> list[str]:
+    """Return the statements that create a trigger's function, and an event trigger for each of its events.
+
+    The function does nothing in sessions that are not hasteward's.
+    """
+    guarded = trigger.body.replace("BEGIN", _ONLY_OURS, 1)
+    lines = [_create_function(trigger.name, "", "event_trigger", guarded, superuser=trigger.as_superuser)]
+    for event, tags in trigger.events.items():
+        when = f" WHEN TAG IN ({', '.join(literal(tag) for tag in tags)})" if tags else ""
+        name = f"hasteward_{trigger.name}_{event}"
+        lines += [
+            f"CREATE EVENT TRIGGER {name} ON {event}{when} EXECUTE FUNCTION {SCHEMA}.{trigger.name}();",
+            f"ALTER EVENT TRIGGER {name} ENABLE ALWAYS;",
+        ]
+    return lines
+
+
+def _drop_triggers() -> list[str]:
+    """Return the statements that drop all event triggers of the load."""
+    lines = []
+    for trigger in _TRIGGERS:
+        for event in trigger.events:
+            lines.append(f"DROP EVENT TRIGGER IF EXISTS hasteward_{trigger.name}_{event};")
+    return lines
+
+
+def _create_function(name: str, arguments: str, returns: str, body: str, *, superuser: bool = False) -> str:
+    """Return the statement that creates a PL/pgSQL helper of the load; SECURITY DEFINER with `superuser`."""
     # Plans are made while the catalogs are small and must serve with thousands of tables, so only index scans
     # are allowed. A sequential scan would then look so expensive that JIT would compile each statement.
     by_index = " SET enable_seqscan = off SET enable_hashjoin = off SET enable_mergejoin = off SET jit = off"
-    rights = f" SECURITY DEFINER SET search_path = pg_catalog, pg_temp{by_index}" if superuser else ""
-    head = f"CREATE FUNCTION {SCHEMA}.{name}({arguments}) RETURNS {returns} LANGUAGE plpgsql{rights}"
+    options = f" SECURITY DEFINER SET search_path = pg_catalog, pg_temp{by_index}" if superuser else ""
+    head = f"CREATE FUNCTION {SCHEMA}.{name}({arguments}) RETURNS {returns} LANGUAGE plpgsql{options}"
     return f"{head} AS {literal(body)};"
 
 
 def has_tables(item: Item) -> bool:
-    """Whether the triggers may have anything to record. Their tables cost as much as a small load."""
+    """Return whether the triggers may have extensions, CHECKs or views to record in their helper tables.
+
+    Otherwise those tables are not created, because that takes as long as loading a small database.
+    """
     return bool(item.entry["extensions"]) or item.may_have("functions") or item.may_have("materialized_views")
 
 
 def widening(item: Item) -> str:
-    """PL/pgSQL that gives the session the search path of the application and its extensions."""
+    """Return PL/pgSQL that gives the session the search path of the application and its extensions."""
     schemas = dict.fromkeys(row["schema"] for row in item.entry["extensions"])
-    return _WIDEN.replace("$extensions", _path(schemas)).replace("$path", _path(item.search_path))
+    return _WIDEN.replace("$extensions", _path_literal(schemas)).replace(
+        "$path", _path_literal(item.search_path)
+    )
 
 
 def install(
     item: Item, role: str, *, privileged: bool = False, rows: bool = True, disable_file_fdw: bool = False
 ) -> list[str]:
-    """Statements for a superuser in the empty database that `role` will load, which is a superuser too if
-    `privileged`. Without `rows`, only definitions will be loaded. With `disable_file_fdw`, anybody may define
-    a table of that wrapper, and nobody can ever read it.
+    """Return the statements with which a superuser installs the load's triggers in the empty database.
+
+    `role` will load the dump; `privileged` says that it is a superuser. Without `rows`, only definitions will
+    be loaded. With `disable_file_fdw`, anybody may define a table of that wrapper, but nobody can read it.
     """
-    extensions = item.entry["extensions"]
-    lines = [_SCHEMA, _function("widen", "", "void", widening(item))]
-    if tables := has_tables(item):
-        lines.append(_TABLES)
-    # a superuser lets the dump create its extensions, but that does not say in which version
-    early = tables and (not privileged or timescale.uses(item))
-    wanted = {"path": True, "checks": tables and rows, "views": tables and rows, "schemas": early}
-    triggers = [one for one in _TRIGGERS if wanted[one[0]]]
-    if early:
-        quoted = literal(identifier(role))
+    lines = [_CREATE_SCHEMA, _create_function("widen", "", "void", widening(item))]
+    needs_tables = has_tables(item)
+    wanted = {"path"}
+    if needs_tables:
+        lines.append(_CREATE_TABLES)
+    if needs_tables and rows:
+        wanted |= {"checks", "views"}
+    # A superuser can let the dump create the extensions. But a dump names no version, and TimescaleDB needs
+    # the version of the backup.
+    if needs_tables and (not privileged or timescale.uses(item)):
+        wanted.add("schemas")
+        quoted_role = literal(identifier(role))
         give = _GIVE.replace("$disable_file_fdw", str(disable_file_fdw))
         lines += [
-            _function("give", "extension name, whom text", "void", give),
-            _function("extend", "", "void", _EXTEND.replace("$role", quoted)),
-            *map(_extension, extensions),
+            _create_function("give", "extension name, whom text", "void", give),
+            _create_function("extend", "", "void", _EXTEND.replace("$role", quoted_role)),
+            *map(_queue_extension, item.entry["extensions"]),
             f"SELECT {SCHEMA}.extend();",
         ]
-    for name, body, superuser, times in triggers:
-        guarded = body.replace("BEGIN", _ONLY_OURS, 1)
-        lines.append(_function(name, "", "event_trigger", guarded, superuser=superuser))
-        for event, tags in times:
-            when = f" WHEN TAG IN ({', '.join(literal(tag) for tag in tags)})" if tags else ""
-            trigger = f"hasteward_{name}_{event}"
-            lines += [
-                f"CREATE EVENT TRIGGER {trigger} ON {event}{when} EXECUTE FUNCTION {SCHEMA}.{name}();",
-                f"ALTER EVENT TRIGGER {trigger} ENABLE ALWAYS;",
-            ]
+    for trigger in _TRIGGERS:
+        if trigger.name in wanted:
+            lines += _create_trigger(trigger)
     return lines
 
 
-def _space(row: Mapping[str, Any]) -> str | None:
-    """The schema to create the extension in; None if it creates its own."""
+def _extension_schema(row: Mapping[str, Any]) -> str | None:
+    """Return the schema in which to create the extension; None if the extension creates its own."""
     return None if row["outside"] and row["schema"] not in {"public", "pg_catalog"} else str(row["schema"])
 
 
-def _path(schemas: Iterable[str]) -> str:
-    return _or_null(", ".join(map(identifier, schemas)))
+def _path_literal(schemas: Iterable[str]) -> str:
+    """Return `schemas` as an SQL literal for a search path; NULL if there are none."""
+    return _literal_or_null(", ".join(map(identifier, schemas)))
 
 
-def _or_null(text: str | None) -> str:
+def _literal_or_null(text: str | None) -> str:
     return literal(text) if text else "NULL"
 
 
-def _extension(row: Mapping[str, Any]) -> str:
+def _queue_extension(row: Mapping[str, Any]) -> str:
+    """Return the INSERT that queues an extension for creation. Only TimescaleDB keeps its dumped version."""
     version = row["version"] if row["name"] == timescale.NAME else None
-    values = ", ".join(map(_or_null, (row["name"], _space(row), version)))
+    values = ", ".join(map(_literal_or_null, (row["name"], _extension_schema(row), version)))
     return f"INSERT INTO {SCHEMA}.extensions (name, space, version, made) VALUES ({values}, false);"
 
 
-#: run as superuser when the content is loaded: a REVOKE alone would leave an ACL where there was none
+#: Run as superuser after the load, this gives foreign-data wrappers their former privileges back. A REVOKE
+#: alone would leave an ACL where there was none.
 WRAPPERS_BACK = (
     f"SELECT back FROM {SCHEMA}.wrappers \\gexec\n"
     f"UPDATE pg_foreign_data_wrapper SET fdwacl = acl FROM {SCHEMA}.wrappers WHERE oid = id;\n"
 )
-#: gives a new session the search path with which rows are copied
+#: Gives a new session the search path with which rows are copied.
 WIDEN = f"SELECT {SCHEMA}.widen();"
-#: run as the loading role: do all rows pass the CHECKs?
+#: Run as the loading role, this records each deferred CHECK that some row violates.
 RUN_CHECKS = f"DO {literal(_CHECK_ROWS)};\n"
 #: the number of views to refresh and of tables that `RUN_CHECKS` checks, and the violations that it has found
 FINDINGS = (
@@ -364,7 +404,7 @@ FINDINGS = (
     f" 'checked', (SELECT count(*) FROM {SCHEMA}.checked),"
     f" 'broken', (SELECT coalesce(json_agg(what), '[]') FROM {SCHEMA}.broken))"
 )
-#: the views that could not be refreshed
+#: The views that could not be refreshed.
 UNPOPULATED = (
     f"SELECT coalesce(json_agg(format('%I.%I', space, name) ORDER BY n), '[]') FROM {SCHEMA}.views v"
     " JOIN pg_class c ON c.oid = v.id WHERE NOT c.relispopulated"
@@ -372,38 +412,48 @@ UNPOPULATED = (
 
 
 def enable_refresh(role: str, owner: str) -> str:
-    """Statements for a superuser once all owners are restored: allow `role` to refresh the views in a
-    database of `owner`.
+    """Return the script that drops the load's triggers, and lets `role` refresh the materialized views.
+
+    A superuser runs it after all owners are restored. `owner` is the owner of the database. `role` is "" if
+    the superuser itself loads the dump, and so needs no privileges lent.
     """
-    if not role:
-        return "\n".join([*_DROP_TRIGGERS, ""])
-    quoted = identifier(role)
-    lent = _LENT.replace("$role", literal(quoted)).replace("$quoted", quoted)
-    lent = lent.replace("$owner", literal(owner))
-    return "\n".join([*_DROP_TRIGGERS, lent, f"SELECT there FROM {SCHEMA}.lent \\gexec", ""])
+    lines = _drop_triggers()
+    if role:
+        quoted = identifier(role)
+        lend = _LENT.replace("$role", literal(quoted)).replace("$quoted", quoted)
+        lend = lend.replace("$owner", literal(owner))
+        lines += [lend, f"SELECT there FROM {SCHEMA}.lent \\gexec"]
+    return "\n".join([*lines, ""])
 
 
 def refresh(views: Iterable[str] = (), *, analyse: bool = False) -> str:
-    """Statements for the loading role: refresh every recorded view in the order of the dump, continuing after
-    errors; or only those named.
+    """Return the script with which the loading role refreshes the materialized `views`.
+
+    Without `views`, it refreshes every recorded view in the order of the dump, and continues after errors.
     """
-    if views := list(views):
-        return "\n".join([WIDEN, *(f"REFRESH MATERIALIZED VIEW {name};" for name in views), ""])
-    done = ["format('REFRESH MATERIALIZED VIEW %I.%I', space, name)"]
-    done += ["format('ANALYZE %I.%I', space, name)"] if analyse else []
-    each = f"SELECT {', '.join(done)} FROM {SCHEMA}.views ORDER BY n \\gexec"
-    return f"{WIDEN}\n\\set ON_ERROR_STOP 0\n{each}\n"
+    statements = [f"REFRESH MATERIALIZED VIEW {name};" for name in views]
+    if statements:
+        return "\n".join([WIDEN, *statements, ""])
+    commands = ["format('REFRESH MATERIALIZED VIEW %I.%I', space, name)"]
+    if analyse:
+        commands.append("format('ANALYZE %I.%I', space, name)")
+    for_each_view = f"SELECT {', '.join(commands)} FROM {SCHEMA}.views ORDER BY n \\gexec"
+    return f"{WIDEN}\n\\set ON_ERROR_STOP 0\n{for_each_view}\n"
 
 
 def remove(superuser: str, *, lent: bool = False, tables: bool = True) -> list[str]:
-    """Statements for a superuser: restore the original owners, revoke memberships and drop these triggers."""
-    lines = [*_DROP_TRIGGERS]
+    """Return the statements with which a superuser removes the load's triggers and helper schema.
+
+    If the helper `tables` exist, the deferred CHECKs are enabled again. With `lent`, the loading role also
+    gives back what it was lent, and the extensions go to `superuser`.
+    """
+    lines = _drop_triggers()
     if tables:
-        lines.append(f"UPDATE pg_class c SET relchecks = {_COUNTED} FROM {SCHEMA}.checked WHERE id = c.oid;")
+        lines.append(f"UPDATE pg_class c SET relchecks = {_N_CHECKS} FROM {SCHEMA}.checked WHERE id = c.oid;")
     if tables and lent:
-        to = literal(identifier(superuser))
+        quoted_superuser = literal(identifier(superuser))
         lines += [
             f"SELECT back FROM {SCHEMA}.lent \\gexec",
-            f"SELECT {SCHEMA}.give(name, {to}) FROM {SCHEMA}.extensions WHERE made;",
+            f"SELECT {SCHEMA}.give(name, {quoted_superuser}) FROM {SCHEMA}.extensions WHERE made;",
         ]
     return [*lines, f"DROP SCHEMA {SCHEMA} CASCADE;"]

@@ -31,13 +31,14 @@ class Replacement:
 
 @dataclass(frozen=True, slots=True)
 class RestoreFacts:
-    """What the plan shows beside the databases. `place` is the target, for example ``db/pg on its primary
-    pg-1``.
+    """What the plan shows besides the databases.
+
+    `place` is the destination, for example ``db/pg on its primary pg-1``.
     """
 
     snapshot: str
     member: str
-    #: when the backup was started, despite the name
+    #: When the backup was started, despite the name.
     finished: str
     place: str
     new_roles: tuple[str, ...]
@@ -46,17 +47,17 @@ class RestoreFacts:
     notes: tuple[str, ...]
     has_replicas: bool = True
     recovered: bool = False
-    #: the databases that are set aside before the load
+    #: The databases that are set aside before the load.
     vacating: tuple[str, ...] = ()
 
     @property
     def title(self) -> str:
-        """That of the plan."""
+        """The title of the plan, which names the destination and the snapshot."""
         return restore_title(self.place, self.snapshot, self.member, self.finished, recovered=self.recovered)
 
 
 def restore_plan(databases: Sequence[Replacement], facts: RestoreFacts) -> Plan:
-    """The steps of a restore in their order, and the live databases that it replaces."""
+    """Return the plan of a restore by swap: its steps in order, and the live databases that it replaces."""
     steps = leftover_steps(facts.leftovers)
     steps += [
         Step(f"set {name} aside: it is down until the end", Reversal.REVERSIBLE) for name in facts.vacating
@@ -75,19 +76,17 @@ def restore_plan(databases: Sequence[Replacement], facts: RestoreFacts) -> Plan:
     if replaced and not facts.keep_old:
         steps.append(Step("drop the replaced databases", Reversal.FORWARD_ONLY))
     steps += replica_steps(has_replicas=facts.has_replicas)
+    activities = [(item.name, item.live.activity) for item in replaced if item.live]
     return Plan(
         title=facts.title,
         steps=tuple(steps),
         gives_up=tuple(gives_up(item, item.live, keep_old=facts.keep_old) for item in replaced if item.live),
-        notes=(
-            *activity_notes((item.name, item.live.activity) for item in replaced if item.live),
-            *facts.notes,
-        ),
+        notes=(*activity_notes(activities), *facts.notes),
     )
 
 
 def fill_plan(name: str, facts: RestoreFacts) -> Plan:
-    """The same for an empty database that is filled in place."""
+    """Return the plan of a restore that fills the empty database `name` in place."""
     roles = f"create the missing roles {', '.join(facts.new_roles)}, " if facts.new_roles else ""
     fill = (
         f"in one transaction: {roles}fill the empty database {name}, and verify its digest and object counts"
@@ -109,42 +108,47 @@ def fill_plan(name: str, facts: RestoreFacts) -> Plan:
 
 
 def restore_title(place: str, snapshot: str, member: str, started: str, *, recovered: bool = False) -> str:
-    """The title of the plan."""
+    """Return a plan's title. For a snapshot `recovered` to a point in time, `started` is its last commit."""
     origin = "recovered, last commit" if recovered else f"dumped from {member}, started"
     return f"restore {place} from snapshot {snapshot[:8]} ({origin} {started})"
 
 
 def replica_steps(*, has_replicas: bool) -> list[Step]:
-    """The last step of a plan; none on a single server."""
+    """Return the plan's last step, which waits for the replicas; no step for a single server."""
     return [Step("wait until the replicas have replayed the change")] if has_replicas else []
 
 
 def leftover_steps(names: Sequence[str]) -> list[Step]:
-    """The first step, if a run has left something. Until we have the Lease, that run may be alive."""
+    """Return the plan's step that drops the leftovers `names`; no step if there are none.
+
+    Their run is called "unfinished", because it may still be alive until this run holds the Lease.
+    """
     step = Step(f"drop what an unfinished run left: {', '.join(names)}", Reversal.FORWARD_ONLY)
     return [step] if names else []
 
 
 def activity_notes(activities: Iterable[tuple[str, str]]) -> list[str]:
-    """When each replaced database was last used, if known."""
+    """Return a note for each pair of a database and its last activity, if that activity is known."""
     return [f"{name}: {activity}" for name, activity in activities if activity]
 
 
 def _swap_step(item: Replacement, *, keep_old: bool) -> Step:
+    """Return the plan's step that makes one loaded database live, with the sessions that it ends."""
     if item.live is None:
         return Step(f"rename the loaded database to {item.name}", Reversal.REVERSIBLE)
     live = item.live
-    ended = f"end {counted(live.sessions, 'session')}" if live.sessions else "swap out"
-    if live.applications:
-        ended += f" ({', '.join(live.applications)})"
-    ended += f" of {item.name} and swap it" if live.sessions else f" {item.name}"
-    stays = f"the old one becomes {item.old_name}" if keep_old else "the old one is dropped afterwards"
+    applications = f" ({', '.join(live.applications)})" if live.applications else ""
+    if live.sessions:
+        action = f"end {counted(live.sessions, 'session')}{applications} of {item.name} and swap it"
+    else:
+        action = f"swap out{applications} {item.name}"
+    fate = f"the old one becomes {item.old_name}" if keep_old else "the old one is dropped afterwards"
     reversal = Reversal.REVERSIBLE if keep_old else Reversal.FORWARD_ONLY
-    return Step(f"in one transaction: {ended}; {stays}", reversal)
+    return Step(f"in one transaction: {action}; {fate}", reversal)
 
 
 def gives_up(item: Replacement, live: Live, *, keep_old: bool) -> str:
-    """A replaced database, as `Plan.gives_up` names it."""
+    """Describe a replaced database, and whether it is kept, for the plan's list of data at stake."""
     fate = f"kept as {item.old_name}" if keep_old else "DROPPED, not kept"
     open_now = f", {counted(live.sessions, 'session')}" if live.sessions else ""
     return f"database {item.name} ({human(live.size)}{open_now}) as it is now; {fate}"

@@ -47,25 +47,29 @@ class PostponedChecks:
         self._domain_drops: list[bytes] = []
 
     def __call__(self, statement: bytes) -> bytes:
-        """Return what takes the place of `statement`."""
+        """Return the edited `statement` without its CHECKs.
+
+        They and their comments are saved for `closing`.
+        """
         if statement.startswith(b"COPY "):
             return self.before_rows() + self._edit(statement)
         if table := _TABLE.match(statement):
             return self._edit(self._without_checks(table))
         if separate := _SEPARATE_CHECK.match(statement):
-            # a child cannot get a valid CHECK once it has inherited the same one as NOT VALID
+            # A child cannot get a valid CHECK once it has inherited the same one as NOT VALID.
             self._separate[ObjectName(separate[1], separate[3], table=separate[2])] = statement
             return b""
         if domain := _DOMAIN.match(statement):
-            self._postpone_of_domain(domain)
+            self._postpone_domain_checks(domain)
         elif any(name in self._checks or name in self._separate for name in altered_objects(statement)):
             self._comments.append(statement)
             return b""
         return self._edit(statement)
 
     def before_rows(self) -> bytes:
-        """Return the statements that must run once, when all tables are defined."""
-        drops, self._domain_drops = self._domain_drops, []
+        """Return the pending statements that drop the CHECKs of domains. They run once all tables exist."""
+        drops = self._domain_drops
+        self._domain_drops = []
         return b"".join(drops)
 
     def closing(self) -> bytes:
@@ -74,6 +78,10 @@ class PostponedChecks:
         return b"".join(map(self._edit, statements))
 
     def _without_checks(self, table: re.Match[bytes]) -> bytes:
+        """Return the matched CREATE TABLE without its CHECKs, and save an ALTER TABLE that adds each later.
+
+        With `keep_calls`, a table stays unchanged if a CHECK calls a function: event triggers defer those.
+        """
         schema, name = table.groups()
         *elements, rest = _split_list(table.string[table.end() :])
         checks = filter(_CHECK.match, elements)
@@ -89,7 +97,11 @@ class PostponedChecks:
                 self._checks[ObjectName(schema, check[1], table=name)] = add
         return table[0] + b",".join(kept) + rest
 
-    def _postpone_of_domain(self, domain: re.Match[bytes]) -> None:
+    def _postpone_domain_checks(self, domain: re.Match[bytes]) -> None:
+        """For each CHECK of the matched CREATE DOMAIN, save SQL to drop it before the rows and add it after.
+
+        The server is left to drop it, because it must stay if it could not be added again.
+        """
         schema, name = domain.groups()
         for constraint in _DOMAIN_CONSTRAINT.finditer(masked(domain.string)):
             definition = domain.string[constraint.start(1) : constraint.end(1)]
@@ -102,7 +114,10 @@ class PostponedChecks:
 
 
 def _split_list(text: bytes) -> Iterator[bytes]:
-    """Yield the elements of the list that `text` starts in, then the rest from the closing parenthesis on."""
+    """Split the text after an opening parenthesis at its top-level commas, and yield the remainder last.
+
+    ``a int,b numeric(5,2));`` yields ``a int``, ``b numeric(5,2)`` and ``);``. Quoted text is not split.
+    """
     depth = start = 0
     for mark in re.finditer(rb"[][(),]", masked(text)):
         if mark[0] in b"([":

@@ -10,32 +10,34 @@ import re
 
 from hasteward_sql.postgresql.facts.statements import NAME, unquoted
 
-_OF_ALL = re.compile(rb"(CREATE PUBLICATION (%s)) FOR ALL TABLES(?= WITH )" % NAME)
-_OF_SCHEMA = re.compile(rb"ALTER PUBLICATION (%s) ADD TABLES IN SCHEMA (%s);\n" % (NAME, NAME))
+_FOR_ALL_TABLES = re.compile(rb"(CREATE PUBLICATION (%s)) FOR ALL TABLES(?= WITH )" % NAME)
+_ADD_SCHEMA = re.compile(rb"ALTER PUBLICATION (%s) ADD TABLES IN SCHEMA (%s);\n" % (NAME, NAME))
 
 
 class Publications:
-    """An `Edit` that takes out what needs a superuser. `completion` runs after the owners are restored,
-    which on a managed service are no superusers.
+    """An `Edit` that removes the parts of publications that need a superuser, and saves them in `completion`.
+
+    That script runs after the owners are restored, because owners from a managed service are not superusers.
     """
 
     def __init__(self) -> None:
         self.completion = ""
 
     def __call__(self, statement: bytes) -> bytes:
-        """What the loading role runs of `statement`."""
-        if found := _OF_ALL.match(statement):
+        """Return the part of `statement` that the loading role may run, and add the rest to `completion`."""
+        if match := _FOR_ALL_TABLES.match(statement):
             # ALTER PUBLICATION cannot set it
             self.completion += "UPDATE pg_publication SET puballtables = true"
-            self.completion += f" WHERE pubname = {_text(found[2])};\n"
-            return found[1] + statement[found.end() :]
-        if found := _OF_SCHEMA.fullmatch(statement):
-            names = ", ".join(map(_text, found.groups()))
+            self.completion += f" WHERE pubname = {_name_as_data(match[2])};\n"
+            return match[1] + statement[match.end() :]
+        if match := _ADD_SCHEMA.fullmatch(statement):
+            names = ", ".join(map(_name_as_data, match.groups()))
             add = f"format('ALTER PUBLICATION %I ADD TABLES IN SCHEMA %I', {names})"
             self.completion += f"DO $$BEGIN EXECUTE {add}; END$$;\n"
             return b""
         return statement
 
 
-def _text(name: bytes) -> str:
+def _name_as_data(name: bytes) -> str:
+    """Return an SQL expression for an identifier of the dump. It is hexadecimal, so it cannot inject SQL."""
     return f"convert_from(decode('{unquoted(name)[0].hex()}', 'hex'), getdatabaseencoding())"

@@ -24,14 +24,14 @@ from hasteward_sql.postgresql.collect.client import LOAD_SETTINGS, Login, psql
 from hasteward_sql.postgresql.facts.statements import Edit, edited
 from hasteward_sql.postgresql.restore.target import Destination
 
-_EDGE = 2048
+_HEAD_BYTES = 2048
 _COMMENTS = rb"(?:--[^\n]*\n|\n)*"
 _OPEN = re.compile(
     rb"(%s\\restrict [A-Za-z0-9]+\n)?(?:%s(?:SET \w+_timeout = 0;\n)+)?" % (_COMMENTS, _COMMENTS)
 )
 _CLOSE = re.compile(rb"\n\\unrestrict [A-Za-z0-9]+\n+\Z")
 
-#: first versions with \restrict
+#: First versions with \restrict.
 _RESTRICTED_FROM = {13: 130022, 14: 140019, 15: 150014, 16: 160010, 17: 170006}
 _ALL_FROM = 180000
 
@@ -45,20 +45,23 @@ exec "$@" -f /dev/fd/8
 
 
 def restricts(version_number: int) -> bool:
-    r"""Whether psql of this version has ``\restrict``."""
+    r"""Return whether psql of this version (such as 170006) has ``\restrict``, which blocks its commands."""
     first = _RESTRICTED_FROM.get(version_number // 10000)
     return version_number >= (_ALL_FROM if first is None else first)
 
 
 def restriction(*, restricted: bool) -> list[str]:
-    """Options that make psql reject backslash commands in the section."""
+    """Return the psql options that make it reject backslash commands; none unless `restricted`."""
     return ["-c", f"\\restrict {secrets.token_hex(16)}"] if restricted else []
 
 
 def replaying(client: list[str], *, skipped: int, fed: bool) -> list[str]:
-    """`client`, a psql, for the stream of a section: skips lines, and reads a password if it is `fed`."""
-    given = FED_DESCRIPTOR if fed else "/dev/null"
-    return ["sh", "-c", _SCRIPT, "replay", given, str(skipped), *client]
+    """Wrap the psql command `client` so that it runs the script on stdin without its first `skipped` lines.
+
+    If `fed`, psql reads a password from a separate file descriptor.
+    """
+    password_source = FED_DESCRIPTOR if fed else "/dev/null"
+    return ["sh", "-c", _SCRIPT, "replay", password_source, str(skipped), *client]
 
 
 def replay_command(
@@ -70,59 +73,75 @@ def replay_command(
     *,
     settings: Sequence[str] = LOAD_SETTINGS,
     skipped: int = 0,
-    whole: bool = False,
+    single_transaction: bool = False,
     first: str = "",
 ) -> list[str]:
-    """The command that runs our statement `first` and SQL of the dump, and says the SQLSTATE of an error."""
+    """Return the psql command that runs SQL of a dump from stdin, and prints the SQLSTATE of an error.
+
+    The statement `first` runs before the dump, whose first `skipped` lines are left out. Backslash commands
+    are rejected if psql supports that.
+    """
     login = replace(login, major=destination.server.major)
     argv = [*psql(context, login, database, *options, settings=settings), "-v", "VERBOSITY=verbose"]
-    argv += ["--single-transaction"] if whole else []
-    argv += ["-c", first] if first else []
+    if single_transaction:
+        argv.append("--single-transaction")
+    if first:
+        argv += ["-c", first]
     argv += restriction(restricted=restricts(destination.client.number))
     return replaying(argv, skipped=skipped, fed=bool(login.feed))
 
 
 def unwrapped(dump: bytes) -> bytes:
-    """The statements of a dump, without the lines at its start and its end that a restore leaves out."""
-    found = _OPEN.match(dump)
-    return _CLOSE.sub(b"\n", dump[found.end() if found else 0 :])
+    r"""Return `dump` without its leading ``\restrict`` and timeouts, and its final ``\unrestrict``."""
+    opening = _OPEN.match(dump)
+    start = opening.end() if opening else 0
+    return _CLOSE.sub(b"\n", dump[start:])
 
 
-def _checked(stored: SectionBytes, section: Section) -> Iterator[memoryview]:
-    """Like `SectionBytes.fed`, but raises Unproven at the end of a damaged section."""
-    left = section.length - section.closing
+def _verified_body(stored: SectionBytes, section: Section) -> Iterator[memoryview]:
+    """Yield the section without its closing lines.
+
+    It is still read to its end, which raises Unproven if its digest is wrong.
+    """
+    remaining = section.length - section.closing
     for chunk in stored:
-        yield chunk[:left]
-        left = max(0, left - len(chunk))
+        yield chunk[:remaining]
+        remaining = max(0, remaining - len(chunk))
 
 
 class Replayed:
-    r"""A section as it is sent, without its closing lines; `digest` is that of the sent bytes.
+    r"""The bytes of a section that are sent to psql: all but its closing lines. `digest` is their digest.
 
-    `opening` is the number of lines to skip on arrival: comments, timeouts and the file's own
-    ``\restrict``. Raises Unproven if a section starts with one and has no closing part.
+    `opening` is the number of lines to skip on arrival: comments, timeouts and the file's own ``\restrict``.
 
-    With an `edit`, the digest is not known: the section is checked here when it ends, and the upload compares
-    what was sent.
+    With an `edit`, the digest is not known in advance and is "". The section is then verified here when it
+    ends, and the upload compares what was sent with what has arrived.
     """
 
     def __init__(self, stored: SectionBytes, section: Section, edit: Edit | None = None) -> None:
+        r"""Read the section's start to count its opening lines.
+
+        Raise Unproven if ``\restrict`` is unpaired.
+        """
         self._pieces: Iterator[bytes | memoryview] = (
-            stored.fed() if edit is None else edited(_checked(stored, section), edit)
+            stored.fed() if edit is None else edited(_verified_body(stored, section), edit)
         )
         self._head = b""
-        while len(self._head) < _EDGE and (piece := next(self._pieces, None)) is not None:
+        while len(self._head) < _HEAD_BYTES:
+            piece = next(self._pieces, None)
+            if piece is None:
+                break
             self._head += bytes(piece)
-        found = _OPEN.match(self._head[:_EDGE])
-        if found and found[1] and not section.closing:
+        opening = _OPEN.match(self._head[:_HEAD_BYTES])
+        if opening and opening[1] and not section.closing:
             raise Unproven(
                 "a section starts with \\restrict and does not end with \\unrestrict", code="restore.restrict"
             )
-        self.opening = found[0].count(b"\n") if found else 0
+        self.opening = opening[0].count(b"\n") if opening else 0
         self.digest = section.fed_digest if edit is None else ""
 
     def __iter__(self) -> Iterator[bytes | memoryview]:
-        """The pieces in order. Only the start is inspected."""
+        """Yield the start of the section, which was read ahead, and then the remaining chunks."""
         if self._head:
             yield self._head
         yield from self._pieces

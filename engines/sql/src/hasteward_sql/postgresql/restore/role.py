@@ -1,9 +1,9 @@
 """The role that loads a dump. It can only fill the database that was created for it.
 
 A dump is SQL from someone else: functions in its constraints, indexes and views run during the load. A
-session that drops superuser rights with SET ROLE could regain them, so the load logs in as this role, with
-its own password, through a host for which pg_hba.conf allows it; the local socket may be reserved for the
-superuser.
+session that drops superuser privileges with SET ROLE could regain them, so the load logs in as this role,
+with its own password, through a host for which pg_hba.conf allows it; the local socket may be reserved for
+the superuser.
 """
 
 from __future__ import annotations
@@ -29,7 +29,7 @@ _ITERATIONS = 1
 
 
 def scram(password: str, salt: bytes) -> str:
-    """The SCRAM-SHA-256 verifier of `password`, so that no statement contains the password."""
+    """Return the SCRAM-SHA-256 verifier of `password`, so that no statement has to contain the password."""
     salted = hashlib.pbkdf2_hmac("sha256", password.encode(), salt, _ITERATIONS)
     client = hashlib.sha256(hmac.digest(salted, b"Client Key", "sha256")).digest()
     server = hmac.digest(salted, b"Server Key", "sha256")
@@ -39,60 +39,75 @@ def scram(password: str, salt: bytes) -> str:
 
 @dataclass(frozen=True, slots=True)
 class LoadRole:
-    """The role of one database in one run. Only this process knows the password."""
+    """The temporary, unprivileged role that loads one database. Only this process knows its password."""
 
     name: str
     password: str = field(repr=False)
 
     @classmethod
     def of(cls, job: str, number: int = 1) -> LoadRole:
-        """The role for the database with this number. Databases that are loaded at the same time cannot
-        share one: it is lent the rights of their owners, and its databases are handed over together.
+        """Return the role, with a random password, for the database with this `number` in the run `job`.
+
+        Databases that are loaded at the same time cannot share a role: it is lent the privileges of their
+        owners, and all its databases are handed over together.
         """
         suffix = f"_{number}" if number > 1 else ""
         return cls(f"{LOAD_ROLE_PREFIX}{job}{suffix}", secrets.token_hex(24))
 
     def create(self, run: str) -> str:
-        """Create the role with our mark. It bypasses row security, as pg_dump does."""
-        name, mark = identifier(self.name), load_mark(run)
-        stored = scram(self.password, secrets.token_bytes(16))
+        """Return the SQL that creates the role with the mark of `run`.
+
+        Like pg_dump, it bypasses row security.
+        """
+        name = identifier(self.name)
+        mark = load_mark(run)
+        verifier = scram(self.password, secrets.token_bytes(16))
         return (
-            f"BEGIN;\nCREATE ROLE {name} LOGIN BYPASSRLS PASSWORD {literal(stored)};\n"
+            f"BEGIN;\nCREATE ROLE {name} LOGIN BYPASSRLS PASSWORD {literal(verifier)};\n"
             f"COMMENT ON ROLE {name} IS {literal(mark)};\nCOMMIT;\n"
         )
 
     def login(self, like: Login, host: str) -> Login:
-        """Its login to the server of `like` through `host`; the same host if that is empty."""
+        """Return the login `like` with this role's name and password, and with `host` unless that is ""."""
         return replace(like, user=self.name, password=self.password, host=host or like.host)
 
     def prepare(
         self, item: Item, tablespaces: Sequence[str], *, rows: bool = True, disable_file_fdw: bool = False
     ) -> list[str]:
-        """Statements for a superuser in the empty database: "public", extensions and triggers."""
+        """Return the statements with which a superuser prepares the empty database for a load by this role.
+
+        The role gets the schema public and may use `tablespaces`; extensions and triggers are installed.
+        """
         name = identifier(self.name)
         lines = ["BEGIN;", f"ALTER SCHEMA public OWNER TO {name};"]
         lines += [f"GRANT CREATE ON TABLESPACE {identifier(space)} TO {name};" for space in tablespaces]
         return [*lines, *install(item, self.name, rows=rows, disable_file_fdw=disable_file_fdw), "COMMIT;"]
 
     def hand_over(self, item: Item, superuser: str) -> str:
-        """Statements for a superuser at the end: owners get their objects, this role keeps nothing."""
-        name, new = identifier(self.name), identifier(item.loaded_as)
+        """Return the superuser's script that gives all that this role still owns to the database's owner.
+
+        It also removes the load's triggers and this role's privileges, and closes the database until the
+        swap.
+        """
+        name = identifier(self.name)
+        database = identifier(item.loaded_as)
         lines = [
             *remove(superuser, lent=True, tables=has_tables(item)),
             "BEGIN;",
             f"REASSIGN OWNED BY {name} TO {identifier(item.entry['owner'])};",
             f"DROP OWNED BY {name};",
-            f"ALTER DATABASE {new} CONNECTION LIMIT 0;",
+            f"ALTER DATABASE {database} CONNECTION LIMIT 0;",
             "COMMIT;",
         ]
         return "\n".join([*lines, ""])
 
 
 def log_in(context: EngineContext, destination: Destination, role: LoadRole, database: str = "") -> Login:
-    """The login of the loading role, through the first host that lets it in."""
+    """Return the role's login through the first host that accepts it. Raise RunFailed if no host does."""
     problem = ""
     for host in destination.login_hosts:
-        login, what = role.login(destination.login, host), f"the log-in of {role.name}"
+        login = role.login(destination.login, host)
+        what = f"the log-in of {role.name}"
         try:
             run_script(context, login, ANY_BYTES, what=what, database=database, settings=LOAD_SETTINGS)
         except RunFailed as error:
@@ -113,7 +128,7 @@ def role_rejected(destination: Destination, problem: str, *, remedy: str = "") -
 
 
 def drop_role(name: str) -> str:
-    """Drop the role with all its privileges."""
+    """Return the SQL that drops the role, if it exists, with its privileges and what it owns."""
     quoted = identifier(name)
     body = (
         f"BEGIN IF EXISTS (SELECT FROM pg_roles WHERE rolname = {literal(name)}) THEN"

@@ -11,7 +11,7 @@ import re
 from hasteward_sql.postgresql.facts.statements import NAME, QUALIFIED, Edit, calls_function
 
 _EMPTY_PATH = b"SET search_path = '';\n"
-#: these have no expression of their own, but evaluate or plan those of a table
+#: These have no expression of their own, but evaluate or plan those of a table.
 _RUNS_EXPRESSIONS = re.compile(
     rb"COPY |REFRESH |ALTER INDEX |ALTER TABLE (?:ONLY )?%s\s+(?:ATTACH|ADD CONSTRAINT %s FOREIGN) "
     % (QUALIFIED, NAME)
@@ -32,11 +32,11 @@ class ApplicationPath:
         self._is_wide = False
 
     def __call__(self, statement: bytes) -> bytes:
-        """Return what takes the place of `statement`."""
+        """Return the edited `statement`, preceded by the change of the search path that it needs, if any."""
         was_wide = self._is_wide
         self._is_wide = _runs_functions(statement)
         if self._is_wide:
-            # each time, because the statement before may have gone to another session
+            # The path is set each time, because the previous statement may have gone to another session.
             return self._widen + self._edit(statement)
         if was_wide:
             return _EMPTY_PATH + self._edit(statement)
@@ -44,6 +44,7 @@ class ApplicationPath:
 
 
 def _runs_functions(statement: bytes) -> bool:
+    """Return whether the server may run or plan the application's functions for this statement."""
     if _PLANS_EXPRESSIONS.match(statement) and calls_function(statement):
         return True
     return bool(_RUNS_EXPRESSIONS.match(statement))

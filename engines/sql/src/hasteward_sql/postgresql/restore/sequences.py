@@ -4,8 +4,9 @@ A sequence feeds the columns whose default is its next value, and the column tha
 also held by the foreign keys into them: a new row with the number of a lost row would inherit its children.
 A sequence with CYCLE repeats its numbers by design, and stays as it is.
 
-A whole database is of one moment, so a sequence that is behind was behind in the source too. An application
-may want that: it starts its invoice numbers anew each year. There, only the numbers in keys count.
+The dump of a whole database is consistent, so a sequence that is behind was behind in the source too. An
+application may want that, for example to restart its invoice numbers each year. So when a whole database is
+restored, only the numbers in keys count.
 """
 
 # ruff: noqa: S608 - every name and value is quoted
@@ -19,9 +20,9 @@ from hasteward_sql.postgresql.facts.quoting import literal
 from hasteward_sql.postgresql.facts.table_links import Link, with_application_path
 
 _NOTES = "coalesce(current_setting('hasteward.sequences', true), '')"
-#: the reports of several databases have to fit into what a stream keeps of its output
+#: The reports of several databases have to fit into what a stream keeps of its output.
 _NOTE_BYTES = 3000
-#: a default as the server prints it; the number may be cast, but nothing is computed from it
+#: A default as the server prints it; the number may be cast, but nothing is computed from it.
 _NEXTVAL = literal("^[(]*nextval[(]'([^']|'')*'::regclass[)]([)]::[a-z]+)*$")
 
 #: Runs `_ADVANCE` once for each sequence, with the columns to read. A valid foreign key holds no number that
@@ -156,7 +157,7 @@ BEGIN
   END IF;
 END
 """
-#: the notes in hexadecimal, whatever the client's encoding is, and the number of those that did not fit
+#: The notes in hexadecimal, whatever the client's encoding is, and the number of those that did not fit.
 _REPORT = f"""
 SELECT format('<sequences {{tag}} %s %s>', encode(convert_to(named,
   CASE getdatabaseencoding() WHEN 'SQL_ASCII' THEN 'SQL_ASCII' ELSE 'UTF8' END), 'hex'),
@@ -167,10 +168,11 @@ SELECT format('<sequences {{tag}} %s %s>', encode(convert_to(named,
 def advance(
     tag: str, *, table: int | None = None, links: Iterable[Link] = (), keys_only: bool = False
 ) -> str:
-    """Return the script that moves the sequences of a database, or those that concern the oid `table`.
+    """Return the script that moves sequences past the numbers that rows hold, to prevent duplicates.
 
-    `links` are foreign keys that are declared in the backup, and that the database may lack.
-    With `keys_only`, numbers count only in unique indexes and foreign keys.
+    It covers the whole database, or the table with the oid `table`, and prints a report under `tag`. `links`
+    are foreign keys that the backup declares and the database may lack. With `keys_only`, only numbers in
+    unique indexes and foreign keys count.
     """
     is_restored = "true"
     if table is not None:
@@ -193,7 +195,10 @@ def advance(
 
 
 def advanced(output: str, tag: str) -> list[str]:
-    """Return a line for each sequence that `advance` has moved or could not check, from its `output`."""
+    """Return a line for each sequence that the script of `advance` has moved or could not check.
+
+    Its `output` contains ``<sequences TAG HEX 2>``: the notes, and the number of notes that did not fit.
+    """
     report = re.search(f"<sequences {tag} ((?:[0-9a-f]{{2}})*) ([0-9]+)>", output)
     if report is None:
         return []

@@ -10,51 +10,62 @@ from hasteward_sql.postgresql.restore.target import Survey
 
 
 def server_settings(
-    catalog: Mapping[str, Any], found: Survey, new_roles: Collection[str], *, whole: bool
+    catalog: Mapping[str, Any], server: Survey, new_roles: Collection[str], *, whole: bool
 ) -> tuple[tuple[str, ...], list[str]]:
-    """Statements for the transaction of the swap, and notes for the plan.
+    """Return the statements that restore server-wide settings and parameter grants, and notes for the plan.
 
-    Settings that the server has already are kept. Unless the `whole` server is restored, only new roles are
-    considered.
+    The statements run in the transaction of the swap. Settings that the server has already are kept. Unless
+    the `whole` server is restored, only the grants to `new_roles` come back.
     """
-    lines: list[str] = []
+    statements: list[str] = []
     notes: list[str] = []
-    for role, wanted in _settings(catalog, found.superuser) if whole else ():
-        missing = _missing(wanted, found.settings.get(role or "", ()))
-        known = [entry for entry in missing if found.knows(entry)]
-        lines += settings_sql(known, role)
-        whom = f"role {role}" if role else "every role"
-        notes += [f"{whom} gets the setting {entry}" for entry in known]
-        notes += [
-            f"{whom} had the setting {entry}, which this version does not have"
-            for entry in missing
-            if entry not in known
-        ]
+    if whole:
+        for role, wanted in _dumped_settings(catalog, server.superuser):
+            missing = _missing_settings(wanted, server.settings.get(role or "", ()))
+            known = [entry for entry in missing if server.knows(entry)]
+            statements += settings_sql(known, role)
+            whom = f"role {role}" if role else "every role"
+            notes += [f"{whom} gets the setting {entry}" for entry in known]
+            notes += [
+                f"{whom} had the setting {entry}, which this version does not have"
+                for entry in missing
+                if entry not in known
+            ]
     superuser = catalog.get("superuser", "")
-    rights = [
-        {**row, "grantor": row["grantor"] if row["grantor"] in new_roles else superuser}
-        for row in catalog.get("parameters", [])
-        if row["grantee"] in new_roles or (row["grantee"] is None and whole)
-    ]
-    lines += parameters_sql(rights, superuser)
-    notes += [f"{_whom(row)} may {row['privilege']} parameter {row['name']}" for row in rights]
-    return tuple(lines), notes
+    grants = []
+    for row in catalog.get("parameters", []):
+        is_to_public = row["grantee"] is None
+        if row["grantee"] in new_roles or (is_to_public and whole):
+            grantor = row["grantor"] if row["grantor"] in new_roles else superuser
+            grants.append({**row, "grantor": grantor})
+    statements += parameters_sql(grants, superuser)
+    notes += [f"{_describe_grantee(row)} may {row['privilege']} parameter {row['name']}" for row in grants]
+    return tuple(statements), notes
 
 
-def _settings(catalog: Mapping[str, Any], superuser: str) -> list[tuple[str | None, list[str]]]:
-    """Settings for all roles, and those of the bootstrap superuser, who exists before any restore."""
-    own = [role["settings"] or [] for role in catalog.get("roles", []) if role["name"] == superuser]
-    return [(None, catalog.get("settings", [])), *((superuser, config) for config in own)]
+def _dumped_settings(catalog: Mapping[str, Any], superuser: str) -> list[tuple[str | None, list[str]]]:
+    """Return the dumped settings for all roles (as the role None), and for the bootstrap superuser.
+
+    That superuser exists before any restore, so its settings do not come back with a new role.
+    """
+    settings: list[tuple[str | None, list[str]]] = [(None, catalog.get("settings", []))]
+    for role in catalog.get("roles", []):
+        if role["name"] == superuser:
+            settings.append((superuser, role["settings"] or []))
+    return settings
 
 
-def _missing(wanted: Iterable[str], there: Iterable[str]) -> list[str]:
-    have = {_name(entry) for entry in there}
-    return [entry for entry in wanted if _name(entry) not in have]
+def _missing_settings(wanted: Iterable[str], existing: Iterable[str]) -> list[str]:
+    """Return the `wanted` settings (``name=value``) whose parameter no `existing` setting has."""
+    already_set = {_parameter_name(entry) for entry in existing}
+    return [entry for entry in wanted if _parameter_name(entry) not in already_set]
 
 
-def _name(entry: str) -> str:
+def _parameter_name(entry: str) -> str:
+    """Return the name in a ``name=value`` setting."""
     return entry.partition("=")[0]
 
 
-def _whom(row: Mapping[str, Any]) -> str:
+def _describe_grantee(row: Mapping[str, Any]) -> str:
+    """Name the grantee of a privilege for the plan. None stands for PUBLIC."""
     return "every role" if row["grantee"] is None else f"role {row['grantee']}"

@@ -26,7 +26,7 @@ from hasteward_sql.postgresql.facts.statements import NAME, goes_on
 from hasteward_sql.postgresql.restore import attempts
 from hasteward_sql.postgresql.restore.load_triggers import STATEMENT
 
-#: past this length of the notes the error texts are left out, so that many more numbers fit
+#: Past this length of the notes the error texts are left out, so that many more numbers fit.
 _TEXT_BYTES = 10_000
 _NOTE_FAILURE = attempts.note(
     f"number || ' ' || sqlstate || ' ' || CASE WHEN octet_length({attempts.SKIPS}) < {_TEXT_BYTES}"
@@ -85,54 +85,69 @@ class Skipping:
         self._attempts: list[_Attempt] = []
         self._additions: list[_Addition] = []
         self._by_name: dict[ObjectName, _Attempt] = {}
-        self._begun = b""
-        #: the notes of all sessions so far
+        self._unfinished = b""
+        #: The notes of all sessions so far.
         self.failures: list[str] = []
 
     def edit_content(self, text: bytes) -> bytes:
-        """Return what takes the place of `text` from the dump; nothing while a view's rule goes on."""
-        statement, self._begun = self._begun + text, b""
+        """Return the next statement of the dump, rewritten so that a broken object does not stop the load.
+
+        A statement that creates an index, constraint or view may fail. One that refers to such an object runs
+        only if the object exists. An unfinished statement (a view's rule) is held back until its rest
+        arrives.
+        """
+        statement = self._unfinished + text
+        self._unfinished = b""
         subject = created_object(statement)
         needed = [name for name in altered_objects(statement) if name in self._by_name]
         if needed and goes_on(statement):
-            self._begun = statement
+            self._unfinished = statement
             return b""
         if needed:
             self._additions.append(_Addition(statement, {self._by_name[name].number for name in needed}))
         if subject:
-            return _only_with(needed, self._attempt(subject, statement))
+            return _only_if_exist(needed, self._attempt(subject, statement))
         if needed and self._leave_out:
             statement = attempts.attempt(statement, attempts.label_of(statement))
-        return _only_with(needed, statement)
+        return _only_if_exist(needed, statement)
 
     def edit_right(self, statement: bytes) -> bytes:
-        """Return what takes the place of a statement of the section ``rights``, which is in UTF-8."""
+        """Return a statement of the ``rights`` section, made harmless if it is about a view that was skipped.
+
+        The statement is also saved, to be shown with the SQL of the skipped view. That section is in UTF-8.
+        """
         name = granted_relation(statement)
         if name is None:
             return statement
-        view = self._by_name.get(ObjectName(self._as_dumped(name.schema), self._as_dumped(name.name)))
+        view = self._by_name.get(
+            ObjectName(self._in_dump_encoding(name.schema), self._in_dump_encoding(name.name))
+        )
         if view is None:
             return statement
-        self._additions.append(_Addition(self._as_dumped(statement), {view.number}))
+        self._additions.append(_Addition(self._in_dump_encoding(statement), {view.number}))
         return _ignoring(b"undefined_table", statement)
 
-    def _as_dumped(self, text: bytes) -> bytes:
+    def _in_dump_encoding(self, text: bytes) -> bytes:
+        """Convert UTF-8 `text` to the encoding of the dump."""
         return text if self._codec == "utf-8" else decoded(text).encode(self._codec, "replace")
 
     def _attempt(self, subject: OptionalObject, statement: bytes) -> bytes:
+        """Register an optional object, and return a DO block that creates it or notes why that failed."""
         attempt = _Attempt(len(self._attempts), subject, statement)
         cleanup = b""
         if subject.kind is ObjectKind.VIEW and subject.name in self._by_name:
+            # pg_dump has created a placeholder for this view earlier, and now replaces it.
             attempt.leaves_placeholder = True
             cleanup = _disable_placeholder(self._by_name[subject.name])
         elif subject.kind is not ObjectKind.REFRESH:
             self._by_name[subject.name] = attempt
             if re.search(rb" (?:PRIMARY KEY|UNIQUE|EXCLUDE) ", statement):
+                # Such a constraint also creates an index of the same name.
                 self._by_name[subject.name.relation] = attempt
         values = {
             b"number": attempt.number,
             b"statement": byte_literal(statement.rstrip()),
-            # a postponed CHECK may be there already: a partition gets it from its parent
+            # A postponed CHECK may be there already: a partition gets it from its parent.
             b"harmless": b"WHEN duplicate_object THEN NULL;" if _CHECK.search(statement) else b"",
             b"cleanup": cleanup,
         }
@@ -140,8 +155,8 @@ class Skipping:
         return do_block(_ATTEMPT % values)
 
     def end(self) -> None:
-        """Raise Unproven if a statement was not passed on."""
-        if self._begun:
+        """Raise Unproven if the dump ended in the middle of a statement, which was therefore never sent."""
+        if self._unfinished:
             raise Unproven("the dump ends within a statement", code="proof.short")
 
     def failed_statements(self) -> list[str]:
@@ -151,7 +166,11 @@ class Skipping:
         return [attempt.statement.decode(self._codec, "replace") for attempt in failed]
 
     def omissions(self, notes: Sequence[str]) -> Omissions:
-        """Return the failed objects in the order of the dump. `notes` say what else was left out."""
+        """Return the objects that could not be created, in the order of the dump.
+
+        The sessions report each failure as ``NUMBER SQLSTATE message``. `notes` say what else was left out
+        for lack of privileges; an object that only failed as a result counts as `left_out`, not as `skipped`.
+        """
         errors: dict[int, tuple[str, str]] = {}
         is_complete = True
         for failure in self.failures:
@@ -176,7 +195,10 @@ class Skipping:
         return omissions
 
     def _scripts(self, failed: set[int]) -> dict[int, bytes]:
-        """Return the SQL of each failed object. An addition follows the last object that it needs."""
+        """Return the SQL with which a user can create each `failed` object later, by the object's number.
+
+        A comment or grant is appended to the last failed object that it needs.
+        """
         scripts = {number: self._attempts[number].statement for number in failed}
         for addition in self._additions:
             if missing := addition.needs & failed:
@@ -184,6 +206,7 @@ class Skipping:
         return scripts
 
     def _describe(self, attempt: _Attempt, reason: str, sql: bytes) -> SkippedObject:
+        """Return the result's entry for an object that could not be created."""
         if attempt.leaves_placeholder:
             reason += "; a placeholder has its name, and fails when it is read"
         return SkippedObject(
@@ -201,14 +224,14 @@ def _disable_placeholder(placeholder: _Attempt) -> bytes:
     pg_dump creates one for a view that needs a primary key. A DROP could take triggers and policies along.
     """
     definition = placeholder.statement.removeprefix(b"CREATE ").removesuffix(b";\n")
-    return _only_with([placeholder.subject.name], b"CREATE OR REPLACE " + definition + _NEVER_READ)
+    return _only_if_exist([placeholder.subject.name], b"CREATE OR REPLACE " + definition + _NEVER_READ)
 
 
-def _only_with(names: Sequence[ObjectName], statement: bytes) -> bytes:
-    """Return `statement` so that it does nothing unless all these objects exist."""
+def _only_if_exist(names: Sequence[ObjectName], statement: bytes) -> bytes:
+    """Wrap `statement` so that it does nothing unless all the objects in `names` exist."""
     if not names:
         return statement
-    if names[0].table:
+    if names[0].table:  # A constraint, which to_regclass cannot look up.
         return _ignoring(b"undefined_object", statement)
     conditions = [b"pg_catalog.to_regclass(%s) IS NOT NULL" % byte_literal(bytes(name)) for name in names]
     all_exist = b" AND ".join(conditions)
@@ -216,4 +239,5 @@ def _only_with(names: Sequence[ObjectName], statement: bytes) -> bytes:
 
 
 def _ignoring(error: bytes, statement: bytes) -> bytes:
+    """Wrap `statement` in a DO block that ignores the PL/pgSQL condition `error`."""
     return do_block(b"BEGIN EXECUTE %s; EXCEPTION WHEN %s THEN NULL; END" % (byte_literal(statement), error))

@@ -22,7 +22,8 @@ from hasteward_sql.postgresql.names import TEST_DATABASE
 from hasteward_sql.postgresql.restore import timescale
 from hasteward_sql.postgresql.restore.target import Exchange, Item, LiveDatabase, SwapContext
 
-_Mark = Callable[[str, str | None], str]
+#: Returns the statement that stores a mark for a database; the mark None removes it.
+_MarkStatement = Callable[[str, str | None], str]
 _ICU_FROM = 15
 #: Set while a database with triggers is loaded under the application's name. No privilege keeps out an
 #: application that is a superuser or shares our login, and its writes would pass the tables before their
@@ -32,7 +33,7 @@ WRITE_GUARD = "default_transaction_read_only=Yes"
 #: database serves a logical subscriber. Without pg_monitor, the state of all is hidden.
 IS_REPLICA = """s.application_name NOT IN ('pg_receivewal', 'pg_basebackup') AND s.state IS NOT NULL
   AND s.pid NOT IN (SELECT pid FROM pg_stat_activity WHERE datid IS NOT NULL)"""
-#: whether we may end the session `a`
+#: Whether we may end the session `a`.
 ENDABLE = (
     "(current_setting('is_superuser')::bool OR a.usesysid IN (SELECT oid FROM pg_roles WHERE NOT rolsuper"
     " AND (pg_has_role(oid, 'USAGE') OR pg_has_role('pg_signal_backend', 'USAGE'))))"
@@ -58,16 +59,20 @@ END LOOP; END
 
 
 def create_database(item: Item, run: str, major: int, load_role: str | None = None) -> str:
-    """Create a database with our mark in its comment. Only superusers and `load_role` can connect to it."""
+    """Return the SQL that creates the empty database under its temporary name, with the dumped locale.
+
+    Its comment marks it as being loaded by `run`. Only superusers and `load_role` can connect to it.
+    """
     entry = item.entry
     clauses = [
         f"CREATE DATABASE {identifier(item.new_name)} TEMPLATE {item.template}",
         f"ENCODING {literal(entry['encoding'])}",
         f"LC_COLLATE {literal(entry['collate'])} LC_CTYPE {literal(entry['ctype'])}",
         f"OWNER {identifier(load_role or entry['owner'])}",
-        *([f"TABLESPACE {identifier(entry['tablespace'])}"] if entry["tablespace"] else []),
-        "CONNECTION LIMIT 0",
     ]
+    if entry["tablespace"]:
+        clauses.append(f"TABLESPACE {identifier(entry['tablespace'])}")
+    clauses.append("CONNECTION LIMIT 0")
     if major >= _ICU_FROM:
         clauses.append(f"LOCALE_PROVIDER {entry['provider']}")
         kind = "BUILTIN_LOCALE" if entry["provider"] == "builtin" else "ICU_LOCALE"
@@ -87,23 +92,19 @@ def create_database(item: Item, run: str, major: int, load_role: str | None = No
 
 
 def inside(login: Login, database: str, lines: Sequence[str]) -> str:
-    """Run `lines` in another database, with the settings that psql sessions have there."""
-    # with -W, psql asks for the password at each \connect
-    return "\n".join(
-        [
-            f"{connect(database)}\n{login.feed}SET search_path = pg_catalog;",
-            *(["SET session_replication_role = origin;"] if login.superuser else []),
-            *lines,
-            "",
-        ]
-    )
+    """Return a psql script that connects to `database` and runs `lines` there, with triggers enabled."""
+    # With -W, psql asks for the password at each \connect.
+    preamble = [f"{connect(database)}\n{login.feed}SET search_path = pg_catalog;"]
+    if login.superuser:
+        preamble.append("SET session_replication_role = origin;")
+    return "\n".join([*preamble, *lines, ""])
 
 
 def unconverted(login: Login) -> str:
-    """Start a script in a restored database that names only roles, databases and their settings.
+    """Return the statement that turns off encoding conversion, before SQL that names roles or databases.
 
-    Those are shared by all databases and stored as bytes. We read and write them in `login.home`; converted
-    to another encoding, they would be other names.
+    Their names and settings are shared by all databases and stored as bytes. We read and write them in
+    `login.home`; converted to the encoding of a restored database, they would be other names.
     """
     return (
         "SELECT set_config('client_encoding', getdatabaseencoding(), false) FROM pg_database"  # noqa: S608  quoted
@@ -113,12 +114,14 @@ def unconverted(login: Login) -> str:
 
 
 def prepare_database(login: Login, item: Item, *, leave_out: bool = False) -> str:
-    """Give the new database its name and settings before its content is loaded.
+    """Return the script that gives the new database its settings and the name under which it is loaded.
 
-    Its mark identifies it to the next run, whatever its name is. With `leave_out`, an extension may fail
-    here; the load then tries again, and reports it.
+    Its mark identifies it to the next run, whatever its name is. An extension that can be created only in a
+    database of a certain name is created first, with the database renamed meanwhile. With `leave_out`, that
+    may fail; the load then tries again, and reports it.
     """
-    script, name = "", identifier(item.new_name)
+    script = ""
+    name = identifier(item.new_name)
     for row in item.entry["extensions"]:
         if test_name := TEST_DATABASE.get(row["name"]):
             script += f"ALTER DATABASE {name} RENAME TO {identifier(test_name)};\n"
@@ -126,6 +129,7 @@ def prepare_database(login: Login, item: Item, *, leave_out: bool = False) -> st
             lines = ["\\set ON_ERROR_STOP 0", create, "\\set ON_ERROR_STOP 1"] if leave_out else [create]
             script += inside(login, test_name, lines)
             script += inside(login, login.home, [f"ALTER DATABASE {identifier(test_name)} RENAME TO {name};"])
+    # The content may depend on the settings, so they are applied before the load.
     lines = [f"ALTER DATABASE {name} RESET ALL;", *settings_of(item.new_name, item)]
     if item.loaded_as != item.new_name:
         if item.may_have("triggers"):
@@ -134,26 +138,30 @@ def prepare_database(login: Login, item: Item, *, leave_out: bool = False) -> st
     return "\n".join([script, *lines, timescale.pause(item)])
 
 
-def _settings(item: Item) -> list[str]:
-    """Settings of the database, and of roles in it. The content may depend on them, so they come first."""
+def _reapply_settings(item: Item) -> list[str]:
+    """Return the statements that reset the database's settings, and apply the dumped settings again."""
     return [f"ALTER DATABASE {identifier(item.loaded_as)} RESET ALL;", *settings_of(item.loaded_as, item)]
 
 
 def settings_of(database: str, item: Item) -> list[str]:
-    """Add the settings of `item` to those of `database`."""
-    name, lines = identifier(database), []
+    """Return the statements that give `database` the dumped settings of `item`, including per-role settings.
+
+    The read-only guard of an earlier load is not restored.
+    """
+    name = identifier(database)
+    lines = []
     for setting in item.entry["settings"]:
-        owner = f"DATABASE {name}"
+        scope = f"DATABASE {name}"
         if setting["role"] is not None:
-            owner = f"ROLE {identifier(setting['role'])} IN DATABASE {name}"
+            scope = f"ROLE {identifier(setting['role'])} IN DATABASE {name}"
         lines += [
-            f"ALTER {owner} {set_clause(entry)};" for entry in setting["config"] if entry != WRITE_GUARD
+            f"ALTER {scope} {set_clause(entry)};" for entry in setting["config"] if entry != WRITE_GUARD
         ]
     return lines
 
 
 def properties(item: Item, login: Login) -> str:
-    """Privileges and settings of the database itself, which its section does not contain."""
+    """Return the SQL that restores the privileges and settings of the database itself, which a dump lacks."""
     name = identifier(item.loaded_as)
     owner = item.entry["owner"]
     lines = ["BEGIN;"]
@@ -163,40 +171,52 @@ def properties(item: Item, login: Login) -> str:
     elif not login.superuser:
         lines.append(f"GRANT CONNECT, TEMPORARY ON DATABASE {name} TO PUBLIC;")
     else:
-        # default privileges: datacl must be NULL again, not a list of the same grants
+        # Default privileges: datacl must be NULL again, not a list of the same grants.
         lines.append(f"UPDATE pg_database SET datacl = NULL WHERE datname = {literal(item.loaded_as)};")  # noqa: S608  quoted
-    # repeated, because an extension script may have changed them
-    return "\n".join([*lines, *_settings(item), "COMMIT;", ""])
+    # The settings are applied again, because an extension script may have changed them.
+    return "\n".join([*lines, *_reapply_settings(item), "COMMIT;", ""])
 
 
 def store_mark(login: Login, superuser: str, database: str, mark: str | None) -> str:
-    """The statement that writes the mark of a database, or removes it."""
+    """Return the statement that stores hasteward's `mark` for a database; None removes the mark.
+
+    A mark is a per-database setting of the bootstrap `superuser`, or of the login if that is no superuser.
+    """
     role, setting = (superuser, KEPT) if login.superuser else (login.user, KEPT_BY_OWNER)
     change = f"RESET {setting}" if mark is None else f"SET {setting} TO {literal(mark)}"
     return f"ALTER ROLE {identifier(role)} IN DATABASE {identifier(database)} {change};"
 
 
 def store_record(login: Login, superuser: str, record: Record) -> str:
-    """The statement that stores the record of restores."""
+    """Return the statement that stores the history of restores in the server."""
     return store_mark(login, superuser, RECORD_IN, record.mark)
 
 
-def swap(exchanges: Sequence[Exchange], swap_context: SwapContext, noted: Swap) -> str:
-    """Rename all databases in one transaction, mark the replaced ones, and run the other statements.
+def swap(exchanges: Sequence[Exchange], swap_context: SwapContext, swap_entry: Swap) -> str:
+    """Return the transaction that renames all databases, marks the replaced ones, and stores the record.
 
-    The last statement is the COMMIT, so a stream that is cut changes nothing.
+    The last statement is the COMMIT, so a truncated stream changes nothing.
     """
-    lines, mark = ["BEGIN;"], partial(store_mark, swap_context.destination.login, swap_context.superuser)
-    # what can fail comes before the first session is ended, which no rollback takes back
-    lines += [check for exchange in exchanges for check in _checks(exchange)]
-    lines += [mark(RECORD_IN, swap_context.record.mark), *swap_context.more]
+    mark = partial(store_mark, swap_context.destination.login, swap_context.superuser)
+    lines = ["BEGIN;"]
+    # Whatever can fail comes before the first session is terminated, which no rollback takes back.
     for exchange in exchanges:
-        lines += [*_rename_live(exchange, mark, noted), *_rename_incoming(exchange, mark)]
+        lines += _preconditions(exchange)
+    lines.append(mark(RECORD_IN, swap_context.record.mark))
+    lines += swap_context.more
+    for exchange in exchanges:
+        lines += _rename_live(exchange, mark, swap_entry)
+        lines += _rename_incoming(exchange, mark)
     return "\n".join([*lines, "COMMIT;", ""])
 
 
-def _checks(exchange: Exchange) -> Iterator[str]:
-    live, incoming = exchange.outgoing, exchange.incoming
+def _preconditions(exchange: Exchange) -> Iterator[str]:
+    """Yield statements that abort the swap if the databases of `exchange` have changed since the plan.
+
+    Both must still have their oids, nothing may be bound to the live database, and a free name must be free.
+    """
+    live = exchange.outgoing
+    incoming = exchange.incoming
     if incoming is not None:
         yield unchanged(incoming.name, incoming.oid)
     if live is not None and not exchange.vacated:
@@ -208,57 +228,65 @@ def _checks(exchange: Exchange) -> Iterator[str]:
             f"database {live.name} has got a logical slot, subscription or prepared transaction meanwhile",
         )
     elif incoming is not None and incoming.name != exchange.name:
-        yield unchanged(exchange.name, 0)
+        yield unchanged(exchange.name, oid=0)
 
 
 def swap_record(exchanges: Sequence[Exchange], run: str, job: str, *, undo: bool, keep: bool) -> Swap:
-    """The record of this swap for the mark of every replaced database."""
-    outgoing = tuple(one.old_name for one in exchanges if one.outgoing is not None)
-    free = {one.name: one.incoming.oid for one in exchanges if one.outgoing is None and one.incoming}
-    return Swap(run, job, undo, keep, outgoing, free)
+    """Describe a swap for a later undo: which databases it keeps, and which it adds under a free name."""
+    kept = []
+    added = {}
+    for exchange in exchanges:
+        if exchange.outgoing is not None:
+            kept.append(exchange.old_name)
+        elif exchange.incoming:
+            added[exchange.name] = exchange.incoming.oid
+    return Swap(run, job, undo=undo, keep=keep, kept=tuple(kept), free=added)
 
 
-def _rename_live(one: Exchange, mark: _Mark, noted: Swap) -> list[str]:
-    live = one.outgoing
+def _rename_live(exchange: Exchange, mark: _MarkStatement, swap_entry: Swap) -> list[str]:
+    """Return the statements that set the live database aside, and mark it so that an undo can find it."""
+    live = exchange.outgoing
     if live is None:
         return []
-    successor = None if one.incoming is None else one.incoming.oid
-    old = identifier(one.old_name)
+    old = identifier(exchange.old_name)
     lines = []
-    if not one.vacated:
-        lines += [_end_sessions(live.oid), f"ALTER DATABASE {identifier(one.name)} RENAME TO {old};"]
-    lines += [
-        # only the rename locks it
-        unchanged(one.old_name, live.oid),
-        mark(one.old_name, kept_mark(Kept(one.old_name, one.name, successor, live.template, noted))),
-    ]
-    return [*lines, f"ALTER DATABASE {old} IS_TEMPLATE false;"] if live.template else lines
+    if not exchange.vacated:
+        lines += [_end_sessions(live.oid), f"ALTER DATABASE {identifier(exchange.name)} RENAME TO {old};"]
+    # The oid is checked again, because only the rename locks the database.
+    lines.append(unchanged(exchange.old_name, live.oid))
+    successor = None if exchange.incoming is None else exchange.incoming.oid
+    kept = Kept(exchange.old_name, exchange.name, successor, live.template, swap_entry)
+    lines.append(mark(exchange.old_name, kept_mark(kept)))
+    if live.template:
+        lines.append(f"ALTER DATABASE {old} IS_TEMPLATE false;")
+    return lines
 
 
-def _rename_incoming(one: Exchange, mark: _Mark) -> list[str]:
-    incoming, name = one.incoming, identifier(one.name)
+def _rename_incoming(exchange: Exchange, mark: _MarkStatement) -> list[str]:
+    """Return the statements that give the incoming database its final name, comment and properties."""
+    incoming = exchange.incoming
+    name = identifier(exchange.name)
     if incoming is None:
         return []
     comment = "NULL" if incoming.comment is None else literal(incoming.comment)
-    lines = [
-        unchanged(incoming.name, incoming.oid),
-        _end_sessions(incoming.oid),
-        *(
-            [f"ALTER DATABASE {identifier(incoming.name)} RENAME TO {name};"]
-            if incoming.name != one.name
-            else []
-        ),
-        f"COMMENT ON DATABASE {name} IS {comment};",
-    ]
+    lines = [unchanged(incoming.name, incoming.oid), _end_sessions(incoming.oid)]
+    if incoming.name != exchange.name:
+        lines.append(f"ALTER DATABASE {identifier(incoming.name)} RENAME TO {name};")
+    lines.append(f"COMMENT ON DATABASE {name} IS {comment};")
     if incoming.kept:
-        lines.append(mark(one.name, None))
+        lines.append(mark(exchange.name, None))
     if incoming.limit is not None:
         lines.append(f"ALTER DATABASE {name} CONNECTION LIMIT {incoming.limit};")
-    return [*lines, f"ALTER DATABASE {name} IS_TEMPLATE true;"] if incoming.template else lines
+    if incoming.template:
+        lines.append(f"ALTER DATABASE {name} IS_TEMPLATE true;")
+    return lines
 
 
 def set_aside(database: LiveDatabase, name: str, application: str) -> str:
-    """Rename a half-loaded database. Only our sessions are ended, so it fails if a person is in it."""
+    """Return the SQL that renames a half-loaded database to `name`.
+
+    Only the sessions of this run are terminated, so the rename fails if somebody else is connected.
+    """
     roles = ", ".join(["NULL", *map(literal, database.load_roles)])
     return (
         f"SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE datid = {database.oid}"  # noqa: S608  quoted
@@ -269,19 +297,25 @@ def set_aside(database: LiveDatabase, name: str, application: str) -> str:
 
 
 def unchanged(name: str, oid: int) -> str:
-    """Fail if the database is no longer the one that the plan showed."""
+    """Return a statement that fails unless the database `name` has this `oid`.
+
+    The oid 0 means that no database may have that name.
+    """
     named = f"coalesce((SELECT oid FROM pg_database WHERE datname = {literal(name)}), 0)"  # noqa: S608  quoted
     return require(f"{oid} = {named}", f"database {name} was created, dropped or replaced meanwhile")
 
 
 def require(condition: str, otherwise: str) -> str:
-    """A statement that fails with the message `otherwise` unless `condition` is true."""
+    """Return a statement that fails with the message `otherwise` unless the SQL `condition` is true."""
     body = f"BEGIN IF ({condition}) IS NOT TRUE THEN RAISE USING MESSAGE = {literal(otherwise)}; END IF; END"
     return f"DO {literal(body)};"
 
 
 def require_loading(run: str) -> str:
-    """Fail in a database that lacks the mark of `run`. It works with any search path."""
+    """Return a statement that fails unless the current database has the mark of `run` in its comment.
+
+    All names are qualified, so that it works with any search path.
+    """
     return require(
         f"SELECT pg_catalog.strpos(pg_catalog.shobj_description(oid, 'pg_database'), {literal(run)})::bool"  # noqa: S608  quoted
         " FROM pg_catalog.pg_database WHERE datname OPERATOR(pg_catalog.=) pg_catalog.current_database()",
@@ -290,6 +324,7 @@ def require_loading(run: str) -> str:
 
 
 def _end_sessions(oid: int) -> str:
+    """Return a statement that terminates the other sessions in the database `oid`, as far as we may."""
     body = (
         "BEGIN PERFORM pg_stat_clear_snapshot(); PERFORM pg_terminate_backend(pid) FROM pg_stat_activity a"
         f" WHERE datid = {oid} AND pid <> pg_backend_pid() AND {ENDABLE}; END"
@@ -298,9 +333,9 @@ def _end_sessions(oid: int) -> str:
 
 
 def session_ender(application: str) -> str:
-    """End sessions in a database that `application` has locked for its rename.
+    """Return SQL that keeps terminating sessions in the databases that `application` is renaming.
 
-    The rename waits five seconds for sessions to end and blocks new ones, but a client that was just
-    connecting is already inside. This runs in a second session until the swap is done.
+    A rename blocks new sessions and waits five seconds for others to end, but a client that was just
+    connecting is already inside. This SQL runs in a second session until the swap is done.
     """
     return f"DO {literal(_END_SESSIONS.replace('$swapper', literal(application)))}"

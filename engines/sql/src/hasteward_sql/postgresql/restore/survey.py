@@ -2,11 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import Any
 
-from hasteward import Captured, EngineContext, HastewardError
+from hasteward import Captured, EngineContext, HastewardError, RunSubject
 from hasteward_sql.parallel import Machine, machine_of, machine_question, read_machine, sessions, sort_memory
 from hasteward_sql.postgresql.collect.catalog import BYTES_OF_D, TRUSTED_V
 from hasteward_sql.postgresql.collect.client import Login, Query, json_query, run_each
@@ -15,6 +15,7 @@ from hasteward_sql.postgresql.collect.waits import STANDBYS, missing_standby
 from hasteward_sql.postgresql.facts.marks import (
     KEPT_OF_D,
     RECORDS,
+    AddedTable,
     Record,
     has_our_name,
     loading_mark,
@@ -104,21 +105,25 @@ _SQL = _SQL.replace("$session", SESSION).replace("$locks", DATABASE_LOCKS)
 _SQL = _SQL.replace("$holders", HOLDERS).replace("$load_role", LOAD_ROLE_PREFIX)
 
 
-#: the memory in which a small database sorts an index
+#: The memory in which a small database sorts an index.
 _SMALL_SORT_BYTES = 16 * 1024 * 1024
-#: parameters that every version has but pg_settings omits
+#: Parameters that every version has but pg_settings omits.
 _UNLISTED = frozenset({"role", "session_authorization", "seed"})
 
 
 def survey(context: EngineContext, login: Login, *, loading: bool = False) -> Survey:
-    """The state of the server, in one query. Before `loading` databases, its machine is looked at too."""
-    asked = json_query(context, login, _SQL, database=login.home, seconds=60)
-    machine = Query(machine_question(login.place), machine_of) if loading else None
-    run_each(context, asked, machine)
-    document, answer = asked.result(), asked.answer
+    """Read the server's databases, roles and settings in one query.
+
+    Before `loading` databases, the machine's cores and memory are read too, to choose the number of sessions.
+    """
+    state_query = json_query(context, login, _SQL, database=login.home, seconds=60)
+    machine_query = Query(machine_question(login.place), machine_of) if loading else None
+    run_each(context, state_query, machine_query)
+    document = state_query.result()
+    answer = state_query.answer
     assert isinstance(answer, Captured)  # noqa: S101  it has a result; for the type checker
-    committed = document["committed"]
-    live = (_database(row, committed) for row in document["databases"])
+    last_commit = document["committed"]
+    live = (_live_database(row, last_commit) for row in document["databases"])
     return Survey(
         databases={database.name: database for database in live},
         roles=frozenset(document["roles"]),
@@ -133,7 +138,9 @@ def survey(context: EngineContext, login: Login, *, loading: bool = False) -> Su
         settings=document["settings"],
         parameters=frozenset(document["parameters"]) | _UNLISTED,
         waiting=missing_standby(document.get("standbys")),
-        sessions=_sessions(context, login, document["room"], machine.answer if machine else None),
+        sessions=_choose_sessions(
+            context, login, document["room"], machine_query.answer if machine_query else None
+        ),
         connections=document["room"]["connections"],
         records=tuple(map(Record.of, document["records"])),
         holders=document["holders"],
@@ -145,45 +152,71 @@ def survey(context: EngineContext, login: Login, *, loading: bool = False) -> Su
 
 
 def _replica_notes(document: Mapping[str, Any]) -> tuple[str, ...]:
-    """The primary sees the logical slots of a standby only by the catalog rows that it keeps for them."""
-    notes = {
+    """Return the plan's notes about replicas that are disconnected or have logical slots.
+
+    The primary can recognise a standby's logical slots only by the catalog rows that it retains for them.
+    """
+    problems = {
         "absent": "is not connected, and keeps the old data until it is",
         "decoding": "has logical slots; subscribers of a replaced database there will not follow",
     }
-    return tuple(
-        f"the replica of slot {slot} {note}" for key, note in notes.items() for slot in document[key]
-    )
+    notes = []
+    for key, problem in problems.items():
+        notes += [f"the replica of slot {slot} {problem}" for slot in document[key]]
+    return tuple(notes)
 
 
-def _sessions(
-    context: EngineContext, login: Login, room: Mapping[str, Any], answer: Captured | HastewardError | None
-) -> Sessions:
-    """Behind TCP, the server may be on another machine, unless that is the loopback of a container. It may
-    have limits that we cannot see, so a session gets no more memory than the server's own buffers have.
+def _server_machine(
+    context: EngineContext, login: Login, capacity: Mapping[str, Any], probe: Captured | HastewardError | None
+) -> Machine:
+    """Return the cores and memory that `probe` has measured where psql runs, if the server runs there too.
+
+    Over TCP the server may be elsewhere, unless that is a container's loopback. The machine is then unknown.
     """
-    machine = Machine()
-    if answer and (room["socket"] or room["loopback"]):
-        measured = read_machine(context, login.place, answer, buffers=room["buffers"])
-        machine = measured if room["socket"] or measured.contained else machine
-    asked, busy, sort = context.tuning.parallel, room["busy"], room["sort"]
-    # without a Lease, the lock of the server takes a connection
-    connections = room["connections"] - (context.via is not None)
-    count = sessions(asked, machine, connections=connections, busy=busy, sort_bytes=sort)
-    memory = min(sort_memory(machine, count), room["buffers"])
-    settings = [f"maintenance_work_mem={memory // 1024}"] if memory > sort else []
+    may_be_local = capacity["socket"] or capacity["loopback"]
+    if not probe or not may_be_local:
+        return Machine()
+    measured = read_machine(context, login.place, probe, buffers=capacity["buffers"])
+    if capacity["socket"] or measured.contained:
+        return measured
+    return Machine()
+
+
+def _choose_sessions(
+    context: EngineContext, login: Login, capacity: Mapping[str, Any], probe: Captured | HastewardError | None
+) -> Sessions:
+    """Choose how many sessions load in parallel, and how much memory each may use to sort.
+
+    The server may have limits that we cannot see, so no session's memory is raised above shared_buffers.
+    """
+    machine = _server_machine(context, login, capacity, probe)
+    requested = context.tuning.parallel
+    busy = capacity["busy"]
+    sort_bytes = capacity["sort"]
+    connections = capacity["connections"]
+    if context.via is not None:
+        # Without a Lease, the server's lock takes a connection.
+        connections -= 1
+    count = sessions(requested, machine, connections=connections, busy=busy, sort_bytes=sort_bytes)
+    memory = min(sort_memory(machine, count), capacity["buffers"])
+    settings = []
+    if memory > sort_bytes:
+        settings.append(f"maintenance_work_mem={memory // 1024}")
     if busy and count > 1:
-        # each session would bring helpers, and take the cores that were left for the others
+        # Each session's parallel workers would take the cores that were left for the application.
         settings.append("max_parallel_maintenance_workers=0")
+
     if machine.cores and not busy:
         # With small databases, one session is always waiting for its program to start.
         machine = replace(machine, cores=machine.cores + 1)
-    small_sort = min(sort, _SMALL_SORT_BYTES)
-    small_count = sessions(asked, machine, connections=connections, busy=busy, sort_bytes=small_sort)
+    small_sort = min(sort_bytes, _SMALL_SORT_BYTES)
+    small_count = sessions(requested, machine, connections=connections, busy=busy, sort_bytes=small_sort)
     for_small = Sessions(small_count, (f"maintenance_work_mem={small_sort // 1024}",))
     return Sessions(count, tuple(settings), for_small)
 
 
-def _database(row: Mapping[str, Any], committed: str | None) -> LiveDatabase:
+def _live_database(row: Mapping[str, Any], committed: str | None) -> LiveDatabase:
+    """Convert a row of the survey's query. `committed` is the time of the server's last commit, if known."""
     return LiveDatabase(
         oid=int(row["oid"]),
         name=str(row["name"]),
@@ -211,60 +244,94 @@ def _database(row: Mapping[str, Any], committed: str | None) -> LiveDatabase:
 
 
 def describe_activity(row: Mapping[str, Any], committed: str | None) -> str:
-    """When a database was last used, as far as the server knows."""
+    """Say when a database was last used, and when the server last `committed`; "" if neither is known."""
     parts = [f"a session was last active at {row['seen']}"] if row["seen"] else []
     if committed:
         parts.append(f"the last commit in the server was at {committed}")
     return "; ".join(parts)
 
 
-def leftovers(found: Survey) -> tuple[Leftovers, list[str]]:
-    """What the cluster's unfinished runs have under names of ours, and databases with such a name but another
-    comment.
+def leftovers(server: Survey) -> tuple[Leftovers, list[str]]:
+    """Return what the cluster's unfinished runs have left behind, and the databases that only look like it.
 
-    A database without a comment was created by a run that died before it could write one.
+    A lookalike has one of hasteward's temporary names but somebody else's comment, so it is no leftover.
     """
-    names = {database.oid: name for name, database in found.databases.items()}
-    share, subjects = found.share, restores_of(found).subjects
+    subjects = restores_of(server).subjects
     loading: list[str] = []
     unwanted: list[str] = []
-    foreign: list[str] = []
-    for name, database in found.databases.items():
+    lookalikes: list[str] = []
+    for name, database in server.databases.items():
         if not database.owned:
             continue
         if name.startswith(OLD_PREFIX):
-            kept = read_kept(name, database.kept)
-            if kept is None or not share.owns(kept.database, subjects.get(kept.swap.run)):
-                continue
-            # it was given up for its successor, and when nobody used it
-            if not kept.swap.keep and kept.successor in names and not database.sessions:
+            if _should_have_been_dropped(server, database, subjects):
                 unwanted.append(name)
         elif has_our_name(name, database.comment):
-            meant_for = str(read_mark(database.comment).get("database", ""))
-            # a borrowed name has to be freed for any cluster's restore
-            if name.startswith(NEW_PREFIX) and not share.owns(meant_for, subjects.get(database.loaded_by)):
+            mark = read_mark(database.comment)
+            meant_for = str(mark.get("database", ""))
+            # Another cluster's load is left alone, unless it has borrowed a name that any restore may need.
+            if name.startswith(NEW_PREFIX) and not server.share.owns(
+                meant_for, subjects.get(database.loaded_by)
+            ):
                 continue
-            ours = database.comment is None or read_mark(database.comment).get("role") == "new"
-            (loading if ours else foreign).append(name)
-    tables = tuple(
-        (names[table.database], table)
-        for table in found.record.tables
-        if not table.oid and table.database in names and share.concerns(subjects.get(table.run))
-    )
-    staying = (database for name, database in found.databases.items() if name not in {*loading, *unwanted})
-    in_use = {role for database in staying for role in database.load_roles}
+            # There is no comment if the run died before it could write one.
+            if database.comment is None or mark.get("role") == "new":
+                loading.append(name)
+            else:
+                lookalikes.append(name)
+    tables = _half_loaded_tables(server, subjects)
+    roles = _unused_load_roles(server, subjects, dropped=loading + unwanted)
+    return Leftovers(tuple(loading), tuple(unwanted), roles, tables), lookalikes
+
+
+def _should_have_been_dropped(
+    server: Survey, database: LiveDatabase, subjects: Mapping[str, RunSubject]
+) -> bool:
+    """Return whether a restore of this cluster with --no-keep-old has replaced `database` but not dropped it.
+
+    The user gave it up in exchange for its successor. So it stays if that is gone, or if it is in use.
+    """
+    kept = read_kept(database.name, database.kept)
+    if kept is None or not server.share.owns(kept.database, subjects.get(kept.swap.run)):
+        return False
+    if kept.swap.keep or database.sessions:
+        return False
+    return any(live.oid == kept.successor for live in server.databases.values())
+
+
+def _half_loaded_tables(
+    server: Survey, subjects: Mapping[str, RunSubject]
+) -> tuple[tuple[str, AddedTable], ...]:
+    """Return the tables whose load by this cluster's runs never finished, each with its database's name."""
+    names = {database.oid: name for name, database in server.databases.items()}
+    tables = []
+    for table in server.record.tables:
+        # The oid is recorded only when the table goes live.
+        if not table.oid and table.database in names and server.share.concerns(subjects.get(table.run)):
+            tables.append((names[table.database], table))
+    return tuple(tables)
+
+
+def _unused_load_roles(
+    server: Survey, subjects: Mapping[str, RunSubject], *, dropped: Collection[str]
+) -> tuple[str, ...]:
+    """Return this cluster's temporary loading roles that have nothing outside the `dropped` databases."""
+    in_use: set[str] = set()
+    for name, database in server.databases.items():
+        if name not in dropped:
+            in_use.update(database.load_roles)
     roles = []
-    for role in sorted(load_roles(found) - in_use):
-        run = str(read_mark(found.role_comments[role]).get("run"))
-        if share.concerns(subjects.get(run)):
+    for role in sorted(load_roles(server) - in_use):
+        run = str(read_mark(server.role_comments[role]).get("run"))
+        if server.share.concerns(subjects.get(run)):
             roles.append(role)
-    return Leftovers(tuple(loading), tuple(unwanted), tuple(roles), tables), foreign
+    return tuple(roles)
 
 
-def load_roles(found: Survey) -> set[str]:
-    """The loading roles, identified by their comment."""
+def load_roles(server: Survey) -> set[str]:
+    """Return the temporary roles that restores have created for loading, recognised by name and comment."""
     return {
         name
-        for name, comment in found.role_comments.items()
+        for name, comment in server.role_comments.items()
         if name.startswith(LOAD_ROLE_PREFIX) and read_mark(comment).get("role") == "load"
     }

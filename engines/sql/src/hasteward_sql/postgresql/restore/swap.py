@@ -38,7 +38,7 @@ _TRIES = 5
 _CHECK_TRIES = 8
 _STANDBY_SECONDS = 60.0
 _IN_USE = "55006"
-#: object in use, lock not available, deadlock: everything was rolled back
+#: Object in use, lock not available, deadlock: everything was rolled back.
 _RETRYABLE = (_IN_USE, "55P03", "40P01")
 SWAPPER, _ENDER = "swap", "ender"
 
@@ -76,7 +76,7 @@ _DROP_FORCE_FROM = 13
 
 
 class SwapUnknown(RunFailed):
-    """It is unknown whether the swap was committed."""
+    """The error for a swap that may or may not have been committed."""
 
     code = "restore.unknown"
 
@@ -99,7 +99,10 @@ def run_as_superuser(
 def drop_database(
     context: EngineContext, login: Login, name: str, settings: Sequence[str] = SETTINGS
 ) -> None:
-    """Drop a database with a name of ours, ending its sessions. Its subscriptions go first."""
+    """Drop a database that hasteward has named, and terminate its sessions. A user's name raises ValueError.
+
+    If the server says that it is in use, its subscriptions are dropped and the drop is tried again.
+    """
     if not name.startswith((NEW_PREFIX, OLD_PREFIX)) and name not in TEST_DATABASE.values():
         raise ValueError(f"{name} is a user's name")
     what = f"dropping {name}"
@@ -117,95 +120,118 @@ def drop_database(
         run_as_superuser(context, login, script, what, settings=settings)
 
 
-def session_database(context: EngineContext, found: Survey, renamed: Collection[str]) -> str:
-    """The database for the session that swaps. A session cannot rename its own database."""
-    rest = [name for name, one in found.databases.items() if one.connectable and name not in renamed]
-    rest = [name for name in rest if not name.startswith(NEW_PREFIX)]
-    for name in (*BUILTIN_DATABASES, *rest):
-        if name in rest:
+def session_database(context: EngineContext, server: Survey, renamed: Collection[str]) -> str:
+    """Choose the database that the swap connects to, because a session cannot rename its own database.
+
+    A built-in database is preferred. If all are `renamed`, this names a temporary database to create.
+    """
+    candidates = [
+        name
+        for name, database in server.databases.items()
+        if database.connectable and name not in renamed and not name.startswith(NEW_PREFIX)
+    ]
+    for name in BUILTIN_DATABASES:
+        if name in candidates:
             return name
+    if candidates:
+        return candidates[0]
     return f"{NEW_PREFIX}{context.run.job}_0"
 
 
 @contextmanager
 def swap_session(context: EngineContext, swap_context: SwapContext, names: Collection[str]) -> Iterator[None]:
-    """Provide the database from which `names` are swapped. A session of ours in one of them would be ended,
-    so the lock moves there too.
-    """
-    database, login = swap_context.session_database, swap_context.destination.login
+    """Provide the database from which `names` are swapped, creating it for the block if it is temporary.
 
-    def afterwards(act: Callable[[], None]) -> None:
+    The swap terminates all sessions in `names`. If our lock is held in one of them, it moves meanwhile.
+    """
+    database = swap_context.session_database
+    login = swap_context.destination.login
+
+    def clean_up(action: Callable[[], None]) -> None:
+        """Run a cleanup `action`.
+
+        Its failure is only a warning, so that it does not hide the swap's outcome.
+        """
         try:
-            act()
+            action()
         except HastewardError as error:
             context.reporter.emit(Warned("restore.left", error.message))
 
     with ExitStack() as stack:
         if database.startswith(NEW_PREFIX):
-            stack.callback(afterwards, lambda: drop_database(context, login, database))
+            stack.callback(clean_up, lambda: drop_database(context, login, database))
             script = f"CREATE DATABASE {identifier(database)} TEMPLATE template0;\n"
             run_as_superuser(context, login, script, "creating a database for the swap")
         if login.home in names:
             swap_context.move_lock(database)
-            stack.callback(afterwards, lambda: swap_context.move_lock(login.home))
+            stack.callback(clean_up, lambda: swap_context.move_lock(login.home))
         yield
 
 
 def committed(context: EngineContext, swap_context: SwapContext) -> bool | None:
-    """Whether the transaction of the `SWAPPER` was committed; None if the server does not answer. Ends that
-    session if it still exists, then reads the record.
+    """Return whether the swap's transaction was committed; None if repeated queries cannot tell.
+
+    That transaction stores the record of restores, so the stored record gives the answer. It counts only once
+    the swap's session has been terminated and is gone, because that session could still commit.
     """
-    name = literal(application_name(context, SWAPPER))
+    swapper = literal(application_name(context, SWAPPER))
     login = swap_context.destination.login
-    end = "SELECT to_json(count(pg_terminate_backend(pid))) FROM pg_stat_activity WHERE application_name = "
-    stored = f"SELECT to_json(coalesce({OWN_RECORD}, ''))"
-    # the ender outlives its client for seconds if the swap was too quick for it to see
-    asked = (end + name, end + literal(application_name(context, _ENDER)), stored)
+    terminate = (
+        "SELECT to_json(count(pg_terminate_backend(pid))) FROM pg_stat_activity WHERE application_name = "
+    )
+    read_record = f"SELECT to_json(coalesce({OWN_RECORD}, ''))"
+    # The helper session that ends other sessions lingers for seconds if the swap was too quick for it to see.
+    queries = (terminate + swapper, terminate + literal(application_name(context, _ENDER)), read_record)
     for attempt in range(_CHECK_TRIES):
         if attempt:
             context.clock.sleep(min(2.0**attempt / 8, 5.0))
         try:
-            remaining, _, record = query_all(
-                short(context), login, asked, database=swap_context.session_database
+            swap_sessions, _, record = query_all(
+                short(context), login, queries, database=swap_context.session_database
             )
         except HastewardError:
             continue
-        if remaining:
+        if swap_sessions:
             continue
         return bool(record == swap_context.record.mark)
     return None
 
 
 def swapped(context: EngineContext, swap_context: SwapContext, exchanges: Sequence[Exchange]) -> bool:
-    """Whether the swap was `committed`. Raises SwapUnknown."""
-    if (done := committed(context, swap_context)) is not None:
-        return done
-    moved = ", ".join(one.name for one in exchanges)
+    """Return whether the swap was committed. Raise SwapUnknown if the server does not answer."""
+    is_committed = committed(context, swap_context)
+    if is_committed is not None:
+        return is_committed
+    names = ", ".join(exchange.name for exchange in exchanges)
     texts = swap_context.destination.texts
     raise SwapUnknown(
-        f"{texts.server} did not answer whether the swap of {moved} was committed;"
+        f"{texts.server} did not answer whether the swap of {names} was committed;"
         " either all of them are restored, or none",
         hint=f"{texts.psql} {_how_to_tell(exchanges[0])}",
     )
 
 
-def _how_to_tell(one: Exchange) -> str:
-    """The options of psql that show whether it was swapped, and how to read it."""
-    if one.incoming is None:
-        return f"-l   (if database {one.old_name} exists, it was)"
-    if one.incoming.name == one.name:
-        return f"""-c '\\l+'   (if the description of {one.name} has "role": "new", it was not)"""
-    return f"-l   (if database {one.incoming.name} exists, it was not)"
+def _how_to_tell(exchange: Exchange) -> str:
+    """Return the psql options and the explanation that show a user whether the swap was committed."""
+    if exchange.incoming is None:
+        return f"-l   (if database {exchange.old_name} exists, it was)"
+    if exchange.incoming.name == exchange.name:
+        return f"""-c '\\l+'   (if the description of {exchange.name} has "role": "new", it was not)"""
+    return f"-l   (if database {exchange.incoming.name} exists, it was not)"
 
 
 def swap_all(
     context: EngineContext, swap_context: SwapContext, exchanges: Sequence[Exchange], record: Swap
 ) -> None:
-    """Swap, and retry if locks or sessions prevented it. Returns only when the commit is verified."""
+    """Run the swap, and retry if locks or sessions prevented it. Return only once the commit is verified.
+
+    Even after an error the server is asked, because the commit may have succeeded and only its answer been
+    lost.
+    """
     for attempt in range(1, _TRIES + 1):
         context.check_lease()
         try:
-            _try(context, swap_context, exchanges, record)
+            _attempt_swap(context, swap_context, exchanges, record)
         except HastewardError as error:
             if swapped(context, swap_context, exchanges):
                 return
@@ -225,19 +251,27 @@ def swap_all(
 
 
 def _blockers(context: EngineContext, swap_context: SwapContext, exchanges: Sequence[Exchange]) -> list[str]:
+    """Describe the sessions, prepared transactions and slots that keep these databases from being renamed."""
     oids = [exchange.outgoing.oid for exchange in exchanges if exchange.outgoing]
     oids += [exchange.incoming.oid for exchange in exchanges if exchange.incoming]
     return swap_blockers(context, swap_context.destination.login, swap_context.session_database, oids)
 
 
-def _try(
+def _attempt_swap(
     context: EngineContext, swap_context: SwapContext, exchanges: Sequence[Exchange], record: Swap
 ) -> None:
+    """Send the swap's transaction once.
+
+    If a connection is spare, a second session terminates late clients.
+    """
     login = swap_context.destination.login
     name = application_name(context, SWAPPER)
     argv = [
         *environment(context, *login.settings, "lock_timeout=30s", role=SWAPPER, login=login),
-        *("sh", "-c", _SCRIPT, "swap"),
+        "sh",
+        "-c",
+        _SCRIPT,
+        "swap",
         conninfo(swap_context.session_database),
         session_ender(name) if swap_context.spare_connection else "",
         application_name(context, _ENDER),
@@ -248,28 +282,32 @@ def _try(
 
 
 def standbys_caught_up(context: EngineContext, login: Login) -> str:
-    """Wait until every standby has replayed the swap. Returns the outcome; "" without standbys."""
+    """Wait up to a minute until every standby has replayed the WAL written so far, and report the outcome.
+
+    Returns the reported line, or "" if there are no standbys. A timeout or an error is only a warning.
+    """
     deadline = context.clock.monotonic() + _STANDBY_SECONDS
     position = "pg_current_wal_lsn()"
     while True:
         try:
             sql = _STANDBYS.format(position, IS_REPLICA)
-            found = query(short(context), login, sql)
+            status = query(short(context), login, sql)
         except HastewardError as error:
             text = f"could not read whether the replicas have replayed the restore ({error})"
             break
-        position = literal(str(found["position"]))
-        if not found["standbys"]:
+        # Later rounds wait for the same position, not for the application's newer writes.
+        position = literal(str(status["position"]))
+        if not status["standbys"]:
             return ""
-        if not found["behind"]:
-            replicas = counted(int(found["standbys"]), "replica")
-            have = "has" if found["standbys"] == 1 else "have"
-            text = f"{replicas} {have} replayed the restore up to {found['position']}"
+        if not status["behind"]:
+            replicas = counted(int(status["standbys"]), "replica")
+            have = "has" if status["standbys"] == 1 else "have"
+            text = f"{replicas} {have} replayed the restore up to {status['position']}"
             context.reporter.emit(StepDone("restore", text))
             return text
         if context.clock.monotonic() >= deadline:
-            behind = ", ".join(found["behind"])
-            text = f"{behind} had not replayed the restore up to {found['position']} after a minute"
+            behind = ", ".join(status["behind"])
+            text = f"{behind} had not replayed the restore up to {status['position']} after a minute"
             break
         context.clock.sleep(0.5)
     context.reporter.emit(Warned("restore.standbys", text))

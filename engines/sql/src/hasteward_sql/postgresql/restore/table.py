@@ -1,4 +1,8 @@
-"""Restores one table into a live database: a dropped one whole, or its rows in place or under a new name."""
+"""Restores one table into a live database.
+
+A dropped table comes back with its definitions, an existing table has its rows replaced, and with --as the
+rows go into a new table.
+"""
 
 from __future__ import annotations
 
@@ -79,12 +83,16 @@ SELECT json_build_object(
    ORDER BY r.oid <> datdba, rolname <> current_user))
 FROM pg_database d WHERE datname = current_database()
 """
-_OF_SCHEMA = "OR p.oid IN (SELECT pnpubid FROM pg_publication_namespace JOIN n ON n.oid = pnnspid)"
+_PUBLISHES_SCHEMA = "OR p.oid IN (SELECT pnpubid FROM pg_publication_namespace JOIN n ON n.oid = pnnspid)"
 
 
 @dataclass(frozen=True, slots=True)
 class DumpedTable:
-    """What a backup has of a table. `sequences` is that section, which only the dump of a standby has."""
+    """What a backup contains about one table.
+
+    `whole` has its indexes, keys and other objects; None if only the rows are wanted. `sequences` is the text
+    of the ``sequences`` section, which only the dump of a standby has.
+    """
 
     table: Table
     whole: WholeTable | None
@@ -93,7 +101,7 @@ class DumpedTable:
 
     @property
     def schemas(self) -> list[str]:
-        """Those that the live database must have."""
+        """The schemas that must exist in the live database for this table to be restored."""
         return self.whole.schemas if self.whole else [self.table.schema]
 
 
@@ -112,73 +120,94 @@ class _TableWork:
 def restore_table(
     context: EngineContext,
     destination: Destination,
-    found: Survey,
+    server: Survey,
     source: RestoreSource,
     options: RestoreOptions,
     *,
     notes_for: NotesFor,
     check_capacity: CapacityCheck,
 ) -> RestoreOutcome:
-    """Check, show the plan, load, and make the rows live."""
-    manifest, texts = source.manifest, destination.texts
+    """Run the checks, ask for approval, load one table beside the live tables, and make its rows live."""
+    manifest = source.manifest
+    texts = destination.texts
     (database,) = check_source(manifest, options)
     check_version(manifest, destination.server, texts.whole)
     check_name(options.rename)
-    check_commits(texts, found)
+    check_commits(texts, server)
     if not options.as_superuser:
         check_restricts(destination)
-    left, _ = leftovers(found)
-    if database not in found.databases:
+    leftover, _ = leftovers(server)
+    if database not in server.databases:
         raise no_database(texts.whole, database)
-    check_table_admission(context, destination, found.databases[database], options)
+    check_table_admission(context, destination, server.databases[database], options)
+
     dumped = read_table(source, database, options.table, whole=not options.rename)
-    table = dumped.table
     work = _prepare(context, destination, source, dumped, options)
-    build, replacement = work.build, work.replacement
     notes = [*notes_for(()), *printable(work.notes)]
     section = manifest.section(f"database:{database}")
     assert section is not None  # noqa: S101  check_source made sure; for the type checker
-    rows = Item(database, "", "", replace(section, length=work.size), {}, None)
-    notes += check_capacity([rows], found.wal_growth)
+    # The capacity check takes databases, so the rows are presented as a database of their size.
+    rows = Item(
+        database, new_name="", old_name="", section=replace(section, length=work.size), entry={}, live=None
+    )
+    notes += check_capacity([rows], server.wal_growth)
     notes += work.locks.notes()
-    loaded = f"load table {table} ({counted(table.rows, 'row')}, {human(table.size)}) and verify its digest"
-    steps = (
-        *leftover_steps(left.names),
-        Step(loaded, Reversal.REVERSIBLE),
-        *work.steps,
-        *replica_steps(has_replicas=found.has_replicas),
-    )
-    gives_up = (replacement.gives_up,) if replacement else ()
-    recovered = "recovered" in manifest.catalog
-    title = restore_title(
-        texts.place, source.snapshot_id, manifest.member, manifest.dated, recovered=recovered
-    )
-    if not context.approve(Plan(title, steps, gives_up, tuple(notes), after=restores_of(found).last)):
+    if not context.approve(
+        _table_plan(texts.place, server, source, work, to_drop=leftover.names, notes=notes)
+    ):
         return RestoreOutcome(planned_only=True)
 
-    context.reporter.emit(PhaseStarted("restore", f"loading {table} beside the live tables"))
-    unprivileged = destination.login.superuser and not options.as_superuser
-    role = LoadRole.of(context.run.job) if unprivileged else None
-    # a foreign key into it may be that of the largest table
+    context.reporter.emit(PhaseStarted("restore", f"loading {dumped.table} beside the live tables"))
+    uses_load_role = destination.login.superuser and not options.as_superuser
+    role = LoadRole.of(context.run.job) if uses_load_role else None
+    # Checking a foreign key into the table may read the largest table of the database.
     checked_bytes = 0 if options.rename else max(section.length, work.size)
-    with exclusive(patient(context, checked_bytes), destination, [database]) as held:
-        held.require_as(found, [database])
-        drop_leftovers(held, left.names)
-        held.begin()
+    with exclusive(patient(context, checked_bytes), destination, [database]) as locked:
+        locked.require_as(server, [database])
+        drop_leftovers(locked, leftover.names)
+        locked.begin()
         with work.locks.named_on_timeout():
-            if replacement:
-                advanced = ReplacingLoad(held, database, build, role, replacement).run(source)
+            if work.replacement:
+                details = ReplacingLoad(locked, database, work.build, role, work.replacement).run(source)
             else:
-                advanced = TableLoad(held, database, build, role).run(source)
-        report_links(context, destination.login, database, build.links)
-    verified = f"{table}: {counted(table.rows, 'row')} verified by digest in {texts.where}"
-    checks = (verified, *advanced, *filter(None, [standbys_caught_up(context, destination.login)]))
-    kept = replacement.kept_names if replacement else ()
-    return RestoreOutcome((f"{database}.{Name(table.schema, build.name)}",), kept, checks)
+                details = TableLoad(locked, database, work.build, role).run(source)
+        report_links(context, destination.login, database, work.build.links)
+
+    table = dumped.table
+    checks = [f"{table}: {counted(table.rows, 'row')} verified by digest in {texts.where}", *details]
+    if replica_status := standbys_caught_up(context, destination.login):
+        checks.append(replica_status)
+    kept = work.replacement.kept_names if work.replacement else ()
+    return RestoreOutcome((f"{database}.{Name(table.schema, work.build.name)}",), kept, tuple(checks))
+
+
+def _table_plan(
+    place: str,
+    server: Survey,
+    source: RestoreSource,
+    work: _TableWork,
+    *,
+    to_drop: Sequence[str],
+    notes: Sequence[str],
+) -> Plan:
+    """Return the plan for the restore of one table. `to_drop` names the leftovers of earlier runs."""
+    manifest = source.manifest
+    table = work.build.table
+    load = f"load table {table} ({counted(table.rows, 'row')}, {human(table.size)}) and verify its digest"
+    steps = (
+        *leftover_steps(to_drop),
+        Step(load, Reversal.REVERSIBLE),
+        *work.steps,
+        *replica_steps(has_replicas=server.has_replicas),
+    )
+    gives_up = (work.replacement.gives_up,) if work.replacement else ()
+    recovered = "recovered" in manifest.catalog
+    title = restore_title(place, source.snapshot_id, manifest.member, manifest.dated, recovered=recovered)
+    return Plan(title, steps, gives_up, tuple(notes), after=restores_of(server).last)
 
 
 def no_database(whole: str, database: str) -> InvalidInput:
-    """The error for a table whose database is gone."""
+    """Return the error for a table whose database no longer exists. `whole` names the cluster or server."""
     return InvalidInput(
         f"{whole} has no database {database} to put the table into",
         hint="restore the whole database: leave out --table",
@@ -187,7 +216,7 @@ def no_database(whole: str, database: str) -> InvalidInput:
 
 
 def table_taken(table: str, options: RestoreOptions) -> Refused:
-    """The refusal of a name that the live database has."""
+    """Return the refusal for a table whose name is already in use in the live database."""
     database = options.databases[0]
     if options.rename:
         return name_taken(printable(f"database {database} has {table} already"))
@@ -216,18 +245,25 @@ def plan_replacement(
 
 
 def read_table(source: RestoreSource, database: str, wanted: str, *, whole: bool) -> DumpedTable:
-    """Reads and checks the whole database, and keeps none of its rows."""
+    """Find the table `wanted` in the dump of `database`, with its privileges.
+
+    With `whole`, its indexes, keys and other objects are collected too. The entire dump is read and verified,
+    but no rows are kept.
+    """
     manifest = source.manifest
-    sections = source.read(list(filter(manifest.section, section_keys(database))))
+    sections = source.read([key for key in section_keys(database) if manifest.section(key)])
     encoding = manifest.catalog["databases"][database]["encoding"]
-    table = find_table(next(sections)[1], wanted, database, encoding)
-    belongings, rights, sequences = whole_table(table) if whole else None, {}, ""
+    _, dump = next(sections)
+    table = find_table(dump, wanted, database, encoding)
+    definitions = whole_table(table) if whole else None
+    privileges = {}
+    sequences = ""
     for section, stored in sections:
         if section.kind == "rights":
-            rights = read_rights(stored, belongings.objects if belongings else [table.qualified])
+            privileges = read_rights(stored, definitions.objects if definitions else [table.qualified])
         else:
             sequences = decoded(b"".join(map(bytes, stored)))
-    return DumpedTable(table, belongings, rights, sequences)
+    return DumpedTable(table, definitions, privileges, sequences)
 
 
 def _prepare(
@@ -237,7 +273,10 @@ def _prepare(
     dumped: DumpedTable,
     options: RestoreOptions,
 ) -> _TableWork:
-    database, login, table = options.databases[0], destination.login, dumped.table
+    """Decide whether the restore replaces a live table's rows or adds a table, and describe that work."""
+    database = options.databases[0]
+    login = destination.login
+    table = dumped.table
     unlogged = source.manifest.catalog["databases"][database].get("unlogged", ())
     replacement = plan_replacement(context, login, table.qualified, options)
     if replacement:
@@ -250,7 +289,7 @@ def _prepare(
             locks=TableLocks(
                 context, login, database, existing.links, existing.oid, parents=existing.parents
             ),
-            # the backup's rows are written twice: beside the table, and into it
+            # The backup's rows are written twice: beside the table, and into it.
             size=2 * table.size + (replacement.rows.size if replacement.kept else 0),
             replacement=replacement,
         )
@@ -273,36 +312,63 @@ def _prepare_addition(
     dumped: DumpedTable,
     options: RestoreOptions,
 ) -> tuple[Build, list[str]]:
-    """Return how a new table is loaded, and notes for the plan."""
-    database, login = options.databases[0], destination.login
-    table, live = dumped.table, _read_live(context, destination, dumped, options)
-    notes, able = _check_live(destination, live, dumped, options), live["owners"]
-    owners = {name: one.owner if one.owner in able else able[0] for name, one in dumped.rights.items()}
+    """Return how a table that does not exist is built (a copy, or a dropped table), and the plan's notes."""
+    database = options.databases[0]
+    login = destination.login
+    table = dumped.table
+    live = _read_live(context, destination, dumped, options)
+    notes = _check_live(destination, live, dumped, options)
+    possible_owners = live["owners"]
+    owners = {}
+    for name, privileges in dumped.rights.items():
+        owners[name] = privileges.owner if privileges.owner in possible_owners else possible_owners[0]
     if dumped.whole is None:
         notes.append("it gets the columns and rows, but no default, constraint, index, trigger or privilege")
-        own = f"{NEW_PREFIX}{context.run.job}"
-        return _copy(table, own, options.rename, owners[table.qualified]), notes
-    whole, existing = fit_into(context, login, database, dumped.whole)
-    maintain = bool(with_maintain(source_major(source.manifest), destination.server.major))
-    dropped = Dropped(whole, existing, dumped.rights, owners, live["roles"], dumped.sequences, maintain)
-    return dropped.build(context, login, force=options.force), [*notes, *dropped.notes()]
+        staging = f"{NEW_PREFIX}{context.run.job}"
+        return _build_for_copy(table, staging, options.rename, owners[table.qualified]), notes
+    whole, surviving_sequences = fit_into(context, login, database, dumped.whole)
+    dropped = Dropped(
+        whole=whole,
+        existing=surviving_sequences,
+        rights=dumped.rights,
+        owners=owners,
+        roles=live["roles"],
+        sequences=dumped.sequences,
+        maintain=bool(with_maintain(source_major(source.manifest), destination.server.major)),
+    )
+    build = dropped.build(context, login, force=options.force)
+    return build, [*notes, *dropped.notes()]
 
 
-def _copy(table: Table, own: str, name: str, owner: str) -> Build:
-    staged, moved = Name(own, own), Name(table.schema, own)
+def _build_for_copy(table: Table, staging: str, name: str, owner: str) -> Build:
+    """Return how the columns and rows of `table` are loaded in the schema `staging` and become `name`."""
+    staged = Name(staging, staging)
+    moved = Name(table.schema, staging)
     move = (
         f"ALTER TABLE {staged.sql} SET SCHEMA {identifier(table.schema)};\n"
         f"ALTER TABLE {moved.sql} OWNER TO {identifier(owner)};\n"
         f"ALTER TABLE {moved.sql} RENAME TO {identifier(name)};\n"
     )
-    script = partial(table.script, schema=own, name=own)
-    return Build(table, name, owner, [own], staged, script, move, list(map(table.decoded, table.columns)))
+    script = partial(table.script, schema=staging, name=staging)
+    return Build(
+        table=table,
+        name=name,
+        owner=owner,
+        schemas=[staging],
+        staged=staged,
+        script=script,
+        move=move,
+        definitions=[table.decoded(column) for column in table.columns],
+    )
 
 
 def _read_live(
     context: EngineContext, destination: Destination, dumped: DumpedTable, options: RestoreOptions
 ) -> Mapping[str, Any]:
-    """The answer to `_LIVE`. The first of its owners stands in for one that is not among them."""
+    """Query the live database for what a new table depends on: schemas, types, a free name, privileges.
+
+    ``owners`` lists the roles that can be given the table. The first replaces a dumped owner that cannot.
+    """
     name = Name(dumped.table.schema, options.rename or dumped.table.name)
     sql = _LIVE.format(
         schemas=", ".join(map(literal, dumped.schemas)),
@@ -310,20 +376,25 @@ def _read_live(
         name=literal(name.name),
         table=name.oid,
         types=", ".join(map(literal, dumped.table.types)),
-        of_schema=_OF_SCHEMA if destination.server.major >= _PUBLISHED_SCHEMAS_FROM else "",
+        of_schema=_PUBLISHES_SCHEMA if destination.server.major >= _PUBLISHED_SCHEMAS_FROM else "",
     )
-    found: Mapping[str, Any] = query(context, destination.login, sql, database=options.databases[0])
-    return found
+    facts: Mapping[str, Any] = query(context, destination.login, sql, database=options.databases[0])
+    return facts
 
 
 def _check_live(
     destination: Destination, live: Mapping[str, Any], dumped: DumpedTable, options: RestoreOptions
 ) -> list[str]:
-    """Notes for the plan. Raises if the table does not fit into the live database."""
-    database, table = options.databases[0], dumped.table
+    """Raise if the table cannot be added to the database that `live` describes.
+
+    If --force overrides the refusal about publications, the plan's note about that is returned.
+    """
+    database = options.databases[0]
+    table = dumped.table
     instead = "restore the database under another name: --as NAME without --table"
     lacks = [f"schema {schema}" for schema in dumped.schemas if schema not in live["schemas"]]
-    if lacks := [*lacks, *(f"type {kind}" for kind in live["lacking"])]:
+    lacks += [f"type {name}" for name in live["lacking"]]
+    if lacks:
         raise Refused(
             f"table {table} needs {printable(', '.join(lacks))}, which database {database} no longer has",
             hint=f"create that first, or {instead}",

@@ -4,6 +4,8 @@ The table itself stays, so views, privileges and publications need no care. Its 
 disabled meanwhile. The foreign keys into it are dropped and added again: nothing cascades, the server itself
 looks for orphans, and no superuser is needed. Other sessions see none of this.
 
+A "holder" is a table in a schema of its own that holds the incoming rows, or the kept rows.
+
 Rows are deleted, because after TRUNCATE a transaction with an older snapshot would see an empty table.
 """
 
@@ -106,11 +108,11 @@ EXCEPTION WHEN OTHERS THEN
   RAISE '<stopped % %</stopped>', sqlstate, CASE WHEN sqlstate ~ {without_values} THEN sqlerrm ELSE '' END;
 END;
 """
-#: The holder is the owner's by now, so a superuser must not query it.
+#: Counts the kept rows from statistics: the holder belongs to the owner, so a superuser must not query it.
 _REPORT_KEPT = """
 SELECT '<kept ' || pg_stat_get_xact_tuples_inserted({oid}) || '>' WHERE current_setting('track_counts')::bool;
 """
-#: takes back what default privileges have granted
+#: Takes back what default privileges have granted.
 _REVOKE = """
 SELECT DISTINCT format('REVOKE ALL ON %s FROM %s', object,
   coalesce(nullif(grantee, 0)::regrole::text, 'PUBLIC'))
@@ -136,9 +138,10 @@ def create_holder(table: ExistingTable, name: Name) -> str:
 
 @dataclass(frozen=True, slots=True)
 class RowExchange:
-    """Gives `table` the rows of the holder `incoming`, which is dropped with its schema.
+    """Replaces the rows of `table` by those of the table `incoming`, which is then dropped.
 
-    The live rows go into the new holder `kept`, unless that is None. `scratch` is as in `Link.make`.
+    The live rows go into the new table `kept`, unless that is None. `scratch` is the schema through which a
+    superuser runs statements as the table's owner; "" for another login.
     """
 
     table: ExistingTable
@@ -148,8 +151,13 @@ class RowExchange:
     expected_rows: int | None = None
 
     def script(self) -> str:
-        """Return the psql script, for one transaction at READ COMMITTED."""
-        table, incoming = self.table, self.incoming
+        """Return the psql script that replaces the rows. It must run in one transaction at READ COMMITTED.
+
+        It locks the tables, drops the foreign keys into the table so that nothing cascades, moves the rows
+        with triggers and rules disabled, and adds the keys again, which finds orphans.
+        """
+        table = self.table
+        incoming = self.incoming
         moving = self._while_altered(_WITHOUT_UNVALIDATED_CHECKS, self._move_rows())
         moving = self._while_altered(_WITHOUT_REACTIONS, as_owner(self.scratch, table.name, moving))
         statements = [
@@ -172,7 +180,10 @@ class RowExchange:
         return "".join(statements)
 
     def refusal(self, error: HastewardError, *, rows_at: str) -> Refused | None:
-        """Return the refusal that an `error` of the script stands for, if any."""
+        """Translate ``<stopped SQLSTATE reason</stopped>`` in the script's `error` into a refusal; else None.
+
+        `rows_at` tells the user where to find the rows that could not be put in.
+        """
         stopped = _STOPPED.search(error.message)
         if stopped is None:
             return None
@@ -192,9 +203,17 @@ class RowExchange:
         )
 
     def _while_altered(self, switches: str, code: str) -> str:
+        """Return PL/pgSQL that alters the table and its partitions, runs `code`, and reverts the changes.
+
+        `switches` is a query whose rows each have a table, an ALTER TABLE action, and the reverse action.
+        """
         return _WHILE_ALTERED.format(family=FAMILY.format(oid=self.table.oid), switches=switches, code=code)
 
     def _lock(self) -> str:
+        """Return the SQL that locks the table, the incoming rows, and tables linked by foreign keys.
+
+        The parents, which the table refers to, stay readable.
+        """
         names = [self.table.name]
         for link in self.table.links:
             names += [link.table, link.other]
@@ -208,6 +227,7 @@ class RowExchange:
         return f"DO {literal(code)};\n"
 
     def _hand_to_owner(self, holder: Name) -> str:
+        """Return the SQL that gives `holder` and its schema to the live table's owner, who moves the rows."""
         owner = identifier(self.table.owner)
         return (
             f"ALTER SCHEMA {identifier(holder.schema)} OWNER TO {owner};\n"
@@ -215,14 +235,22 @@ class RowExchange:
         )
 
     def _create_kept(self, kept: Name) -> str:
+        """Return the SQL that creates the table for the replaced rows, accessible only to the table's owner.
+
+        If a publication covers all tables, it stays unlogged for now, because its rows would stop
+        subscribers.
+        """
         script = f"CREATE SCHEMA {identifier(kept.schema)};\n{create_holder(self.table, kept)}"
         if not self.table.publishes_new_tables:
-            # now, so that the rows need not be written a second time
+            # Done while it is empty, so that the rows need not be written a second time.
             script += f"ALTER TABLE {kept.sql} SET LOGGED;\n"
         return script + self._hand_to_owner(kept) + _REVOKE.format(oid=kept.oid)
 
     def _close_kept(self, kept: Name) -> str:
-        """Make the kept rows durable, and hide them from every role that could not read them all."""
+        """Return the SQL that prints the number of kept rows and makes them durable.
+
+        If the live table has row security, the rows are hidden from every role that could not read them all.
+        """
         script = _REPORT_KEPT.format(oid=kept.oid)
         script += f"ALTER TABLE {kept.sql} SET LOGGED;\n"
         if self.table.has_row_security:
@@ -232,9 +260,14 @@ class RowExchange:
         return script
 
     def _move_rows(self) -> str:
-        """Return the PL/pgSQL that keeps, deletes and inserts."""
+        """Return PL/pgSQL that copies the live rows to `kept`, deletes them, and inserts the new rows.
+
+        The kept and incoming tables store values of the application's types as text, so those are converted.
+        """
         live = self.table.name
-        kept_values, names, new_values = [], [], []
+        kept_values = []
+        names = []
+        new_values = []
         for column in self.table.columns:
             name = identifier(column.name)
             # IS NULL would also be true of a composite value whose fields are all NULL
@@ -262,7 +295,10 @@ class RowExchange:
         )
 
     def _add_key(self, link: Link) -> str:
-        """Add a foreign key again. A key that is NOT VALID stays so, but its rows are checked too."""
+        """Return the SQL that adds a foreign key again, and aborts the transaction if it has orphans.
+
+        A key that was NOT VALID is first added as valid, to check its rows too, and then put back as it was.
+        """
         checked = replace(link, statement=re.sub(r" NOT VALID;\n\Z", ";\n", link.statement))
         reason = f"{link} refers to rows that would be gone"
         script = checked.make(self.scratch) + _stop_unless(f"{checked.state} = 'made'", _ORPHANS, reason)
@@ -278,8 +314,10 @@ def kept_rows(output: str) -> int | None:
 
 
 def _literals(names: list[Name]) -> str:
+    """Return the distinct table `names` as a comma-separated list of SQL string literals."""
     return ", ".join(literal(name.sql) for name in dict.fromkeys(names))
 
 
 def _stop_unless(condition: str, state: str, reason: str) -> str:
+    """Return a statement that fails unless `condition` holds, with a message for `RowExchange.refusal`."""
     return require(condition, f"<stopped {state} {reason}</stopped>") + "\n"

@@ -115,20 +115,20 @@ class ExistingTable:
     columns: Sequence[LiveColumn]
     has_row_security: bool
     forces_row_security: bool
-    #: the statements that create the foreign keys into the table, and their comments
+    #: The statements that create the foreign keys into the table, and their comments.
     keys: Sequence[str]
     comments: Sequence[str]
-    #: the tables that it refers to, and that the login may lock
+    #: The tables that it refers to, and that the login may lock.
     parents: Sequence[Name]
     triggers: Sequence[str]
-    #: foreign partitions, and tables that inherit from the table
+    #: Foreign partitions, and tables that inherit from the table.
     outside: Sequence[str]
-    #: the tables that a replacement alters, and that the login does not own
+    #: The tables that a replacement alters, and that the login does not own.
     unowned: Sequence[str]
     may_create_schema: bool
     publications: Sequence[str]
     publishes_new_tables: bool
-    #: of all these facts
+    #: The digest of all these facts, which shows whether the table was altered after the plan.
     digest: str
 
     def __str__(self) -> str:
@@ -141,7 +141,7 @@ class ExistingTable:
 
     @property
     def signatures(self) -> dict[str, str]:
-        """The `column_signature` of each column, by name."""
+        """The type of each column and whether it is generated, by name, for comparison with a backup."""
         return {
             column.name: column_signature(column.type, is_generated=column.is_generated)
             for column in self.columns
@@ -187,7 +187,7 @@ def check_replaceable(login: Login, table: ExistingTable) -> None:
             code="restore.table_not_whole",
         )
     if len(table.links) != len(table.keys):
-        # a key that stayed in place would cascade
+        # A key that was not parsed would stay in place, and deleting the rows would cascade through it.
         raise Refused(
             f"a foreign key into table {table} has a form that this version does not know",
             hint="--as NAME restores the rows beside the table",
@@ -208,7 +208,10 @@ def check_replaceable(login: Login, table: ExistingTable) -> None:
 
 
 def check_columns(table: ExistingTable, earlier: Mapping[str, str], *, since: str, rows_at: str) -> None:
-    """Refuse rows whose `earlier` column signatures differ from the table's. Their order does not matter."""
+    """Refuse to put rows into `table` if its columns differ from the `earlier` ones, other than in order.
+
+    For the message, `since` says when the rows were saved, and `rows_at` where the user can find them.
+    """
     live = table.signatures
     changes = [f"{name} is new" for name in live if name not in earlier]
     for name, signature in earlier.items():

@@ -1,7 +1,7 @@
 """Loads one table into a live database.
 
-It is built in schemas of our own. After its digest was compared, one transaction moves it to its place. The
-`Record` says how far it has come, so that the next run or an undo removes the schemas.
+The table is built in staging schemas. After its digest is verified, one transaction moves it to its place.
+The `Record` says how far the load has come, so that the next run or an undo can remove the schemas.
 """
 
 from __future__ import annotations
@@ -28,8 +28,9 @@ from hasteward_sql.postgresql.restore.replay import replay_command
 from hasteward_sql.postgresql.restore.role import LoadRole, drop_role, log_in
 from hasteward_sql.postgresql.restore.survey import survey
 
-#: The role gets no right on any table. It may call the functions that give it no further rights, and of the
-#: others those that the table names, if its owner may call them or they are for triggers.
+#: Lets the loading role work in the live database, without a privilege on any table. It may call functions
+#: that give it no further privileges. It may call another function only if the table names it, and if it is
+#: a trigger function or the table's owner may call it.
 _LET_IN = """
 SELECT format('GRANT CONNECT ON DATABASE %I TO %I', current_database(), {role})
  WHERE NOT has_database_privilege({role}, current_database(), 'CONNECT') \\gexec
@@ -47,94 +48,110 @@ SELECT format('GRANT EXECUTE ON FUNCTION %s TO %I', p.oid::regprocedure, {role})
 SELECT format('GRANT CREATE ON TABLESPACE %I TO %I', spcname, {role}) FROM pg_tablespace
  WHERE format(E'SET default_tablespace = %I;\\n', spcname) = ANY (ARRAY[{storage}]::text[]) \\gexec
 """
-#: an undefined schema, table, column, function or other object
+#: An undefined schema, table, column, function or other object.
 _UNDEFINED = ("3F000", "42P01", "42703", "42883", "42704")
 
 
 @dataclass(frozen=True, slots=True)
 class Build:
-    """How `table` becomes the live table `name` of `owner`.
-
-    `script` turns the dump into SQL that creates it as `staged` in our `schemas`, by these `definitions` and
-    `storage` settings. `move` empties the schemas. If it comes back `whole`, the script ends with a report,
-    tagged with the schema of `staged`.
-    """
+    """How the dumped `table` becomes the live table `name` of `owner`."""
 
     table: Table
     name: str
     owner: str
+    #: The staging schemas in which it is built.
     schemas: Sequence[str]
+    #: Its name while it is built.
     staged: Name
+    #: Turns the dump into the SQL that creates and fills `staged`.
     script: Callable[[Chunks], Iterator[bytes]]
+    #: The SQL that moves everything from the staging schemas to its place.
     move: str
+    #: The definitions and storage settings in the script, which decide what the loading role is granted.
     definitions: Sequence[str]
     storage: Sequence[str] = ()
+    #: Whether it comes back with all its objects. The script then ends with a report of what was left out,
+    #: tagged with the schema of `staged`.
     whole: bool = False
     links: Sequence[Link] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class TableLoad:
-    """The part that changes the server. Without a `role`, the table is loaded by the login itself."""
+    """Carries out an approved restore of a table. Without a `role`, the login itself loads the rows."""
 
-    held: Exclusive
+    locked: Exclusive
     database: str
     build: Build
     role: LoadRole | None
 
     def run(self, source: RestoreSource) -> list[str]:
-        """Load the table and give it its name, or leave nothing. Returns the lines about its sequences."""
-        run = self.held.context.run
-        added = AddedTable(run.id, run.job, self.held.found.databases[self.database].oid)
+        """Load the table and make it live, or remove what was loaded. Return detail lines for the result."""
+        run = self.locked.context.run
+        added = AddedTable(run.id, run.job, self.locked.survey.databases[self.database].oid)
         try:
             self._begin(added)
             self._fill(source)
-            self.held.destination.check_unchanged(self.held.context)
+            self.locked.destination.check_unchanged(self.locked.context)
             return self._finish(added)
         except BaseException as error:
-            # the commit may have succeeded although its answer was lost
-            named = self._revert(added)
+            # The commit may have succeeded although its answer was lost.
+            is_live = self._revert_unless_live(added)
             if not isinstance(error, HastewardError):
                 raise
-            if not named:
+            if not is_live:
                 raise with_oom_kill(error) from error.__cause__
             return []
 
     def _begin(self, added: AddedTable) -> None:
-        build, role = self.build, self.role
+        """Create the loading role and the staging schemas, and record the load for a later cleanup."""
+        build = self.build
+        role = self.role
         owner = identifier(role.name) if role else "CURRENT_USER"
-        script = "".join(f"CREATE SCHEMA {identifier(one)} AUTHORIZATION {owner};\n" for one in build.schemas)
+        script = "".join(
+            f"CREATE SCHEMA {identifier(schema)} AUTHORIZATION {owner};\n" for schema in build.schemas
+        )
         if role:
-            self.held.script(role.create(added.run), f"creating role {role.name}")
-            named = {".".join(name) for text in build.definitions for name in names_in(text)}
+            self.locked.script(role.create(added.run), f"creating role {role.name}")
+            referenced: set[str] = set()
+            for definition in build.definitions:
+                referenced.update(".".join(name) for name in names_in(definition))
             script += f"ALTER ROLE {owner} SET {NO_TRIGGERS};\n" + _LET_IN.format(
                 role=literal(role.name),
                 owner=literal(build.owner),
-                named=", ".join(map(literal, sorted(named))),
+                named=", ".join(map(literal, sorted(referenced))),
                 storage=", ".join(map(literal, build.storage)),
             )
-        record = self.held.record.with_table(added)
-        self.held.commit(record, script, f"creating schema {build.schemas[0]}", database=self.database)
+        record = self.locked.record.with_table(added)
+        self.locked.commit(record, script, f"creating schema {build.schemas[0]}", database=self.database)
 
     def _fill(self, source: RestoreSource) -> None:
-        context, destination = self.held.context, self.held.destination
-        login, quiet, what = destination.login, [NO_TRIGGERS], f"the load of {self.build.table}"
+        """Stream the table from the snapshot into the staging schemas, and warn about what was left out."""
+        context = self.locked.context
+        destination = self.locked.destination
         if self.role:
-            login, quiet = log_in(context, destination, self.role, self.database), []
-        argv = replay_command(context, destination, login, self.database, quiet)
+            login = log_in(context, destination, self.role, self.database)
+            options = []  # Triggers are already disabled by a setting of the role.
+        else:
+            login = destination.login
+            options = [NO_TRIGGERS]
+        argv = replay_command(context, destination, login, self.database, options)
         for _, stored in source.read([f"database:{self.database}"]):
             try:
-                # `stored` checks the section when it ends, and the upload what has arrived of it
+                # `stored` verifies the section at its end, and the upload verifies what has arrived.
                 script = self.build.script(stored)
-                output = feed_section(context, login, argv, script, what=what)
+                output = feed_section(context, login, argv, script, what=f"the load of {self.build.table}")
             except RunFailed as error:
-                if error.hint or not (hint := self._remedy(error.message)):
+                hint = self._hint_for(error.message)
+                if error.hint or not hint:
                     raise
                 raise RunFailed(error.message, hint=hint, code=error.code) from error
-            for line in reported(output, self.build.staged.schema) if self.build.whole else ():
-                context.reporter.emit(Warned("restore.left_out", f"not restored: {line}"))
+            if self.build.whole:
+                for line in reported(output, self.build.staged.schema):
+                    context.reporter.emit(Warned("restore.left_out", f"not restored: {line}"))
 
-    def _remedy(self, message: str) -> str:
+    def _hint_for(self, message: str) -> str:
+        """Return a hint if the error `message` is about a missing privilege or object, otherwise ""."""
         if self.role and is_of_rights(message):
             return "it was loaded by a role without rights; --as-superuser runs its functions as superuser"
         if self.build.whole and sqlstate(message) in _UNDEFINED:
@@ -145,30 +162,37 @@ class TableLoad:
         return ""
 
     def _finish(self, added: AddedTable) -> list[str]:
+        """In one transaction, move the loaded table to its place, clean up, and record the table as live.
+
+        Returns a line for each sequence that was advanced.
+        """
         build = self.build
-        asked = f"SELECT to_json({literal(build.staged.sql)}::regclass::oid::bigint)"
-        oid = int(query(self.held.context, self.held.destination.login, asked, database=self.database))
+        oid_query = f"SELECT to_json({literal(build.staged.sql)}::regclass::oid::bigint)"
+        oid = int(
+            query(self.locked.context, self.locked.destination.login, oid_query, database=self.database)
+        )
         script = f"{build.move}DROP SCHEMA {', '.join(map(identifier, build.schemas))};\n"
         if build.whole:
             script += sequences.advance(added.job, table=oid, links=build.links)
-        script += drop_role(self.role.name) if self.role else ""
+        if self.role:
+            script += drop_role(self.role.name)
         live = replace(added, oid=oid, name=build.name, whole=SetAside() if build.whole else None)
-        record = self.held.swapped().without_table(added).with_table(live)
-        output = self.held.commit(record, script, f"naming the table {build.name}", database=self.database)
+        record = self.locked.swapped().without_table(added).with_table(live)
+        output = self.locked.commit(record, script, f"naming the table {build.name}", database=self.database)
         return sequences.advanced(output, added.job)
 
-    def _revert(self, added: AddedTable) -> bool:
-        """Remove what was loaded. Returns whether the table has its name instead."""
-        context = self.held.context
+    def _revert_unless_live(self, added: AddedTable) -> bool:
+        """After an error, return True if the table went live anyway. Otherwise remove what was loaded."""
+        context = self.locked.context
         try:
-            now = survey(context, self.held.destination.login)
-            if any(entry.run == added.run and entry.live for entry in restores_of(now).entries):
+            server = survey(context, self.locked.destination.login)
+            if any(entry.run == added.run and entry.live for entry in restores_of(server).entries):
                 return True
-            if self.database not in now.databases or now.databases[self.database].oid != added.database:
+            if self.database not in server.databases or server.databases[self.database].oid != added.database:
                 raise RunFailed("the database was renamed or dropped")
-            drop_loading_table(self.held, self.database, added)
+            drop_loading_table(self.locked, self.database, added)
         except HastewardError as error:
-            own = self.build.schemas[0]
-            text = f"schema {own} may be left in {self.database} ({error.message}); an undo drops it"
+            staging = self.build.schemas[0]
+            text = f"schema {staging} may be left in {self.database} ({error.message}); an undo drops it"
             context.reporter.emit(Warned("restore.left", text))
         return False

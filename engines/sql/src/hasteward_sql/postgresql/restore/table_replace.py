@@ -56,7 +56,7 @@ class RowReplacement:
     def planned(
         cls, context: EngineContext, login: Login, table: ExistingTable, *, keep: bool
     ) -> RowReplacement:
-        """Check the table, and count its rows."""
+        """Plan to replace the rows of `table`: refuse if that cannot work, and count the live rows."""
         check_replaceable(login, table)
         kept = Name(kept_schema(context.run.job), f"{OLD_PREFIX}rows") if keep else None
         return cls(table, count_rows(context, login, table), kept)
@@ -68,12 +68,16 @@ class RowReplacement:
 
     @property
     def gives_up(self) -> str:
-        """The text for the plan. The count is in parentheses, so that a write does not change the token."""
+        """The plan's description of the live rows that are replaced.
+
+        The count is in parentheses, which the plan's token ignores, so that a write does not change the
+        token.
+        """
         fate = f"kept as {self.kept}" if self.kept else "NOT kept"
         return f"table {self.table} ({self.rows}) as it is now, with all later writes; {fate}"
 
     def step(self, new_rows: str) -> Step:
-        """Return the step of the plan."""
+        """Return the plan's step that replaces the rows. `new_rows` describes the rows that are put in."""
         text = (
             f"in one transaction: lock {self.table}, {'keep' if self.kept else 'delete'} its rows, put in"
             f" {new_rows}, and refuse if a foreign key from or into it has orphans"
@@ -81,7 +85,7 @@ class RowReplacement:
         return Step(text, Reversal.REVERSIBLE if self.kept else Reversal.FORWARD_ONLY)
 
     def notes(self) -> Iterator[str]:
-        """Yield the notes of the plan."""
+        """Yield the plan's notes about side effects: locks, triggers, large objects and subscribers."""
         table = self.table
         locked = dict.fromkeys([table.name, *(link.table for link in table.links)])
         yield f"reads and writes wait while the rows are replaced: {some([str(name) for name in locked])}"
@@ -102,18 +106,28 @@ class RowReplacement:
     def build(self, context: EngineContext, dumped: Table) -> Build:
         """Return how the rows of `dumped` are loaded. None of the backup's definitions is used."""
         check_columns(self.table, dumped.signatures, since="the backup", rows_at=_IN_THE_BACKUP)
-        own = f"{NEW_PREFIX}{context.run.job}"
-        staged = Name(own, own)
+        staging = f"{NEW_PREFIX}{context.run.job}"
+        staged = Name(staging, staging)
 
         def script(dump: Chunks) -> Iterator[bytes]:
+            """Yield the SQL that creates the staging table and fills it from `dump`."""
             yield dumped.settings + dumped.encoded(create_holder(self.table, staged))
             yield from dumped.copies(dump, lambda _: staged)
 
-        return Build(dumped, dumped.name, self.table.owner, [own], staged, script, move="", definitions=())
+        return Build(
+            table=dumped,
+            name=dumped.name,
+            owner=self.table.owner,
+            schemas=[staging],
+            staged=staged,
+            script=script,
+            move="",
+            definitions=(),
+        )
 
     def commit(
         self,
-        held: Exclusive,
+        locked: Exclusive,
         record: Record,
         incoming: Name,
         *,
@@ -121,18 +135,23 @@ class RowReplacement:
         expected_rows: int | None = None,
         cleanup: str = "",
     ) -> list[str]:
-        """Exchange the rows in one transaction with storing `record`. Return the lines for the result."""
-        table, run = self.table, held.context.run
-        scratch = scratch_schema(held.context, held.destination.login)
+        """Replace the live rows by the rows of `incoming`, and store `record`, in one transaction.
+
+        `cleanup` is more SQL for that transaction. In a refusal, `rows_at` tells the user where the rows are.
+        Returns lines for the result about advanced sequences and kept rows.
+        """
+        table = self.table
+        run = locked.context.run
+        scratch = scratch_schema(locked.context, locked.destination.login)
         exchange = RowExchange(table, incoming, self.kept, scratch, expected_rows)
         if self.kept:
             rows_of = RowsOf(table.name.schema, table.name.name, table.signatures)
-            database = held.found.databases[table.database].oid
+            database = locked.survey.databases[table.database].oid
             kept = AddedTable(run.id, run.job, database, table.oid, self.kept.name, rows_of=rows_of)
             record = record.with_table(kept)
         script = exchange.script() + cleanup + sequences.advance(run.job, table=table.oid)
         try:
-            output = held.commit(record, script, f"replacing the rows of {table}", database=table.database)
+            output = locked.commit(record, script, f"replacing the rows of {table}", database=table.database)
         except RunFailed as error:
             refusal = exchange.refusal(error, rows_at=rows_at)
             if refusal is None:
@@ -152,9 +171,10 @@ class ReplacingLoad(TableLoad):
     replacement: RowReplacement
 
     def _finish(self, added: AddedTable) -> list[str]:
+        """Put the staged rows into the live table and drop the loading role. Return lines for the result."""
         return self.replacement.commit(
-            self.held,
-            self.held.swapped().without_table(added),
+            self.locked,
+            self.locked.swapped().without_table(added),
             self.build.staged,
             rows_at=_IN_THE_BACKUP,
             expected_rows=self.build.table.rows,
@@ -163,7 +183,11 @@ class ReplacingLoad(TableLoad):
 
 
 def check_logged(members: Sequence[str], unlogged: Collection[str]) -> None:
-    """Refuse to replace rows by a table or partition that a point-in-time recovery brings back empty."""
+    """Refuse to replace a table's rows if it or one of its partitions (`members`) is `unlogged`.
+
+    A point-in-time recovery brings an unlogged table back empty, so the live rows would be replaced by
+    nothing.
+    """
     empty = [name for name in members if name in unlogged]
     if empty:
         raise Refused(
@@ -174,10 +198,11 @@ def check_logged(members: Sequence[str], unlogged: Collection[str]) -> None:
 
 
 def undo_replacement(
-    context: EngineContext, destination: Destination, server: Survey, left: Leftovers, kept: LiveTable
+    context: EngineContext, destination: Destination, server: Survey, leftover: Leftovers, kept: LiveTable
 ) -> PutBack:
     """Put the `kept` rows back into their table, and keep the rows that the table has now."""
-    login, run = destination.login, kept.added.run
+    login = destination.login
+    run = kept.added.run
     rows_at = f"they are in {kept}"
     table = _table_of(context, login, kept, rows_at)
     replacement = RowReplacement.planned(context, login, table, keep=True)
@@ -185,7 +210,7 @@ def undo_replacement(
     plan = Plan(
         title=f"undo the restore of run {run} in {destination.texts.place.rstrip(',')}",
         steps=(
-            *leftover_steps(left.names),
+            *leftover_steps(leftover.names),
             replacement.step(f"those of {kept}"),
             *replica_steps(has_replicas=server.has_replicas),
         ),
@@ -196,20 +221,21 @@ def undo_replacement(
     if not context.approve(plan):
         return PutBack(run, planned_only=True)
     work = server.databases[table.database].size
-    with exclusive(patient(context, work), destination, [table.database]) as held:
-        held.require_as(server, [table.database])
-        drop_leftovers(held, left.names, phase="undo")
+    with exclusive(patient(context, work), destination, [table.database]) as locked:
+        locked.require_as(server, [table.database])
+        drop_leftovers(locked, leftover.names, phase="undo")
         destination.check_unchanged(context)
-        record = held.swapped(undo=True).without_table(kept.added)
+        record = locked.swapped(undo=True).without_table(kept.added)
         with locks.named_on_timeout():
-            lines = replacement.commit(held, record, Name(kept.schema, kept.added.name), rows_at=rows_at)
+            lines = replacement.commit(locked, record, Name(kept.schema, kept.added.name), rows_at=rows_at)
     standbys_caught_up(context, login)
     return PutBack(run, (f"table {table} has its earlier rows again", *lines), replacement.kept_names)
 
 
 def _table_of(context: EngineContext, login: Login, kept: LiveTable, rows_at: str) -> ExistingTable:
     """Return the table that the `kept` rows came from. Refuse if they no longer fit it."""
-    rows_of, run = kept.added.rows_of, kept.added.run
+    rows_of = kept.added.rows_of
+    run = kept.added.run
     assert rows_of is not None  # noqa: S101  the caller has chosen by it
     name = Name(rows_of.schema, rows_of.name)
     table = read_existing(context, login, kept.database, name)

@@ -1,4 +1,4 @@
-"""Data types of a restore after all checks have passed."""
+"""The data types of a restore: the destination, its current state, the databases to load, and the swap."""
 
 from __future__ import annotations
 
@@ -19,9 +19,9 @@ from hasteward_sql.postgresql.facts.quoting import setting_items
 from hasteward_sql.postgresql.facts.release import Release
 from hasteward_sql.postgresql.names import CRON, NEW_PREFIX, OLD_PREFIX
 
-#: raises RunFailed if the server changed since the plan was made; called right before the swap
+#: Raises RunFailed if the server changed since the plan was made; called right before the swap.
 UnchangedCheck = Callable[[EngineContext], None]
-#: returns the engine's notes for the plan about the databases that are swapped, or refuses
+#: Returns the engine's notes for the plan about the databases that are swapped, or refuses.
 NotesFor = Callable[[Sequence[str]], list[str]]
 #: checks the free space for these databases and this growth of the WAL; returns notes for the plan, or
 #: refuses
@@ -48,7 +48,7 @@ class Texts:
     login: str
     update: str
     setting: str = "set in the server's configuration:"
-    #: set if Patroni runs the server
+    #: Set if Patroni runs the server.
     patroni_scope: str = ""
 
 
@@ -72,20 +72,14 @@ class Destination:
     check_unchanged: UnchangedCheck
     disposable: bool = False
 
-    def surveyed(self, found: Survey) -> Destination:
-        """The same, with the digest that proves what is sent to it."""
-        return replace(self, login=replace(self.login, algorithm=found.algorithm))
+    def surveyed(self, server: Survey) -> Destination:
+        """Return this destination with the digest algorithm that the survey found, which verifies uploads."""
+        return replace(self, login=replace(self.login, algorithm=server.algorithm))
 
 
 @dataclass(frozen=True, slots=True)
 class LiveDatabase:
-    """A database of the server now; `activity` says when it was last used, if known.
-
-    `kept` is the mark of a replaced database. `switched_off` are the `subscriptions` that are disabled and
-    have no slot, as in a copy. If our login is no superuser, the database may not be `owned` by it, and it
-    cannot end the sessions in `strangers`. It is `invalid` if its drop was interrupted.
-    `load_roles` are the loading roles that own it, or have something in it. `mark` is its `loading_mark`.
-    """
+    """A database as it is in the server now."""
 
     oid: int
     name: str
@@ -95,31 +89,39 @@ class LiveDatabase:
     connectable: bool
     sessions: int
     applications: tuple[str, ...]
+    #: When it was last used; "" if that is not known.
     activity: str
     prepared: tuple[str, ...]
     slots: tuple[str, ...]
     subscriptions: tuple[str, ...]
+    #: The mark that a swap has stored when it replaced this database.
     kept: str | None = None
+    #: The `subscriptions` that are disabled and have no slot, as in a copy.
     switched_off: tuple[str, ...] = ()
+    #: Whether our login has the privileges of its owner. A superuser always has.
     owned: bool = True
+    #: The sessions in it that our login may not terminate.
     strangers: tuple[str, ...] = ()
+    #: Whether a DROP DATABASE was interrupted.
     invalid: bool = False
+    #: The loading roles that own it, or have something in it.
     load_roles: tuple[str, ...] = ()
+    #: The mark of an unfinished load; see `loading_mark`.
     mark: str | None = None
-    #: the `subscriptions` that are not enabled, with or without a slot
+    #: The `subscriptions` that are not enabled, with or without a slot.
     disabled: tuple[str, ...] = ()
     connection_limit: int = -1
-    #: who holds a lock on it from another database
+    #: Who holds a lock on it from another database.
     lock_holders: tuple[str, ...] = ()
 
     @property
     def incomplete(self) -> bool:
-        """Whether it has a user's name, and is still marked as loading."""
+        """Whether a restore began to load this database under a user's name, and has not finished."""
         return self.mark is not None and not has_our_name(self.name, self.comment)
 
     @property
     def loaded_by(self) -> str:
-        """The run in its mark; "" if it has none."""
+        """The id of the run that has marked this database as loading; "" if it has no such mark."""
         return str(read_mark(self.mark or self.comment).get("run", ""))
 
 
@@ -156,34 +158,37 @@ class Survey:
     algorithm: Algorithm
     #: ``name=value`` for all roles (under "") and for the bootstrap superuser
     settings: Mapping[str, Sequence[str]] = field(default_factory=dict)
-    #: all parameters of this version
+    #: All parameters of this version.
     parameters: frozenset[str] = frozenset()
-    #: why every commit waits; "" if none does
+    #: Why commits wait for a synchronous standby; "" if they do not.
     waiting: str = ""
     sessions: Sessions = field(default_factory=Sessions)
-    #: how many more sessions our login can have
+    #: How many more sessions our login can have.
     connections: int = 0
-    #: of all logins
+    #: The records of restores that all logins have stored.
     records: tuple[Record, ...] = ()
-    #: the sessions that hold the lock of the server
+    #: The sessions that hold the lock of the server.
     holders: Sequence[Mapping[str, Any]] = ()
-    #: for a plan: the replicas that may not follow a swap
+    #: For a plan: the replicas that may not follow a swap.
     replica_notes: tuple[str, ...] = ()
-    #: whether our login may create databases
+    #: Whether our login may create databases.
     createdb: bool = True
-    #: whether any is connected
+    #: Whether a replica is connected.
     has_replicas: bool = False
-    #: the part of the server that is the cluster's
+    #: The part of the server that is the cluster's.
     share: ServerShare = field(default_factory=ServerShare)
 
     @property
     def record(self) -> Record:
-        """That of our login."""
+        """The record of restores that our login has stored in the server; empty if there is none."""
         holder = self.databases.get(RECORD_IN)
         return Record.of(holder.kept if holder else None)
 
     def knows(self, setting: str) -> bool:
-        """Whether this version has the parameter of ``name=value``; names with a dot are custom ones."""
+        """Return whether the server has the parameter of ``name=value``.
+
+        Custom names, with a dot, always pass.
+        """
         name = setting.partition("=")[0]
         return "." in name or name in self.parameters
 
@@ -192,9 +197,9 @@ class Survey:
 class Item:
     """One database to restore. `entry` is its part of the manifest's catalog.
 
-    `search_path` is that of its owner. The database is created as `new_name`. If it is a `copy`, its
-    original lives on under another name or in another cluster. If it `subscribes`, its subscriptions take
-    the slots of the original.
+    It is created as `new_name` and goes live as `name`; the `live` database is then kept as `old_name`.
+    `search_path` is its owner's search path. If it is a `copy`, its original lives on under another name or
+    in another cluster. If it `subscribes`, its subscriptions take over the slots of the original.
     """
 
     name: str
@@ -207,40 +212,53 @@ class Item:
     copy: bool = False
     template: str = "template0"
     subscribes: bool = False
-    #: whether `live` is set aside before the load
+    #: Whether `live` is set aside before the load.
     vacates: bool = False
 
     @property
     def subscriptions(self) -> list[str]:
-        """The names of those in the dump."""
-        objects = (text.partition(" ") for text in self.entry["superuser"])
-        return [setting_items(name)[0] for kind, _, name in objects if kind == "subscription"]
+        """The names of the dumped subscriptions, from manifest entries such as ``subscription "Orders"``."""
+        names = []
+        for description in self.entry["superuser"]:
+            kind, _, quoted_name = description.partition(" ")
+            if kind == "subscription":
+                names.append(setting_items(quoted_name)[0])
+        return names
 
     @property
     def one_moment(self) -> bool:
-        """Whether `entry` and the section ``rights`` were read in the snapshot of the dump."""
+        """Whether `entry` and the ``rights`` section were read in the dump's snapshot, and so match it."""
         return bool(self.entry.get("one_moment"))
 
     def may_have(self, kind: str) -> bool:
-        """False if the dump is known to have no objects of this counted kind."""
-        return not self.one_moment or (self.entry["counts"] or {}).get(kind) != 0
+        """Return whether the dump may have objects of this `kind`: True unless a reliable count is zero."""
+        if not self.one_moment:
+            return True
+        counts = self.entry["counts"] or {}
+        return counts.get(kind) != 0
 
     @property
     def dumped_as(self) -> str:
-        """Its name in the snapshot."""
+        """The name of the database in the snapshot."""
         return self.section.name
 
     @property
     def loaded_as(self) -> str:
-        """Its name while it is loaded: the one that it was dumped with if that is free, since extensions and
-        functions may depend on it. But not if pg_cron could find it by that name and run its jobs too early.
+        """The name of the database while it is loaded.
+
+        This is its original name if that is free, because extensions and functions may depend on it.
+        Otherwise it is the temporary name; also with pg_cron, which would find the database and run its jobs
+        too early.
         """
-        free = (self.live is None or self.vacates) and self.name == self.dumped_as
-        return self.name if free and not self.uses(CRON) else self.new_name
+        can_use_own_name = (self.live is None or self.vacates) and self.name == self.dumped_as
+        return self.name if can_use_own_name and not self.uses(CRON) else self.new_name
 
     @property
     def failed_name(self) -> str:
-        """The name under which it is kept if a load under its own name fails."""
+        """The name under which the partly loaded database is kept if a load under its own name fails.
+
+        If the live database was set aside before the load, that already has `old_name`.
+        """
         return f"{OLD_PREFIX}{self.new_name.removeprefix(NEW_PREFIX)}_part" if self.vacates else self.old_name
 
     def uses(self, extension: str) -> bool:
@@ -250,27 +268,25 @@ class Item:
 
 @dataclass(frozen=True, slots=True)
 class Leftovers:
-    """Left by interrupted runs under names of ours: half-loaded databases, replaced ones that should be gone,
-    roles, and half-loaded tables with their databases.
-    """
+    """What interrupted runs have left under hasteward's names."""
 
+    #: Half-loaded databases.
     databases: tuple[str, ...] = ()
+    #: Replaced databases that --no-keep-old should have dropped.
     unwanted: tuple[str, ...] = ()
+    #: Temporary loading roles.
     roles: tuple[str, ...] = ()
+    #: Half-loaded tables, each after the name of its database.
     tables: tuple[tuple[str, AddedTable], ...] = ()
 
     @property
     def names(self) -> tuple[str, ...]:
-        """All of them."""
-        return (
-            *self.databases,
-            *self.unwanted,
-            *(loading_schema(*table) for table in self.tables),
-            *self.roles,
-        )
+        """The names of all leftovers, as a plan shows them."""
+        schemas = tuple(loading_schema(database, table) for database, table in self.tables)
+        return self.databases + self.unwanted + schemas + self.roles
 
     def among(self, names: Collection[str]) -> Leftovers:
-        """Only those that a plan has named."""
+        """Return only the leftovers in `names`, such as those that an approved plan has listed."""
         return Leftovers(
             tuple(name for name in self.databases if name in names),
             tuple(name for name in self.unwanted if name in names),
@@ -280,33 +296,31 @@ class Leftovers:
 
 
 def loading_schema(database: str, table: AddedTable) -> str:
-    """What plans call a half-loaded table."""
+    """Return the name that plans use for a half-loaded table: its database and its staging schema."""
     return f"{database}.{NEW_PREFIX}{table.job}"
 
 
 @dataclass(frozen=True, slots=True)
 class SwapContext:
-    """How names are swapped: `session_database` is not renamed, so the session that swaps connects to it.
-
-    `more` are statements for the same transaction, which also stores the `record`. `move_lock` takes the lock
-    of the server into another database. Without a `spare_connection`, no second session ends late clients.
-    """
+    """What a swap needs besides the databases to rename."""
 
     destination: Destination
+    #: A database that is not renamed, to which the swap's session connects.
     session_database: str
     superuser: str
+    #: Further statements for the swap's transaction.
     more: tuple[str, ...] = ()
+    #: The record of restores that the transaction stores.
     record: Record = field(default_factory=Record)
+    #: Moves the session that holds the server's lock to another database.
     move_lock: Callable[[str], None] = lambda _database: None
+    #: Whether a connection is free for a second session, which terminates clients that connect late.
     spare_connection: bool = True
 
 
 @dataclass(frozen=True, slots=True)
 class Target:
-    """Everything that the restore needs. `foreign` are owners whose objects stay with a login that is no
-    superuser, and `role_settings` the statements that it runs in place of those sections. Such a login may
-    `leave_out` what it cannot create, and may fill an empty database `in_place`.
-    """
+    """A restore of databases that has passed all checks, with everything that is needed to carry it out."""
 
     swap_context: SwapContext
     items: tuple[Item, ...]
@@ -320,18 +334,22 @@ class Target:
     analyse: bool
     plan: Plan
     source_major: int = 0
+    #: Statements that run instead of the snapshot's ``role-settings`` sections.
     role_settings: tuple[str, ...] = ()
+    #: Owners whose objects stay with a non-superuser login, because it is not a member of them.
     foreign: frozenset[str] = frozenset()
     sessions: Sessions = field(default_factory=Sessions)
+    #: Whether a non-superuser login may leave out what it cannot create.
     leave_out: bool = False
+    #: Whether an empty live database is filled instead of being swapped.
     in_place: bool = False
-    #: as in `RestoreOptions`
+    #: Whether indexes, constraints and views that cannot be created are skipped.
     may_skip: bool = False
 
 
 @dataclass(frozen=True, slots=True)
 class Incoming:
-    """The database that gets a name: its current name, its oid and its new properties.
+    """The database that a swap makes live: its current name, its oid and its new properties.
 
     `limit` is None if its connection limit stays; `kept` is set if it is a replaced database that comes back.
     """
@@ -352,5 +370,5 @@ class Exchange:
     incoming: Incoming | None
     outgoing: LiveDatabase | None
     old_name: str
-    #: whether `outgoing` has been renamed already
+    #: Whether `outgoing` has been renamed already.
     vacated: bool = False

@@ -16,7 +16,7 @@ from hasteward_sql.postgresql.facts.quoting import identifier
 from hasteward_sql.postgresql.restore.target import Item
 
 NAME: Final = "timescaledb"
-#: also starts the scheduler of its jobs, which ends with the sessions of a database that is renamed
+#: Also starts the scheduler of its jobs, which ends with the sessions of a database that is renamed.
 _RESUME: Final = (
     "SELECT format('SELECT %s.timescaledb_post_restore()', extnamespace::regnamespace)"
     " FROM pg_extension WHERE extname = 'timescaledb' \\gexec\n"
@@ -24,18 +24,21 @@ _RESUME: Final = (
 
 
 def uses(item: Item) -> bool:
-    """Whether the database has the extension."""
+    """Return whether the database has the extension TimescaleDB."""
     return item.uses(NAME)
 
 
 def pause(item: Item) -> str:
-    """The statement before the load. It lasts until the database gets its own settings, at the end."""
+    """Return the statement that puts TimescaleDB into restore mode; "" if the database does not use it.
+
+    The mode lasts until the database's settings are reset at the end of the load.
+    """
     name = identifier(item.loaded_as)
     return f"ALTER DATABASE {name} SET timescaledb.restoring = on;\n" if uses(item) else ""
 
 
 def resume(context: EngineContext, login: Login, databases: Iterable[str]) -> None:
-    """Start the jobs of databases that have become live."""
+    """Start TimescaleDB's background jobs in databases that have gone live. A failure is only a warning."""
     for name in databases:
         try:
             what = f"starting the jobs of TimescaleDB in {name}"

@@ -51,115 +51,158 @@ from hasteward_sql.postgresql.restore.target import (
 def undo_restore(
     context: EngineContext, destination: Destination, run: str, *, notes_for: NotesFor
 ) -> PutBack:
-    """Undo the restore of `run`. Without `run`: the last one, also if it was interrupted."""
-    found = survey(context, destination.login)
-    require_free(context, destination.login, found.holders)
-    check_commits(destination.texts, found)
-    context, restores, swaps = with_free_job(context, found), restores_of(found), swaps_of(found)
-    loading = replace(leftovers(found)[0], unwanted=())
-    share = context.share
-    own_restores = restores.within(share)
-    earlier = {entry.run for entry in own_restores.entries[:-1]}
-    interrupted = _runs(found, loading) & {run} if run else _runs(found, loading) - earlier
-    if interrupted and not interrupted & swaps.keys():
-        return _remove(context, destination, found, loading, max(interrupted))
-    tables = added_tables(context, destination.login, found)
+    """Undo the restore of `run`; if `run` is "", the last restore, even if it was interrupted.
+
+    Depending on what that run did, this drops its leftovers, reverts a table, or swaps databases back.
+    """
+    server = survey(context, destination.login)
+    require_free(context, destination.login, server.holders)
+    check_commits(destination.texts, server)
+    context = with_free_job(context, server)
+    restores = restores_of(server)
+    swaps = swaps_of(server)
+    leftover, _ = leftovers(server)
+    half_loaded = replace(leftover, unwanted=())
+    own_restores = restores.within(context.share)
+
+    interrupted = _interrupted_runs(server, half_loaded)
+    if run:
+        interrupted &= {run}
+    else:
+        earlier_runs = {entry.run for entry in own_restores.entries[:-1]}
+        interrupted -= earlier_runs
+    if interrupted and interrupted.isdisjoint(swaps):
+        return _undo_interrupted(context, destination, server, half_loaded, max(interrupted))
+
+    tables = added_tables(context, destination.login, server)
     if run and run not in swaps and run not in tables:
         raise Refused(
             f"run {run} has kept nothing in {destination.texts.whole} that could be restored: it replaced"
-            " nothing,"
-            " or the replaced databases were dropped (--no-keep-old, discard, or by hand)",
+            " nothing, or the replaced databases were dropped (--no-keep-old, discard, or by hand)",
             hint="hasteward get backups   (restore from a backup instead)",
             code="undo.nothing_kept",
         )
     chosen_run = run or replace(own_restores, undoable=frozenset({*swaps, *tables})).to_undo()
     subject = restores.subjects.get(chosen_run)
     if chosen_run in tables:
-        share.require_undoable(chosen_run, [tables[chosen_run].database], subject, named=bool(run))
-        notes_for(())
-        undo = undo_replacement if tables[chosen_run].added.rows_of else undo_table
-        return undo(context, destination, found, loading, tables[chosen_run])
+        table = tables[chosen_run]
+        context.share.require_undoable(chosen_run, [table.database], subject, named=bool(run))
+        notes_for(())  # The engine may refuse here.
+        undo = undo_replacement if table.added.rows_of else undo_table
+        return undo(context, destination, server, half_loaded, table)
     if chosen_run not in swaps:
         return PutBack()
-    swap, chosen = swaps[chosen_run]
-    exchanges = _exchanges(context, destination, found, swap, chosen)
+
+    swap, kept_databases = swaps[chosen_run]
+    exchanges = _reverse_exchanges(context, destination, server, swap, kept_databases)
     names = [exchange.name for exchange in exchanges]
-    share.require_undoable(chosen_run, names, subject, named=bool(run))
-    notes = [*notes_for(names), *_check_renamable(destination, found, exchanges)]
-    plan = _plan(destination, chosen_run, exchanges, [*notes, *found.replica_notes], loading)
-    steps = (*plan.steps, *replica_steps(has_replicas=found.has_replicas))
+    context.share.require_undoable(chosen_run, names, subject, named=bool(run))
+    notes = [*notes_for(names), *_check_renamable(destination, server, exchanges), *server.replica_notes]
+    plan = _plan(destination, chosen_run, exchanges, notes, half_loaded)
+    steps = (*plan.steps, *replica_steps(has_replicas=server.has_replicas))
     if not context.approve(replace(plan, steps=steps, after=restores.last)):
         return PutBack(chosen_run, planned_only=True)
-    renamed = [*names, *(kept.name for kept in chosen)]
+
     context.reporter.emit(PhaseStarted("undo", plan.title))
-    with exclusive(context, destination, names) as held:
-        held.require_as(found, renamed)
-        drop_leftovers(held, loading.names, phase="undo")
-        noted = swap_record(exchanges, context.run.id, context.run.job, undo=True, keep=True)
-        swap_context = held.swap_context(renamed, undo=True)
-        swap_context = replace(swap_context, record=swap_context.record.with_swap(noted))
-        with swap_session(context, swap_context, renamed):
-            destination.check_unchanged(context)
-            swap_all(held.context, swap_context, exchanges, noted)
-        record_writes(held, noted.kept)
-    if timescale.NAME in found.extensions:
-        returned = [exchange.name for exchange in exchanges if exchange.incoming]
-        timescale.resume(context, held.destination.login, returned)
-    undone = tuple(_undone(exchange) for exchange in exchanges)
+    kept_names = _swap_back(
+        context, destination, server, exchanges, kept_databases=kept_databases, to_drop=half_loaded.names
+    )
+    undone = tuple(_describe_undone(exchange) for exchange in exchanges)
     context.reporter.emit(StepDone("undo", f"in one transaction: {'; '.join(undone)}"))
     standbys_caught_up(context, destination.login)
-    return PutBack(chosen_run, undone, noted.kept)
+    return PutBack(chosen_run, undone, kept_names)
+
+
+def _swap_back(
+    context: EngineContext,
+    destination: Destination,
+    server: Survey,
+    exchanges: Sequence[Exchange],
+    *,
+    kept_databases: Sequence[Kept],
+    to_drop: Sequence[str],
+) -> tuple[str, ...]:
+    """Lock the server, drop the leftovers `to_drop`, and make the `kept_databases` live again.
+
+    Returns the names under which the databases that were live until now are kept.
+    """
+    names = [exchange.name for exchange in exchanges]
+    renamed = names + [kept.name for kept in kept_databases]
+    with exclusive(context, destination, names) as locked:
+        locked.require_as(server, renamed)
+        drop_leftovers(locked, to_drop, phase="undo")
+        swap_entry = swap_record(exchanges, context.run.id, context.run.job, undo=True, keep=True)
+        swap_context = locked.swap_context(renamed, undo=True)
+        swap_context = replace(swap_context, record=swap_context.record.with_swap(swap_entry))
+        with swap_session(context, swap_context, renamed):
+            destination.check_unchanged(context)
+            swap_all(locked.context, swap_context, exchanges, swap_entry)
+        record_writes(locked, swap_entry.kept)
+    if timescale.NAME in server.extensions:
+        returned = [exchange.name for exchange in exchanges if exchange.incoming]
+        timescale.resume(context, locked.destination.login, returned)
+    return swap_entry.kept
 
 
 def _check_renamable(destination: Destination, server: Survey, exchanges: Sequence[Exchange]) -> list[str]:
     """Refuse a database that cannot be renamed. Return notes about the locks that are in the way."""
     notes = []
     for exchange in exchanges:
-        back = server.databases[exchange.incoming.name] if exchange.incoming else None
-        for database in (exchange.outgoing, back):
+        returning = server.databases[exchange.incoming.name] if exchange.incoming else None
+        for database in (exchange.outgoing, returning):
             if database is not None:
                 check_bound(destination.texts, database, copy=True)
                 notes += blocker_notes(database.lock_holders)
     return notes
 
 
-def _runs(found: Survey, left: Leftovers) -> set[str]:
-    """The runs that died while loading. After its swap a run leaves at most the session database."""
-    runs = {found.databases[name].loaded_by for name in left.databases if not name.endswith("_0")}
-    runs |= {str(read_mark(found.role_comments[name]).get("run", "")) for name in left.roles}
-    return runs | {table.run for _, table in left.tables}
+def _interrupted_runs(server: Survey, leftover: Leftovers) -> set[str]:
+    """Return the ids of the runs that died while loading, according to the marks on their leftovers.
+
+    The temporary database for the swap's session (``..._0``) does not count: it may be left after a swap.
+    """
+    runs = {server.databases[name].loaded_by for name in leftover.databases if not name.endswith("_0")}
+    runs |= {str(read_mark(server.role_comments[name]).get("run", "")) for name in leftover.roles}
+    return runs | {table.run for _, table in leftover.tables}
 
 
-def _remove(
-    context: EngineContext, destination: Destination, found: Survey, left: Leftovers, run: str
+def _undo_interrupted(
+    context: EngineContext, destination: Destination, server: Survey, leftover: Leftovers, run: str
 ) -> PutBack:
-    """Undo a restore that died before its swap: nothing of it is live."""
+    """Undo a restore that died before its swap, by dropping its leftovers. Nothing of it is live."""
     steps = tuple(
-        Step(f"drop {name}, left by an unfinished run", Reversal.FORWARD_ONLY) for name in left.names
+        Step(f"drop {name}, left by an unfinished run", Reversal.FORWARD_ONLY) for name in leftover.names
     )
     title = f"remove what an unfinished restore of {destination.texts.place} was loading"
     notes = ("the live databases stay as they are",)
-    if not context.approve(Plan(title, steps, notes=notes, after=restores_of(found).last)):
+    if not context.approve(Plan(title, steps, notes=notes, after=restores_of(server).last)):
         return PutBack(run, planned_only=True)
-    with exclusive(context, destination) as held:
-        held.require_as(found, ())
-        dropped = drop_leftovers(held, left.names, phase="undo")
+    with exclusive(context, destination) as locked:
+        locked.require_as(server, ())
+        dropped = drop_leftovers(locked, leftover.names, phase="undo")
     return PutBack(run or "(not known)", tuple(f"dropped {name}" for name in dropped))
 
 
-def _undone(exchange: Exchange) -> str:
+def _describe_undone(exchange: Exchange) -> str:
+    """Return the result's line about what the undo has done to one database."""
     if exchange.incoming is None:
         return f"database {exchange.name} is set aside: its name was free before the restore"
     return f"database {exchange.name} is as before the restore"
 
 
-def _exchanges(
-    context: EngineContext, destination: Destination, found: Survey, swap: Swap, chosen: Sequence[Kept]
+def _reverse_exchanges(
+    context: EngineContext,
+    destination: Destination,
+    server: Survey,
+    swap: Swap,
+    kept_databases: Sequence[Kept],
 ) -> list[Exchange]:
-    """Every name of the swap. Refused if one of its databases was dropped or replaced since."""
-    gone = sorted(
-        set(swap.kept) - {name for name, database in found.databases.items() if not database.invalid}
-    )
+    """Return the renames that reverse `swap`: kept databases come back, and added databases are set aside.
+
+    Raises Refused if a kept database was dropped, or if the restored database has been replaced again.
+    """
+    existing = {name for name, database in server.databases.items() if not database.invalid}
+    gone = sorted(set(swap.kept) - existing)
     if gone:
         raise Refused(
             f"run {swap.run} cannot be undone completely: {', '.join(gone)}, which it had kept, was dropped",
@@ -168,25 +211,27 @@ def _exchanges(
         )
     job = context.run.job
     exchanges = []
-    for number, kept in enumerate(sorted(chosen, key=lambda kept: kept.database), 1):
-        live, back = found.databases.get(kept.database), found.databases[kept.name]
-        # a run that had set the database aside first may have been killed during its load
+    for number, kept in enumerate(sorted(kept_databases, key=lambda kept: kept.database), 1):
+        live = server.databases.get(kept.database)
+        returning = server.databases[kept.name]
+        # A run that had set the database aside first may have been killed during its load.
         is_its_load = live is not None and live.incomplete and live.loaded_by == swap.run
         if live is not None and live.oid != kept.successor and not is_its_load:
-            raise _replaced(destination, kept)
+            raise _replaced_again(destination, kept)
         incoming = Incoming(
-            kept.name, back.oid, comment=back.comment, limit=None, template=kept.template, kept=True
+            kept.name, returning.oid, comment=returning.comment, limit=None, template=kept.template, kept=True
         )
         old_name = kept_name(job, number, kept.database)
         exchanges.append(Exchange(kept.database, incoming, live, old_name))
     for number, (name, oid) in enumerate(sorted(swap.free.items()), len(exchanges) + 1):
-        live = found.databases.get(name)
+        live = server.databases.get(name)
         if live is not None and live.oid == oid:
             exchanges.append(Exchange(name, None, live, kept_name(job, number, name)))
     return exchanges
 
 
-def _replaced(destination: Destination, kept: Kept) -> Refused:
+def _replaced_again(destination: Destination, kept: Kept) -> Refused:
+    """Return the refusal to undo a run whose restored database has been replaced again since."""
     return Refused(
         f"database {kept.database} was replaced again after run {kept.swap.run}",
         hint="undo that first (hasteward undo without a run undoes the last restore), or swap"
@@ -196,30 +241,37 @@ def _replaced(destination: Destination, kept: Kept) -> Refused:
 
 
 def _plan(
-    destination: Destination, run: str, exchanges: Sequence[Exchange], notes: Sequence[str], left: Leftovers
+    destination: Destination,
+    run: str,
+    exchanges: Sequence[Exchange],
+    notes: Sequence[str],
+    leftover: Leftovers,
 ) -> Plan:
-    leaving = [(exchange, live) for exchange in exchanges if (live := exchange.outgoing) is not None]
+    """Return the plan of an undo that swaps databases back."""
+    steps = leftover_steps(leftover.names)
+    gives_up = []
+    activities = []
+    for exchange in exchanges:
+        steps.append(Step(_describe_step(exchange), Reversal.REVERSIBLE))
+        if exchange.outgoing is not None:
+            gives_up.append(_gives_up(exchange, exchange.outgoing))
+            activities.append((exchange.name, exchange.outgoing.activity))
     return Plan(
         title=f"undo the restore of run {run} in {destination.texts.place.rstrip(',')}",
-        steps=(
-            *leftover_steps(left.names),
-            *(Step(_step(exchange), Reversal.REVERSIBLE) for exchange in exchanges),
-        ),
-        gives_up=tuple(_gives_up(exchange, live) for exchange, live in leaving),
-        notes=(
-            *activity_notes((exchange.name, live.activity) for exchange, live in leaving),
-            "roles that the restore created stay",
-            *notes,
-        ),
+        steps=tuple(steps),
+        gives_up=tuple(gives_up),
+        notes=(*activity_notes(activities), "roles that the restore created stay", *notes),
     )
 
 
 def _gives_up(exchange: Exchange, live: LiveDatabase) -> str:
+    """Describe a live database that the undo sets aside, for the plan's list of data at stake."""
     open_now = f", {counted(live.sessions, 'session')}" if live.sessions else ""
     return f"database {live.name} ({human(live.size)}{open_now}) as it is now; kept as {exchange.old_name}"
 
 
-def _step(exchange: Exchange) -> str:
+def _describe_step(exchange: Exchange) -> str:
+    """Return the text of the plan's step that swaps one database back."""
     parts = [f"in one transaction with the others: end the sessions of {exchange.name}"]
     if exchange.outgoing is not None:
         parts.append(f"rename it to {exchange.old_name}")

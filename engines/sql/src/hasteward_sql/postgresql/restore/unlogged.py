@@ -11,7 +11,8 @@ from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.facts.quoting import literal
 from hasteward_sql.postgresql.restore.target import LiveDatabase
 
-#: since the moment, such a table may have been renamed, or made a logged one
+#: Whether a table that is unlogged now, or has one of the given names, holds data. Since the recovery target,
+#: an unlogged table may have been renamed or set to logged.
 _IN_USE = f"""
 SELECT to_json(EXISTS (SELECT FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace
  WHERE CASE WHEN relkind = 'r' AND {USER_SCHEMA}
@@ -20,14 +21,18 @@ SELECT to_json(EXISTS (SELECT FROM pg_class c JOIN pg_namespace n ON n.oid = rel
 
 
 def unlogged_notes(database: str, tables: Sequence[str]) -> list[str]:
-    """The note for a plan, if there are such `tables`."""
+    """Return the plan's warning that these unlogged `tables` come back empty; none if there are no tables."""
     return [f"unlogged tables of {database} come back EMPTY: {some(tables)}"] if tables else []
 
 
 def check_unlogged(
     context: EngineContext, login: Login, live: LiveDatabase | None, tables: Sequence[str], *, force: bool
 ) -> None:
-    """Refuse to replace rows in `live` by these empty `tables`."""
+    """Without `force`, refuse to replace `live` if rows in its unlogged tables would be lost.
+
+    A point-in-time recovery brings these `tables` back empty. A database that cannot be checked is refused
+    too.
+    """
     if force or not live or not tables or live.invalid:
         return
     sql = _IN_USE.format(", ".join(map(literal, tables)))

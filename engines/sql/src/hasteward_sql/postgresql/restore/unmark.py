@@ -1,4 +1,4 @@
-"""Makes an ordinary database of one that a restore has left incomplete, and that a person says is whole."""
+"""Turns a database that a restore has left incomplete into an ordinary database, at the user's request."""
 
 from __future__ import annotations
 
@@ -12,14 +12,14 @@ from hasteward_sql.postgresql.restore.load_triggers import remove
 from hasteward_sql.postgresql.restore.sql import WRITE_GUARD, unconverted
 from hasteward_sql.postgresql.restore.target import LiveDatabase
 
-#: The aids hold statements that are run here, so they count only if a superuser has made them.
-_AIDS = f"""
+#: The load's helper schema holds statements that are run here, so it counts only if a superuser owns it.
+_LOAD_HELPERS = f"""
 SELECT json_build_object('lent', to_regproc('{AIDS_SCHEMA}.give') IS NOT NULL,
  'tables', to_regclass('{AIDS_SCHEMA}.checked') IS NOT NULL, 'there', EXISTS (SELECT
  FROM pg_namespace JOIN pg_roles r ON r.oid = nspowner WHERE nspname = '{AIDS_SCHEMA}' AND rolsuper))
 """  # noqa: S608  constants
-#: only what the load has set
-_OPEN = """
+#: Lifts the restrictions that the load has set, and no others.
+_LIFT_RESTRICTIONS = """
 SELECT format('ALTER DATABASE %I CONNECTION LIMIT -1', datname) FROM pg_database
  WHERE oid = {0} AND datconnlimit = 0 \\gexec
 SELECT format('ALTER DATABASE %I RESET timescaledb.restoring', datname) FROM pg_database d, pg_db_role_setting
@@ -29,29 +29,44 @@ SELECT format('ALTER DATABASE %I RESET default_transaction_read_only', datname) 
 """
 
 
-def unmark(held: Exclusive, database: LiveDatabase) -> None:
-    """Remove what the load needed, give the owner what the loading role has, and open the database.
+def unmark(locked: Exclusive, database: LiveDatabase) -> None:
+    """Remove the mark and the restrictions of an unfinished load from `database`, and give it to its owner.
 
-    In one transaction, because its owner may be all that marks it.
+    This is one transaction, because being owned by the loading role may be all that marks the database.
     """
-    login, found, name = held.destination.login, held.found, identifier(database.name)
-    access = held.record.access_to(database.mark, login.user)
-    owner = access.owner if access.owner in found.roles else login.user
-    what = f"removing the mark of {database.name}"
-    lines = ["BEGIN;"]
+    login = locked.destination.login
+    name = identifier(database.name)
+    access = locked.record.access_to(database.mark, login.user)
+    owner = access.owner if access.owner in locked.survey.roles else login.user
     if login.superuser:
-        aids = query(held.context, login, _AIDS, database=database.name)
-        lines.insert(0, unconverted(login))
-        if aids["there"]:
-            lines += remove(found.superuser, lent=aids["lent"], tables=aids["tables"])
-        for role in map(identifier, database.load_roles):
-            lines += [f"REASSIGN OWNED BY {role} TO {identifier(owner)};", f"DROP OWNED BY {role};"]
-    lines.append(_OPEN.format(database.oid, WRITE_GUARD))
-    lines += [f"COMMENT ON DATABASE {name} IS NULL;"] if marked_loading(database.comment) else []
-    lines += [f"GRANT CONNECT, TEMPORARY ON DATABASE {name} TO PUBLIC;"] if access.public else []
+        lines = [unconverted(login), "BEGIN;", *_load_cleanup(locked, database, owner)]
+    else:
+        lines = ["BEGIN;"]
+    lines.append(_LIFT_RESTRICTIONS.format(database.oid, WRITE_GUARD))
+    if marked_loading(database.comment):
+        lines.append(f"COMMENT ON DATABASE {name} IS NULL;")
+    if access.public:
+        lines.append(f"GRANT CONNECT, TEMPORARY ON DATABASE {name} TO PUBLIC;")
     if not login.superuser and owner != login.user:
         lines.append(f"ALTER DATABASE {name} OWNER TO {identifier(owner)};")
-    held.script("\n".join([*lines, "COMMIT;", ""]), what, database=database.name if login.superuser else "")
-    text = f"{database.name} accepts connections{' of all roles' if access.public else ''}"
-    text += f"; what the loading role owned belongs to {owner}" if database.load_roles else ""
-    held.context.reporter.emit(StepDone("discard", text))
+    script = "\n".join([*lines, "COMMIT;", ""])
+    connect_to = database.name if login.superuser else ""
+    locked.script(script, f"removing the mark of {database.name}", database=connect_to)
+
+    text = f"{database.name} accepts connections"
+    if access.public:
+        text += " of all roles"
+    if database.load_roles:
+        text += f"; what the loading role owned belongs to {owner}"
+    locked.context.reporter.emit(StepDone("discard", text))
+
+
+def _load_cleanup(locked: Exclusive, database: LiveDatabase, owner: str) -> list[str]:
+    """Return the SQL that removes the load's triggers, and gives the loading roles' objects to `owner`."""
+    helpers = query(locked.context, locked.destination.login, _LOAD_HELPERS, database=database.name)
+    lines = []
+    if helpers["there"]:
+        lines += remove(locked.survey.superuser, lent=helpers["lent"], tables=helpers["tables"])
+    for role in map(identifier, database.load_roles):
+        lines += [f"REASSIGN OWNED BY {role} TO {identifier(owner)};", f"DROP OWNED BY {role};"]
+    return lines

@@ -23,7 +23,10 @@ _Role = Mapping[str, Any]
 def for_newer_version(
     context: EngineContext, target: Target, source: RestoreSource, survey: Survey
 ) -> tuple[Target, list[str]]:
-    """Return `target` as the server's version can load it, and notes for the plan."""
+    """Adapt `target` to a server of a newer major version.
+
+    Return it with notes on what does not carry over.
+    """
     destination = target.swap_context.destination
     upgrade = Upgrade(target.source_major, destination.server.major)
     if upgrade.source == upgrade.target:
@@ -36,7 +39,7 @@ def for_newer_version(
         notes += _database_notes(item, extension_versions)
         counts = upgrade.comparable_counts(item.entry["counts"])
         items.append(replace(item, entry={**item.entry, "counts": counts}))
-    # other logins have already left out the settings that they cannot store
+    # Other logins have already left out the settings that they cannot store.
     if destination.login.superuser:
         target, setting_notes = _without_removed_settings(target, roles, survey)
         notes += setting_notes
@@ -44,6 +47,7 @@ def for_newer_version(
 
 
 def _version_notes(upgrade: Upgrade, roles: Sequence[_Role]) -> Iterator[str]:
+    """Yield the plan's notes on what an upgrade means for configuration, the schema public and CREATEROLE."""
     yield (
         f"from PostgreSQL {upgrade.source} to {upgrade.target}: postgresql.conf, ALTER SYSTEM and pg_hba.conf"
         " are not carried over"
@@ -59,7 +63,10 @@ def _version_notes(upgrade: Upgrade, roles: Sequence[_Role]) -> Iterator[str]:
 
 
 def _password_notes(target: Target, source: RestoreSource) -> Iterator[str]:
-    """The manifest says nothing about passwords, so the sections of the new roles are read."""
+    """Yield a note for the plan if new roles have MD5 passwords, which SCRAM authentication rejects.
+
+    The manifest says nothing about passwords, so the sections of those roles are read.
+    """
     keys = [key for key in target.role_keys if key.startswith("role:")]
     if not keys:
         return
@@ -75,8 +82,10 @@ def _password_notes(target: Target, source: RestoreSource) -> Iterator[str]:
 
 
 def _database_notes(item: Item, extension_versions: Mapping[str, str]) -> Iterator[str]:
+    """Yield the plan's notes about changed extension versions, and a possibly changed sort order."""
     for extension in item.entry["extensions"]:
-        name, dumped = extension["name"], extension["version"]
+        name = extension["name"]
+        dumped = extension["version"]
         installed = extension_versions.get(name, dumped)
         # TimescaleDB is always created in the version of the backup
         if installed != dumped and name != "timescaledb":
@@ -92,8 +101,12 @@ def _database_notes(item: Item, extension_versions: Mapping[str, str]) -> Iterat
 def _without_removed_settings(
     target: Target, roles: Sequence[_Role], survey: Survey
 ) -> tuple[Target, list[str]]:
-    """Replace the stored settings of the new roles by statements for the settings that the server has."""
-    statements, notes = [], []
+    """Return `target` without the role settings that the server's version lacks, and a note about each.
+
+    The stored ``role-settings`` sections are replaced by statements for the remaining settings.
+    """
+    statements = []
+    notes = []
     for role in roles:
         for setting in role["settings"] or ():
             if survey.knows(setting):

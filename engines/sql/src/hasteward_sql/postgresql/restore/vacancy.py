@@ -27,46 +27,58 @@ def vacancy_notes(names: Iterable[str]) -> list[str]:
 
 
 @contextmanager
-def vacated(held: Exclusive, target: Target) -> Iterator[Target]:
-    """Free the names that the load needs, and give them back if it fails. Yields the target to load."""
-    exchanges = [Exchange(item.name, None, item.live, item.old_name) for item in target.items if item.vacates]
+def vacated(locked: Exclusive, target: Target) -> Iterator[Target]:
+    """Set aside the live databases whose names the load needs, and bring them back if the block fails.
+
+    Yields the target to load.
+    """
+    exchanges = [
+        Exchange(item.name, incoming=None, outgoing=item.live, old_name=item.old_name)
+        for item in target.items
+        if item.vacates
+    ]
     if not exchanges:
         yield target
         return
-    context, swap_context = held.context, target.swap_context
-    noted = swap_record(exchanges, context.run.id, context.run.job, undo=False, keep=True)
-    # The stored record tells whether a swap was committed, so the last swap needs another one.
+    context = locked.context
+    swap_context = target.swap_context
+    swap_entry = swap_record(exchanges, context.run.id, context.run.job, undo=False, keep=True)
+    # The stored record tells whether a swap was committed, so the final swap needs a different record.
     final_record = replace(swap_context.record, serial=swap_context.record.serial + 1)
-    held.destination.check_unchanged(context)
+    locked.destination.check_unchanged(context)
     try:
-        swap_all(context, replace(swap_context, more=()), exchanges, noted)
-        context.reporter.emit(StepDone("restore", f"set aside as {', '.join(noted.kept)}"))
+        swap_all(context, replace(swap_context, more=()), exchanges, swap_entry)
+        context.reporter.emit(StepDone("restore", f"set aside as {', '.join(swap_entry.kept)}"))
         yield replace(target, swap_context=replace(swap_context, record=final_record))
     except BaseException:
         try:
-            _bring_back(held, target, exchanges)
+            _bring_back(locked, target, exchanges)
         except HastewardError as error:
             text = (
-                f"the former data stays in {', '.join(noted.kept)} ({error.message});"
+                f"the former data stays in {', '.join(swap_entry.kept)} ({error.message});"
                 f" hasteward undo {context.run.id} brings it back"
             )
             context.reporter.emit(Warned("restore.left", text))
         raise
 
 
-def _bring_back(held: Exclusive, target: Target, exchanges: Iterable[Exchange]) -> None:
-    """Rename the databases back. The swap fails if one of their names is taken."""
-    context, returning = held.context, []
-    databases = survey(context, held.destination.login).databases
+def _bring_back(locked: Exclusive, target: Target, exchanges: Iterable[Exchange]) -> None:
+    """After a failed load, give the databases that were set aside their names back.
+
+    Fails if a name is taken.
+    """
+    context = locked.context
+    returning = []
+    databases = survey(context, locked.destination.login).databases
     for exchange in exchanges:
         former = exchange.outgoing
         if former and exchange.old_name in databases:
             incoming = Incoming(
                 exchange.old_name, former.oid, former.comment, limit=None, template=former.template, kept=True
             )
-            returning.append(Exchange(exchange.name, incoming, None, ""))
+            returning.append(Exchange(exchange.name, incoming, outgoing=None, old_name=""))
     if returning:
-        noted = swap_record(returning, context.run.id, context.run.job, undo=True, keep=True)
-        swap_all(context, replace(target.swap_context, more=(), record=held.record), returning, noted)
+        swap_entry = swap_record(returning, context.run.id, context.run.job, undo=True, keep=True)
+        swap_all(context, replace(target.swap_context, more=(), record=locked.record), returning, swap_entry)
         names = ", ".join(exchange.name for exchange in returning)
         context.reporter.emit(StepDone("restore", f"as before the restore: {names}"))

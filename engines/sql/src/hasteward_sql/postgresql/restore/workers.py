@@ -12,8 +12,8 @@ from hasteward_sql.postgresql.restore.copies import OF_DATABASE
 from hasteward_sql.postgresql.restore.swap import run_as_superuser
 from hasteward_sql.postgresql.restore.target import Item
 
-#: seconds; the server starts a worker at most every five
-_PATIENCE = 15
+#: How long to wait for a worker. The server starts one at most every five seconds.
+_WAIT_SECONDS = 15
 _SLOTS = f"SELECT coalesce(json_object_agg(subname, subslotname), '{{}}') {OF_DATABASE}"
 _CRON_IS_SET_UP = (
     "SELECT to_json(EXISTS (SELECT FROM pg_settings"
@@ -22,15 +22,20 @@ _CRON_IS_SET_UP = (
 _CRON_RUNS = "FROM pg_stat_activity WHERE backend_type ~ '^pg_cron' AND datname = current_database()"
 
 
-def _enabled(item: Item) -> list[str]:
-    """Backups of earlier versions do not record which were."""
+def _enabled_subscriptions(item: Item) -> list[str]:
+    """Return the subscriptions that were enabled at the time of the backup.
+
+    Older backups do not record that, so all their subscriptions count as enabled.
+    """
     return [name for name in item.subscriptions if item.entry.get("subscriptions", {}).get(name, True)]
 
 
 def notes(items: Sequence[Item]) -> Iterator[str]:
-    """For the plan."""
+    """Yield the plan's warnings about the subscriptions that the restore will resume."""
     for item in items:
-        for name in _enabled(item) if item.subscribes else ():
+        if not item.subscribes:
+            continue
+        for name in _enabled_subscriptions(item):
             yield (
                 f"subscription {name} of {item.name} goes on from its slot on the publisher: changes that the"
                 " original received after this backup are not sent again, and stay MISSING here"
@@ -40,23 +45,40 @@ def notes(items: Sequence[Item]) -> Iterator[str]:
 
 
 def start(context: EngineContext, login: Login, items: Sequence[Item]) -> Iterator[str]:
-    """Yields a line for the result about each thing that does not run. The restore is done in any case."""
-    for item in (item for item in items if login.superuser and not item.copy):
+    """Resume subscriptions and check pg_cron in the restored databases, except in copies. Needs a superuser.
+
+    Yields an instruction for each thing that does not run. The restore is complete, so errors only warn.
+    """
+    if not login.superuser:
+        return
+    for item in items:
+        if item.copy:
+            continue
         try:
-            yield from _subscribe(context, login, item) if _enabled(item) else ()
-            yield from _check_cron(context, login, item) if item.uses(CRON) else ()
+            if _enabled_subscriptions(item):
+                yield from _resume_subscriptions(context, login, item)
+            if item.uses(CRON):
+                yield from _check_cron(context, login, item)
         except RunFailed as error:
             text = f"check whether the subscriptions and jobs of {item.name} run: {error.message}"
             context.reporter.emit(Warned("restore.workers", text))
 
 
-def _subscribe(context: EngineContext, login: Login, item: Item) -> Iterator[str]:
+def _resume_subscriptions(context: EngineContext, login: Login, item: Item) -> Iterator[str]:
+    """Resume the database's subscriptions from their original slots, if the original database is gone.
+
+    A subscription that receives nothing is disabled again. For each that stays off, this yields a line with
+    the SQL that starts it.
+    """
     slots = query(context, login, _SLOTS, database=item.name)
-    for name in filter(slots.get, _enabled(item)):
-        what, alter = f"subscription {name} in {item.name}", f"ALTER SUBSCRIPTION {identifier(name)}"
+    for name in _enabled_subscriptions(item):
+        if not slots.get(name):
+            continue
+        what = f"subscription {name} in {item.name}"
+        alter = f"ALTER SUBSCRIPTION {identifier(name)}"
         own_slot = f"{alter} SET (slot_name = {literal(slots[name])});"
-        # A dump lacks the list of its tables, and only an enabled one can fetch that. Until then its worker
-        # would discard the changes that wait in the slot, so it is pointed at none.
+        # A dump lacks the subscription's list of tables, which can be fetched only while it is enabled. Until
+        # then its worker would discard the changes in the slot, so it gets a slot name that does not exist.
         script = (
             f"{alter} SET (slot_name = 'hasteward_none'); {alter} ENABLE;"
             f" {alter} REFRESH PUBLICATION WITH (copy_data = false); {own_slot}"
@@ -68,37 +90,42 @@ def _subscribe(context: EngineContext, login: Login, item: Item) -> Iterator[str
             "FROM pg_stat_subscription WHERE received_lsn IS NOT NULL"
             f" AND subid IN (SELECT oid {OF_DATABASE} AND subname = {literal(name)})"
         )
-        why = f"its slot {slots[name]} is missing or in use, or a change fails: see the server's log"
+        failure = f"its slot {slots[name]} is missing or in use, or a change fails: see the server's log"
         try:
-            limited = f"SET statement_timeout = '{_PATIENCE}s';\n{script}\n"
-            run_as_superuser(context, login, limited, "its start", database=item.name)
-            if _appears(context, login, item, receiving):
-                why = ""
+            with_timeout = f"SET statement_timeout = '{_WAIT_SECONDS}s';\n{script}\n"
+            run_as_superuser(context, login, with_timeout, "its start", database=item.name)
+            if _wait_for_row(context, login, item, receiving):
+                failure = ""
         except RunFailed as error:
-            why = error.message
+            failure = error.message
         finally:
-            if why:  # or it would take the slot of a living original as soon as that restarts
+            if failure:
+                # Left enabled, it would take the slot of a running original as soon as that restarts.
                 stop = f"{alter} DISABLE; {own_slot}\n"
                 run_as_superuser(context, login, stop, f"disabling {what}", database=item.name)
-        if why:
-            context.reporter.emit(Warned("restore.subscription", f"{what} stays off: {why}"))
+        if failure:
+            context.reporter.emit(Warned("restore.subscription", f"{what} stays off: {failure}"))
             yield f"{what}, once its publisher answers and has the slot {slots[name]} free: {script}"
         else:
             context.reporter.emit(StepDone("restore", f"{what} receives changes"))
 
 
 def _check_cron(context: EngineContext, login: Login, item: Item) -> Iterator[str]:
-    """A swap ends its scheduler, which older versions do not start again."""
+    """Yield an instruction if pg_cron's scheduler is not configured for the database, or is not running.
+
+    A swap terminates the scheduler, and older versions of pg_cron do not start it again.
+    """
     if not query(context, login, _CRON_IS_SET_UP, database=item.name):
         setting = f"cron.database_name = {literal(item.name)}"
         yield f"jobs of pg_cron in {item.name}: preload pg_cron, set {setting}, and restart the server"
-    elif not _appears(context, login, item, _CRON_RUNS):
+    elif not _wait_for_row(context, login, item, _CRON_RUNS):
         yield f"jobs of pg_cron in {item.name}: restart the server, because their scheduler has ended"
 
 
-def _appears(context: EngineContext, login: Login, item: Item, rows: str) -> bool:
-    for _ in range(_PATIENCE):
-        if query(context, login, f"SELECT count(*) {rows}", database=item.name):
+def _wait_for_row(context: EngineContext, login: Login, item: Item, from_clause: str) -> bool:
+    """Poll the database once a second until `from_clause` matches a row. Return False on a timeout."""
+    for _ in range(_WAIT_SECONDS):
+        if query(context, login, f"SELECT count(*) {from_clause}", database=item.name):
             return True
         context.clock.sleep(1)
     return False
