@@ -30,101 +30,115 @@ LAG_BYTES = 64 * 1024 * 1024
 
 @dataclass(frozen=True, slots=True)
 class Analysis:
-    """The verdict and its basis.
-
-    `primary` accepts writes and is named by the Cluster; it may be empty. `designated` is the named member of
-    a replica cluster, where none accepts writes. `questions` are what prevents the proof that the primary has
-    the latest data. `recovering` maps members that may recover without a repair to the reason.
-    `illegible` is that of the verdict, once none of those members may still recover.
-    """
+    """The assessment of a cluster: which member has the latest data, and how healthy each member is."""
 
     authority: Authority
     reason: str
+    #: what prevents the proof that the primary has the latest data
     questions: tuple[OpenQuestion, ...]
     assessments: tuple[Assessment, ...]
+    #: the member that accepts writes and that the Cluster names as its primary; "" if there is none
     primary: str
     standing: Mapping[str, Standing]
+    #: the members that have the latest data
     newest: tuple[str, ...]
+    #: the designated primary of a replica cluster, in which no member accepts writes
     designated: str = ""
+    #: the members that may recover without a repair, each with the reason
     recovering: Mapping[str, str] = field(default_factory=dict)
+    #: members whose files do not show how they relate to the others; empty while any of them may recover
     illegible: tuple[str, ...] = ()
 
     @property
     def doubt(self) -> str:
-        """Why the primary may lack data; "" if it cannot."""
+        """The reason why the primary may lack commits; "" if it provably has all of them."""
         if self.authority is Authority.PROVABLE:  # a second primary may commit at any moment
             return "; ".join(question.text for question in self.questions)
         return self.reason
 
     def assessment(self, member: str) -> Assessment | None:
-        """The assessment of one member."""
-        return next((found for found in self.assessments if found.member == member), None)
+        """Return the assessment of the named member, or None if there is no such member."""
+        return next((assessed for assessed in self.assessments if assessed.member == member), None)
 
 
 def analyse(
     evidence: Evidence, *, lag_bytes: int = LAG_BYTES, patience: float = PATIENCE_SECONDS
 ) -> Analysis:
-    """Assess every member, and judge the cluster."""
+    """Assess the health of every member, and decide which members have the latest data.
+
+    A standby that is more than `lag_bytes` behind is lagging. A server may take `patience` seconds to start.
+    """
     cluster = cluster_of(evidence)
-    named = "" if cluster is None else cluster.current_primary
-    primary = next((member for member in accepting_writes(evidence) if member.name == named), None)
-    designated = _designated(evidence) if primary is None else None
-    verdict = judge(evidence)
+    current_primary = "" if cluster is None else cluster.current_primary
+    primary = next((member for member in accepting_writes(evidence) if member.name == current_primary), None)
+    designated = _designated_primary(evidence) if primary is None else None
+    decision = judge(evidence)
     assessments = tuple(
-        assess(evidence, member, primary or designated, verdict, lag_bytes=lag_bytes, patience=patience)
+        assess(evidence, member, primary or designated, decision, lag_bytes=lag_bytes, patience=patience)
         for member in evidence.members
     )
-    recovering = _recovering(evidence, verdict, assessments)
-    waits = any(name in recovering for name in verdict.illegible)
+    recovering = _recovering_members(evidence, decision, assessments)
+    illegible_may_recover = any(name in recovering for name in decision.illegible)
+    assessments = tuple(with_relief(evidence, decision.standing, assessed) for assessed in assessments)
     return Analysis(
-        authority=verdict.authority,
-        reason=verdict.reason,
-        questions=verdict.questions,
-        assessments=tuple(with_relief(evidence, verdict.standing, one) for one in assessments),
+        authority=decision.authority,
+        reason=decision.reason,
+        questions=decision.questions,
+        assessments=assessments,
         primary=primary.name if primary is not None else "",
-        standing=verdict.standing,
-        newest=() if waits else verdict.newest,
+        standing=decision.standing,
+        newest=() if illegible_may_recover else decision.newest,
         designated=designated.name if designated is not None else "",
         recovering=recovering,
-        illegible=() if waits else verdict.illegible,
+        illegible=() if illegible_may_recover else decision.illegible,
     )
 
 
-def _designated(evidence: Evidence) -> MemberEvidence | None:
-    """The designated primary of a replica cluster, which the others follow."""
-    cluster, named = cluster_of(evidence), reference_of(evidence)
-    if cluster is None or not cluster.source or named is None:
+def _designated_primary(evidence: Evidence) -> MemberEvidence | None:
+    """Return a replica cluster's designated primary: the running standby that the other members follow."""
+    cluster = cluster_of(evidence)
+    reference = reference_of(evidence)
+    if cluster is None or not cluster.source or reference is None:
         return None
-    return named if isinstance(named.server, Known) and named.server.value.in_recovery else None
+    is_standby = isinstance(reference.server, Known) and reference.server.value.in_recovery
+    return reference if is_standby else None
 
 
-def _recovering(evidence: Evidence, verdict: Verdict, assessments: tuple[Assessment, ...]) -> dict[str, str]:
-    """Why members may recover without a repair.
+def _recovering_members(
+    evidence: Evidence, decision: Verdict, assessments: tuple[Assessment, ...]
+) -> dict[str, str]:
+    """Return the unhealthy members that may recover without a repair, each with the reason.
 
-    A member that has or may have commits of its own is never among them: it would lose them. A member whose
-    primary is recovering waits for it.
+    A member that has or may have commits of its own is left out, because it would lose them by recovering. A
+    standby whose primary is recovering waits for that primary.
     """
-    cluster, leader = cluster_of(evidence), reference_of(evidence)
-    reference = server_of(leader)
-    found: dict[str, str] = {}
-    for member, assessed in sorted(
-        zip(evidence.members, assessments, strict=True), key=lambda pair: pair[0] is not leader
-    ):
+    cluster = cluster_of(evidence)
+    primary = reference_of(evidence)
+    primary_server = server_of(primary)
+    reasons: dict[str, str] = {}
+    assessed_members = zip(evidence.members, assessments, strict=True)
+    primary_first = sorted(assessed_members, key=lambda pair: pair[0] is not primary)
+    for member, assessed in primary_first:
         if assessed.health in {Health.HEALTHY, Health.LAGGING}:
             continue
         if blocked_by(member) and not member.unplaced_job:
             continue
         if cluster is not None and (cluster.is_fenced(member.name) or member.name in cluster.diverged):
             continue
-        if verdict.standing[member.name] in {Standing.DIVERGED, Standing.AHEAD}:
+        if decision.standing[member.name] in {Standing.DIVERGED, Standing.AHEAD}:
             continue
-        if member.name in verdict.illegible and member.writes:
+        if member.name in decision.illegible and member.writes:
             continue
-        why = recovery_reason(member, cluster, reference)
-        if not why and assessed.remediation is Remediation.WAIT:
-            why = assessed.reason
-        if not why and leader is not None and leader.name in found and isinstance(member.server, Known):
-            why = f"it will stream from {leader.name} once that is available"
-        if why:
-            found[member.name] = why
-    return found
+        reason = recovery_reason(member, cluster, primary_server)
+        if not reason and assessed.remediation is Remediation.WAIT:
+            reason = assessed.reason
+        if (
+            not reason
+            and primary is not None
+            and primary.name in reasons
+            and isinstance(member.server, Known)
+        ):
+            reason = f"it will stream from {primary.name} once that is available"
+        if reason:
+            reasons[member.name] = reason
+    return reasons

@@ -46,9 +46,10 @@ class Uncertainty(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class OpenQuestion:
-    """Something unknown, or something that speaks against the primary; `text` describes it.
+    """An obstacle to the proof that the primary has the latest data: an unknown fact, or contrary evidence.
 
-    `illegible` is set if everything about `member` was read, and no further reading will answer it.
+    `illegible` is set if everything about `member` was read, so that reading again cannot answer the
+    question.
     """
 
     kind: Uncertainty
@@ -78,48 +79,50 @@ class Standing(StrEnum):
     UNKNOWN = "unknown"
 
 
-#: these have no commit that the reference lacks
+#: a member with one of these standings has no commit that the reference lacks
 CONTAINED = frozenset({Standing.COMPLETE, Standing.BEHIND, Standing.WITHOUT_COMMITS, Standing.NOTHING})
 
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """The answer for the cluster, and the standing of each member. `branches` describes what only one member
-    has.
-
-    `illegible` are the members whose files do not tell how they relate to the others, if nothing else is
-    unknown. `newest` then holds among the other members only.
-    """
+    """The decision which members have the latest data, with the standing of each member."""
 
     authority: Authority
     reason: str
     questions: tuple[OpenQuestion, ...]
     standing: Mapping[str, Standing]
+    #: by member, the WAL that only this member has
     branches: Mapping[str, Branch]
+    #: the members with the latest data, leaving the `illegible` members out of account
     newest: tuple[str, ...]
+    #: members whose files do not show how they relate to the others; only set if nothing else is unknown
     illegible: tuple[str, ...] = ()
 
 
 def cluster_of(evidence: Evidence) -> ClusterFacts | None:
-    """The Cluster object, if it was read."""
+    """Return the facts of the Cluster object, or None if it could not be read."""
     return evidence.cluster.value if isinstance(evidence.cluster, Known) else None
 
 
 def reference_of(evidence: Evidence) -> MemberEvidence | None:
-    """The member that the Cluster names as its primary."""
+    """Return the reference, which is the member that the Cluster names as its primary; None if it is
+    unknown.
+    """
     cluster = cluster_of(evidence)
     return evidence.member(cluster.current_primary) if cluster is not None else None
 
 
 def accepting_writes(evidence: Evidence) -> tuple[MemberEvidence, ...]:
-    """Members whose server runs and is not in recovery."""
+    """Return the members whose server runs and is not in recovery."""
     return tuple(
-        m for m in evidence.members if isinstance(m.server, Known) and not m.server.value.in_recovery
+        member
+        for member in evidence.members
+        if isinstance(member.server, Known) and not member.server.value.in_recovery
     )
 
 
 def follows(member: MemberEvidence, reference: MemberEvidence) -> bool:
-    """Whether a standby streams the reference's timeline from it; then they share one history."""
+    """Return whether `member` streams from `reference` on its timeline, which proves a shared history."""
     if not isinstance(member.server, Known) or not isinstance(reference.server, Known):
         return False
     server = member.server.value
@@ -127,21 +130,28 @@ def follows(member: MemberEvidence, reference: MemberEvidence) -> bool:
 
 
 def needs_comparison(member: MemberEvidence, reference: MemberEvidence) -> Relation | None:
-    """Where the histories diverge, if the WAL of member and reference must be compared; else None."""
+    """Return where the histories of two members fork, if their WAL has to be compared.
+
+    Return None if a comparison is needless (the member is the reference, or streams from it) or impossible
+    (a position is unknown, or the system identifiers differ).
+    """
     if member.name == reference.name or follows(member, reference):
         return None
-    mine, theirs = member.position, reference.position
+    member_position = member.position
+    reference_position = reference.position
     if (
-        not isinstance(mine, Known)
-        or not isinstance(theirs, Known)
+        not isinstance(member_position, Known)
+        or not isinstance(reference_position, Known)
         or member.system_id != reference.system_id
     ):
         return None
-    return compare(mine.value, theirs.value)
+    return compare(member_position.value, reference_position.value)
 
 
 @dataclass(frozen=True, slots=True)
-class _Result:
+class _MemberResult:
+    """The result of comparing one member's data with the data of the reference."""
+
     standing: Standing
     question: OpenQuestion | None = None
     branch: Branch | None = None
@@ -152,39 +162,46 @@ class _Result:
 
 
 def judge(evidence: Evidence) -> Verdict:
-    """Judge the cluster."""
-    open_questions = [*_inventory_questions(evidence), *_role_questions(evidence)]
+    """Compare every member with the primary that the Cluster names, and decide who has the latest data."""
+    open_questions = [*_inventory_questions(evidence), *_switchover_questions(evidence)]
     reference = reference_of(evidence)
     if reference is not None and isinstance(reference.position, Known):
-        results = {m.name: _compare_member(m, reference, reference.position.value) for m in evidence.members}
+        position = reference.position.value
+        results = {member.name: _compare_member(member, reference, position) for member in evidence.members}
     else:
         if cluster := cluster_of(evidence):
-            open_questions.append(_no_reference(cluster, reference))
-        results = {m.name: _unproven(m, reference) for m in evidence.members}
+            open_questions.append(_no_reference_question(cluster, reference))
+        results = {member.name: _result_without_reference(member, reference) for member in evidence.members}
     open_questions += [result.question for result in results.values() if result.question is not None]
-    return _verdict(evidence, reference, results, open_questions)
+    return _decide(evidence, reference, results, open_questions)
 
 
-def _unproven(member: MemberEvidence, reference: MemberEvidence | None) -> _Result:
-    """A member with nothing to be compared with. If that is for good, any of its commits may be its own."""
+def _result_without_reference(member: MemberEvidence, reference: MemberEvidence | None) -> _MemberResult:
+    """Return a member's standing when the WAL position of the reference (the named primary) is unknown.
+
+    If the reference's files are illegible, no comparison will ever be possible. Then any commit of the member
+    may exist nowhere else, so all of its WAL is reported as its own branch.
+    """
     if member.seeding:
-        return _Result(Standing.SEEDING)
-    blind = reference is not None and _is_illegible(reference)
-    if blind and isinstance(member.position, Absent):
-        return _Result(Standing.NOTHING)
-    if blind and isinstance(member.position, Known):
+        return _MemberResult(Standing.SEEDING)
+    is_reference_illegible = reference is not None and _is_illegible(reference)
+    if is_reference_illegible and isinstance(member.position, Absent):
+        return _MemberResult(Standing.NOTHING)
+    if is_reference_illegible and isinstance(member.position, Known):
         position = member.position.value
-        return _Result(
+        return _MemberResult(
             Standing.UNKNOWN, branch=Branch(f"timeline {position.timeline} up to {position.end}", None)
         )
-    return _Result(Standing.UNKNOWN, _question_if_unread(member, risk=""))
+    return _MemberResult(Standing.UNKNOWN, _question_if_unread(member, risk=""))
 
 
 def _is_illegible(member: MemberEvidence) -> bool:
+    """Return whether the member's files were read but do not show its WAL position."""
     return isinstance(member.position, Illegible)
 
 
-def _no_reference(cluster: ClusterFacts, reference: MemberEvidence | None) -> OpenQuestion:
+def _no_reference_question(cluster: ClusterFacts, reference: MemberEvidence | None) -> OpenQuestion:
+    """Return the open question that explains why there is no primary to compare the members with."""
     named = cluster.current_primary
     if cluster.creating:
         text = "the cluster is being created and has no primary yet"
@@ -192,45 +209,49 @@ def _no_reference(cluster: ClusterFacts, reference: MemberEvidence | None) -> Op
         text = f"the Cluster names {named} as its primary, which does not exist"
     else:
         text = f"the data of {named}, which the Cluster names as its primary, could not be read"
-    return OpenQuestion(
-        Uncertainty.NO_PRIMARY, text, named, reference is not None and _is_illegible(reference)
-    )
+    illegible = reference is not None and _is_illegible(reference)
+    return OpenQuestion(Uncertainty.NO_PRIMARY, text, named, illegible=illegible)
 
 
 # --- one member against the reference ---------------------------------------------------------------------
 
 
 def _question_if_unread(member: MemberEvidence, risk: str) -> OpenQuestion | None:
-    """The open question about a member whose position is unknown. `risk` ends its text."""
+    """Return an open question if the member's WAL position could not be read. `risk` is added to its text."""
     match member.position:
         case Known() | Absent():
             return None
-        case Unread(why):
-            down = not isinstance(member.pod, Known) or not member.pod.value.serving
-            kind = (
-                Uncertainty.MEMBER_DOWN
-                if down and not isinstance(member.pod, Unread)
-                else Uncertainty.MEMBER_UNREAD
-            )
+        case Unread(position_reason):
+            is_serving = isinstance(member.pod, Known) and member.pod.value.serving
+            may_be_up = is_serving or isinstance(member.pod, Unread)
+            kind = Uncertainty.MEMBER_UNREAD if may_be_up else Uncertainty.MEMBER_DOWN
             server_reason = member.server.reason if isinstance(member.server, Unread) else ""
-            reasons = "; ".join(dict.fromkeys(filter(None, (server_reason, why))))
+            distinct_reasons = dict.fromkeys((server_reason, position_reason))
+            reasons = "; ".join(reason for reason in distinct_reasons if reason)
             text = f"{member.name} could not be read ({reasons}){risk}"
-            return OpenQuestion(kind, text, member.name, _is_illegible(member))
+            return OpenQuestion(kind, text, member.name, illegible=_is_illegible(member))
 
 
-def _compare_member(member: MemberEvidence, reference: MemberEvidence, theirs: Position) -> _Result:
-    if member.name == reference.name or member.seeding:
-        return _Result(Standing.REFERENCE if member.name == reference.name else Standing.SEEDING)
+def _compare_member(
+    member: MemberEvidence, reference: MemberEvidence, reference_position: Position
+) -> _MemberResult:
+    """Return how the member's data relates to the reference's: by streaming if possible, else by their
+    WAL.
+    """
+    if member.name == reference.name:
+        return _MemberResult(Standing.REFERENCE)
+    if member.seeding:
+        return _MemberResult(Standing.SEEDING)
     streamed = _result_by_streaming(member, reference)
     if streamed is not None:
         return streamed
     match member.position:
         case Unread():
             risk = "; it may have commits that the primary lacks"
-            return _Result(Standing.UNKNOWN, _question_if_unread(member, risk))
+            return _MemberResult(Standing.UNKNOWN, _question_if_unread(member, risk))
         case Absent():
-            return _Result(Standing.NOTHING)
-        case Known(mine):
+            return _MemberResult(Standing.NOTHING)
+        case Known(member_position):
             pass
     if member.system_id != reference.system_id:
         text = (
@@ -238,36 +259,50 @@ def _compare_member(member: MemberEvidence, reference: MemberEvidence, theirs: P
             f" the primary {reference.system_id})"
         )
         question = OpenQuestion(Uncertainty.OTHER_SYSTEM, text, member.name, illegible=True)
-        return _Result(Standing.UNKNOWN, question)
-    return _result_by_wal(member, reference, mine, theirs)
+        return _MemberResult(Standing.UNKNOWN, question)
+    return _result_by_wal(member, reference, member_position, reference_position)
 
 
-def _result_by_streaming(member: MemberEvidence, reference: MemberEvidence) -> _Result | None:
-    """A standby that streams from the reference has its WAL, whatever its files say."""
+def _result_by_streaming(member: MemberEvidence, reference: MemberEvidence) -> _MemberResult | None:
+    """Return the standing of a standby that streams from the reference; None if streaming proves nothing.
+
+    Such a standby has the reference's WAL, whatever its files say.
+    """
     if not isinstance(reference.server, Known):
         return None
     if streams_damaged(member, reference.server.value):
-        return _Result(Standing.BEHIND)
+        return _MemberResult(Standing.BEHIND)
     if not isinstance(member.server, Known) or not follows(member, reference):
         return None
-    mine, theirs = member.server.value.reached, reference.server.value.reached
-    if member.system_id != reference.system_id or mine is None or theirs is None or mine > theirs:
+    member_lsn = member.server.value.reached
+    reference_lsn = reference.server.value.reached
+    if (
+        member.system_id != reference.system_id
+        or member_lsn is None
+        or reference_lsn is None
+        or member_lsn > reference_lsn
+    ):
         return None
-    return _Result(Standing.COMPLETE if mine == theirs else Standing.BEHIND)
+    return _MemberResult(Standing.COMPLETE if member_lsn == reference_lsn else Standing.BEHIND)
 
 
 def _result_by_wal(
-    member: MemberEvidence, reference: MemberEvidence, mine: Position, theirs: Position
-) -> _Result:
-    """The histories diverge, or may: the commits past the fork decide."""
-    relation, comparison = compare(mine, theirs), member.against(reference.name)
+    member: MemberEvidence, reference: MemberEvidence, member_position: Position, reference_position: Position
+) -> _MemberResult:
+    """Return a member's standing from the comparison of its WAL with the reference's WAL.
+
+    Their histories may have diverged, so the commits past the fork decide. If the member has WAL past the
+    fork or wrote WAL itself, the WAL before the fork must also be proven identical.
+    """
+    relation = compare(member_position, reference_position)
+    comparison = member.against(reference.name)
     if comparison is None or comparison.fork != relation.fork:
-        return _unknown(member, f"its WAL was not compared with that of {reference.name}", None)
+        return _unknown_result(member, f"its WAL was not compared with that of {reference.name}", None)
     match comparison.alike:
         case Known(alike) if not alike:
-            return _different_wal(member, reference, comparison)
+            return _result_with_different_wal(member, reference, comparison)
         case Absent(why) | Unread(why) if relation.mine > 0 or member.writes:
-            return _unknown(
+            return _unknown_result(
                 member,
                 f"its WAL up to {relation.fork} could not be compared with that of {reference.name}: {why}",
                 comparison,
@@ -275,68 +310,93 @@ def _result_by_wal(
         case Known() | Absent() | Unread():
             pass
     if relation.mine == 0:
-        return _Result(_complete_or_behind(relation, comparison))
-    return _own_wal(member, reference, comparison, mine, theirs)
+        return _MemberResult(_complete_or_behind(relation, comparison))
+    return _result_with_own_wal(member, reference, comparison, member_position, reference_position)
 
 
 def _complete_or_behind(relation: Relation, comparison: Comparison) -> Standing:
-    """Complete if the reference has no commit past the member's end."""
-    none = isinstance(comparison.theirs, Known) and comparison.theirs.value.commits == 0
-    return Standing.COMPLETE if relation.theirs == 0 or none else Standing.BEHIND
+    """Return COMPLETE if the reference has no commit past the end of the member's WAL, otherwise BEHIND."""
+    lacks_no_commit = isinstance(comparison.theirs, Known) and comparison.theirs.value.commits == 0
+    return Standing.COMPLETE if relation.theirs == 0 or lacks_no_commit else Standing.BEHIND
 
 
-def _own_wal(
+def _result_with_own_wal(
     member: MemberEvidence,
     reference: MemberEvidence,
     comparison: Comparison,
-    mine: Position,
-    theirs: Position,
-) -> _Result:
-    relation = compare(mine, theirs)
+    member_position: Position,
+    reference_position: Position,
+) -> _MemberResult:
+    """Return the standing of a member that has WAL past its fork from the reference.
+
+    The member is AHEAD if it alone has commits past the fork, and DIVERGED if both have. `comparison.mine`
+    counts the member's commits there, and `comparison.theirs` the reference's.
+    """
+    relation = compare(member_position, reference_position)
     where = f"past {relation.fork}, where its WAL diverges from that of {reference.name}"
     match comparison.mine:
         case Absent(why) | Unread(why):
-            return _unknown(member, f"its commits {where}: {why}", comparison)
+            return _unknown_result(member, f"its commits {where}: {why}", comparison)
         case Known(tally):
-            branch = _branch(mine, relation.fork, tally)
+            branch = _describe_branch(member_position, relation.fork, tally)
     if tally.commits == 0:
-        return _Result(Standing.WITHOUT_COMMITS, branch=branch)
-    own = f"{member.name} has {counted(tally.commits, 'commit')} that {reference.name} lacks ({branch.text})"
+        return _MemberResult(Standing.WITHOUT_COMMITS, branch=branch)
+    own_commits = (
+        f"{member.name} has {counted(tally.commits, 'commit')} that {reference.name} lacks ({branch.text})"
+    )
     match comparison.theirs:
         case Absent(why) | Unread(why) if relation.theirs > 0:
-            lacking = _unknown(member, f"the commits of {reference.name} {where}: {why}", comparison)
-            return _Result(Standing.UNKNOWN, lacking.question, branch)
+            undecided = _unknown_result(member, f"the commits of {reference.name} {where}: {why}", comparison)
+            return _MemberResult(Standing.UNKNOWN, undecided.question, branch)
         case Known(lacked) if relation.theirs > 0 and lacked.commits > 0:
-            text = f"{own}, and lacks {counted(lacked.commits, 'commit')} that {reference.name} has"
+            text = f"{own_commits}, and lacks {counted(lacked.commits, 'commit')} that {reference.name} has"
             question = OpenQuestion(Uncertainty.DIVERGED, text, member.name)
-            return _Result(Standing.DIVERGED, question, branch, lacks=_branch(theirs, relation.fork, lacked))
+            return _MemberResult(
+                Standing.DIVERGED,
+                question,
+                branch,
+                lacks=_describe_branch(reference_position, relation.fork, lacked),
+            )
         case Known() | Absent() | Unread():
-            return _Result(
-                Standing.AHEAD, OpenQuestion(Uncertainty.AHEAD, own, member.name), branch, tally.commits
+            return _MemberResult(
+                Standing.AHEAD,
+                OpenQuestion(Uncertainty.AHEAD, own_commits, member.name),
+                branch,
+                tally.commits,
             )
 
 
-def _different_wal(member: MemberEvidence, reference: MemberEvidence, comparison: Comparison) -> _Result:
-    """The timelines are equal but the WAL differs: both were promoted separately, or one is a copy that kept
-    running. Nothing tells where they diverged.
+def _result_with_different_wal(
+    member: MemberEvidence, reference: MemberEvidence, comparison: Comparison
+) -> _MemberResult:
+    """Return an UNKNOWN standing for a member that has the reference's timelines but different WAL.
+
+    Either both were promoted separately, or one is a copy that kept running. Nothing shows where they
+    diverged.
     """
     text = (
         f"it and {reference.name} have the same timelines up to {comparison.fork} but different WAL;"
         " where they diverged is unknown"
     )
-    return _unknown(member, text, comparison)
+    return _unknown_result(member, text, comparison)
 
 
-def _unknown(member: MemberEvidence, text: str, comparison: Comparison | None) -> _Result:
-    """The comparison does not decide. The member is illegible if no read of it has failed."""
+def _unknown_result(member: MemberEvidence, text: str, comparison: Comparison | None) -> _MemberResult:
+    """Return an UNKNOWN standing, with `text` as the reason why the comparison of WAL is inconclusive.
+
+    If the comparison ran and none of its reads failed, repeating it cannot help: the member is illegible.
+    """
     illegible = comparison is not None and not any(
-        map(failed, (comparison.alike, comparison.mine, comparison.theirs))
+        failed(reading) for reading in (comparison.alike, comparison.mine, comparison.theirs)
     )
     text = f"unknown for {member.name}: {text}"
-    return _Result(Standing.UNKNOWN, OpenQuestion(Uncertainty.NOT_COMPARED, text, member.name, illegible))
+    return _MemberResult(
+        Standing.UNKNOWN, OpenQuestion(Uncertainty.NOT_COMPARED, text, member.name, illegible)
+    )
 
 
-def _branch(position: Position, fork: Lsn, tally: Tally) -> Branch:
+def _describe_branch(position: Position, fork: Lsn, tally: Tally) -> Branch:
+    """Describe the WAL between `fork` and `position`, in which `tally` has counted the commits."""
     size = f"{counted(tally.commits, 'commit')} in {human(position.end - fork)} of WAL"
     last = f", the last at {tally.last}" if tally.last else ""
     return Branch(f"timeline {position.timeline}: {size} after {fork}{last}", tally.commits)
@@ -345,47 +405,74 @@ def _branch(position: Position, fork: Lsn, tally: Tally) -> Branch:
 # --- the cluster ------------------------------------------------------------------------------------------
 
 _UNREAD = frozenset({Uncertainty.MEMBER_DOWN, Uncertainty.MEMBER_UNREAD})
-_PROOF_AGAINST = frozenset({Uncertainty.AHEAD, Uncertainty.DIVERGED})
+_PRIMARY_LACKS_COMMITS = frozenset({Uncertainty.AHEAD, Uncertainty.DIVERGED})
 
 
-def _verdict(
+def _decide(
     evidence: Evidence,
     reference: MemberEvidence | None,
-    results: Mapping[str, _Result],
+    results: Mapping[str, _MemberResult],
     questions: list[OpenQuestion],
 ) -> Verdict:
-    writers = accepting_writes(evidence)
-    if len(writers) > 1:
-        names = ", ".join(member.name for member in writers)
-        count = "two" if len(writers) == 2 else str(len(writers))  # noqa: PLR2004  explained by its context
-        questions.insert(
-            0, OpenQuestion(Uncertainty.TWO_PRIMARIES, f"{count} members accept writes: {names}")
-        )
+    """Combine the members' comparisons and the open questions into the decision who has the latest data.
+
+    Any unknown fact makes the decision undeterminable. If only illegible members are in doubt, the decision
+    still names the newest of the other members.
+    """
+    questions = [*_split_brain_questions(evidence), *questions]
     standing = {name: result.standing for name, result in results.items()}
-    branches = {name: result.branch for name, result in results.items() if result.branch is not None}
-    if reference is not None and (lacked := [result.lacks for result in results.values() if result.lacks]):
-        branches[reference.name] = max(lacked, key=lambda branch: branch.commits or 0)
-    unknown = [q for q in questions if q.kind not in {*_PROOF_AGAINST, Uncertainty.TWO_PRIMARIES}]
-    against = [question for question in questions if question.kind in _PROOF_AGAINST]
-    leader, others = _leaders(evidence, results)
-    unknown += [q for other in others.values() if (q := _open_question(other)) is not None]
-    authority, newest = _among_the_known(standing, leader, others)
+    branches = _branches(reference, results)
+    established = {*_PRIMARY_LACKS_COMMITS, Uncertainty.TWO_PRIMARIES}
+    unknown = [question for question in questions if question.kind not in established]
+    leader, others_ahead = _find_leader(evidence, results)
+    unknown += [
+        result.question
+        for result in others_ahead.values()
+        if result.standing is Standing.UNKNOWN and result.question is not None
+    ]
+    authority, newest = _decide_among_compared(standing, leader, others_ahead)
     illegible: tuple[str, ...] = ()
     if unknown or reference is None:
         authority = Authority.UNDETERMINABLE
         reason = _why_undeterminable([*questions, *unknown])
         if all(question.illegible for question in unknown):
             illegible = tuple(dict.fromkeys(question.member for question in unknown))
-        newest = newest if illegible else ()
+        if not illegible:
+            newest = ()
     elif authority is Authority.PROVABLE:
         reason = f"the Cluster names {reference.name}, and no other member has a commit that it lacks"
     else:
-        reason = "; ".join(question.text for question in against)
+        reason = "; ".join(question.text for question in questions if question.kind in _PRIMARY_LACKS_COMMITS)
     return Verdict(authority, reason, tuple(questions), standing, branches, newest, illegible)
 
 
+def _split_brain_questions(evidence: Evidence) -> list[OpenQuestion]:
+    """Return an open question if more than one member accepts writes."""
+    writers = accepting_writes(evidence)
+    if len(writers) <= 1:
+        return []
+    names = ", ".join(member.name for member in writers)
+    count = "two" if len(writers) == 2 else str(len(writers))  # noqa: PLR2004  explained by its context
+    return [OpenQuestion(Uncertainty.TWO_PRIMARIES, f"{count} members accept writes: {names}")]
+
+
+def _branches(reference: MemberEvidence | None, results: Mapping[str, _MemberResult]) -> dict[str, Branch]:
+    """Return, by member, the WAL that it has past a fork.
+
+    The branch of the reference is the largest run of its commits that any diverged member lacks.
+    """
+    branches = {name: result.branch for name, result in results.items() if result.branch is not None}
+    lacked = [result.lacks for result in results.values() if result.lacks]
+    if reference is not None and lacked:
+        branches[reference.name] = max(lacked, key=lambda branch: branch.commits or 0)
+    return branches
+
+
 def _why_undeterminable(questions: list[OpenQuestion]) -> str:
-    """Join the questions. An unread primary is mentioned once, by the question that gives the cause."""
+    """Join the open questions into one reason, without repetitions.
+
+    An unreadable primary raises two questions; only the question that gives the cause is kept.
+    """
     explained = {question.member for question in questions if question.kind in _UNREAD}
     texts = [
         question.text
@@ -395,31 +482,42 @@ def _why_undeterminable(questions: list[OpenQuestion]) -> str:
     return "; ".join(dict.fromkeys(texts))
 
 
-def _among_the_known(
-    standing: Mapping[str, Standing], leader: MemberEvidence | None, others: Mapping[str, _Result]
+def _decide_among_compared(
+    standing: Mapping[str, Standing], leader: MemberEvidence | None, others_ahead: Mapping[str, _MemberResult]
 ) -> tuple[Authority, tuple[str, ...]]:
-    """The verdict and the members with the latest data, of those that could be compared."""
+    """Return the authority and the members with the latest data, ignoring members that could not be compared.
+
+    `leader` is the member furthest ahead of the named primary, if any. `others_ahead` compares the other
+    members that are ahead with this leader.
+    """
     if Standing.DIVERGED in standing.values():
         return Authority.DIVERGED, ()
     if leader is not None:
-        return _leader_verdict(leader, others)
+        return _decide_with_leader(leader, others_ahead)
     complete = {Standing.REFERENCE, Standing.COMPLETE}
-    return Authority.PROVABLE, tuple(name for name, found in standing.items() if found in complete)
+    return Authority.PROVABLE, tuple(
+        name for name, member_standing in standing.items() if member_standing in complete
+    )
 
 
 def leader_of(evidence: Evidence) -> MemberEvidence | None:
-    """Of the members ahead of the reference, the one with the most commits; None if there is none."""
+    """Return the member that is the most commits ahead of the named primary; None if no member is ahead."""
     reference = reference_of(evidence)
     if reference is None or not isinstance(reference.position, Known):
         return None
-    theirs = reference.position.value
-    return _leaders(evidence, {m.name: _compare_member(m, reference, theirs) for m in evidence.members})[0]
+    position = reference.position.value
+    results = {member.name: _compare_member(member, reference, position) for member in evidence.members}
+    leader, _ = _find_leader(evidence, results)
+    return leader
 
 
-def _leaders(
-    evidence: Evidence, results: Mapping[str, _Result]
-) -> tuple[MemberEvidence | None, dict[str, _Result]]:
-    """The member that is furthest ahead of the reference, and how other members that are ahead compare."""
+def _find_leader(
+    evidence: Evidence, results: Mapping[str, _MemberResult]
+) -> tuple[MemberEvidence | None, dict[str, _MemberResult]]:
+    """Return the member furthest ahead of the reference, and how the others that are ahead compare with it.
+
+    Two members can both be ahead of the reference and still have diverged from each other.
+    """
     ahead = [
         (member, member.position.value)
         for member in evidence.members
@@ -427,18 +525,19 @@ def _leaders(
     ]
     if not ahead:
         return None, {}
-    leader, theirs = max(ahead, key=lambda one: results[one[0].name].commits)
-    return leader, {m.name: _compare_member(m, leader, theirs) for m, _ in ahead if m.name != leader.name}
+    leader, position = max(ahead, key=lambda pair: results[pair[0].name].commits)
+    others = [member for member, _ in ahead if member.name != leader.name]
+    return leader, {member.name: _compare_member(member, leader, position) for member in others}
 
 
-def _open_question(result: _Result) -> OpenQuestion | None:
-    return result.question if result.standing is Standing.UNKNOWN else None
-
-
-def _leader_verdict(
-    leader: MemberEvidence, others: Mapping[str, _Result]
+def _decide_with_leader(
+    leader: MemberEvidence, others: Mapping[str, _MemberResult]
 ) -> tuple[Authority, tuple[str, ...]]:
-    """Whether the leader has all commits of the others."""
+    """Return the authority and the members with the latest data when `leader` is ahead of the primary.
+
+    `others` compares the other members that are ahead with the leader. If any of them has a commit that the
+    leader lacks, the cluster has diverged.
+    """
     if {Standing.AHEAD, Standing.DIVERGED} & {other.standing for other in others.values()}:
         return Authority.DIVERGED, ()
     complete = [name for name, other in others.items() if other.standing is Standing.COMPLETE]
@@ -446,6 +545,9 @@ def _leader_verdict(
 
 
 def _inventory_questions(evidence: Evidence) -> list[OpenQuestion]:
+    """Return open questions if the list of members may be incomplete: an unseen member could have newer
+    data.
+    """
     questions = []
     match evidence.cluster:
         case Known(cluster):
@@ -464,7 +566,8 @@ def _inventory_questions(evidence: Evidence) -> list[OpenQuestion]:
     return questions
 
 
-def _role_questions(evidence: Evidence) -> list[OpenQuestion]:
+def _switchover_questions(evidence: Evidence) -> list[OpenQuestion]:
+    """Return an open question if a switchover is in progress, so that the primary is about to change."""
     cluster = cluster_of(evidence)
     if cluster is None or not cluster.switching:
         return []

@@ -25,40 +25,41 @@ _STARTING = frozenset({"", "ContainerCreating", "PodInitializing"})
 
 
 def recovery_reason(member: MemberEvidence, cluster: ClusterFacts | None, primary: ServerFacts | None) -> str:
-    """Why an unhealthy member may recover without a repair; "" if nothing suggests it."""
+    """Return why an unhealthy member may recover without a repair; "" if nothing suggests that it will."""
     if member.seeding:
         return member.seeding
     if isinstance(member.pod, Known) and member.pod.value.terminating:
         return "its pod is being replaced"
     paused = cluster is not None and cluster.reconciliation_off
     if isinstance(member.pod, Absent) and not isinstance(member.claim, Absent) and not paused:
-        up = primary.uptime if primary is not None else None
-        if up is not None and up < _WAKE_UP_SECONDS:
+        uptime = primary.uptime if primary is not None else None
+        if uptime is not None and uptime < _WAKE_UP_SECONDS:
             return (
-                f"the primary started {up:.0f} s ago, and the operator creates the pods one after the other"
+                f"the primary started {uptime:.0f} s ago,"
+                " and the operator creates the pods one after the other"
             )
-    return _cluster_change(cluster, primary) or _member_start(member)
+    return _recent_cluster_change(cluster, primary) or _recent_member_start(member)
 
 
-def _cluster_change(cluster: ClusterFacts | None, primary: ServerFacts | None) -> str:
-    """A recent change that affects every member."""
+def _recent_cluster_change(cluster: ClusterFacts | None, primary: ServerFacts | None) -> str:
+    """Describe a recent change of the cluster that briefly disturbs every member; "" if there was none."""
     if cluster is None:
         return ""
     if cluster.creating:
         return "the cluster is being created"
     if cluster.switching and cluster.target_age is not None and cluster.target_age < _SWITCH_SECONDS:
         return f"a switchover started {cluster.target_age:.0f} s ago"
-    changed = cluster.primary_age
-    promoted = primary is None or primary.timeline > _FIRST_TIMELINE
-    if promoted and changed is not None and changed < SETTLE_SECONDS:
-        return f"the primary changed {changed:.0f} s ago"
+    primary_age = cluster.primary_age
+    may_be_promoted = primary is None or primary.timeline > _FIRST_TIMELINE
+    if may_be_promoted and primary_age is not None and primary_age < SETTLE_SECONDS:
+        return f"the primary changed {primary_age:.0f} s ago"
     if primary is not None and primary.uptime is not None and primary.uptime < RECONNECT_SECONDS:
         return f"the primary started {primary.uptime:.0f} s ago, and the standbys are reconnecting"
     return ""
 
 
-def _member_start(member: MemberEvidence) -> str:
-    """A recent start of this member."""
+def _recent_member_start(member: MemberEvidence) -> str:
+    """Return evidence that the member has just started or is still catching up; "" if there is none."""
     if isinstance(member.server, Known):
         server = member.server.value
         if member.advancing:
@@ -66,12 +67,16 @@ def _member_start(member: MemberEvidence) -> str:
         if server.in_recovery and server.uptime is not None and server.uptime < SETTLE_SECONDS:
             return f"its server started {server.uptime:.0f} s ago"
         return ""
-    started = Trouble.NO_LOGIN in member.troubles
-    return _new_pod(member.pod.value) if isinstance(member.pod, Known) and not started else ""
+    has_finished_starting = Trouble.NO_LOGIN in member.troubles
+    return (
+        _recent_pod_start(member.pod.value)
+        if isinstance(member.pod, Known) and not has_finished_starting
+        else ""
+    )
 
 
-def _new_pod(pod: PodFacts) -> str:
-    """A pod or container that was just created."""
+def _recent_pod_start(pod: PodFacts) -> str:
+    """Return evidence that the pod or its container is too new to count as failed; "" if there is none."""
     if pod.phase == "Pending" and pod.reason in _STARTING and not pod.unplaced:
         young = pod.unready is not None and pod.unready < SETTLE_SECONDS
         return f"its pod was created {pod.unready:.0f} s ago" if young else ""
@@ -81,20 +86,21 @@ def _new_pod(pod: PodFacts) -> str:
 
 
 def in_transition(evidence: Evidence) -> tuple[MemberEvidence, ...]:
-    """Members in a state that is normal for a moment: no pod yet, or a standby that reconnects.
+    """Return the members in a state that is normal for a moment: no pod yet, or a standby that reconnects.
 
-    A second look a little later tells whether it lasts.
+    Reading them again a little later shows whether the state lasts.
     """
-    cluster, reference = cluster_of(evidence), reference_of(evidence)
+    cluster = cluster_of(evidence)
+    reference = reference_of(evidence)
     if cluster is None or reference is None or cluster.hibernated or cluster.reconciliation_off:
         return ()
     return tuple(member for member in evidence.members if _is_in_transition(member, cluster, reference))
 
 
 def source_disconnected(member: MemberEvidence, cluster: ClusterFacts | None) -> bool:
-    """Whether it is the designated primary of a replica cluster, and should stream but does not.
+    """Return whether the member is a replica cluster's designated primary that should stream but does not.
 
-    The receiver of an idle source stays connected, so the age of the last transaction does not count.
+    The WAL receiver stays connected to an idle source, so the age of the last transaction does not count.
     """
     if cluster is None or member.name != cluster.current_primary or not isinstance(member.server, Known):
         return False
@@ -104,6 +110,7 @@ def source_disconnected(member: MemberEvidence, cluster: ClusterFacts | None) ->
 
 
 def _is_in_transition(member: MemberEvidence, cluster: ClusterFacts, reference: MemberEvidence) -> bool:
+    """Return whether the member lacks its pod or does not stream, for no known cause, so that it may pass."""
     if member.seeding or cluster.is_fenced(member.name) or member.troubles:
         return False
     if member is reference:
@@ -117,10 +124,11 @@ def _is_in_transition(member: MemberEvidence, cluster: ClusterFacts, reference: 
 
 
 def advanced(before: MemberEvidence | None, now: MemberEvidence) -> bool:
-    """Whether a standby without a WAL receiver has replayed WAL between two looks."""
+    """Return whether a standby without a WAL receiver has replayed WAL between two readings."""
     if before is None or not isinstance(before.server, Known) or not isinstance(now.server, Known):
         return False
-    was, is_ = before.server.value, now.server.value
-    if was.replayed is None or is_.replayed is None or is_.receiver is not None:
+    earlier = before.server.value
+    current = now.server.value
+    if earlier.replayed is None or current.replayed is None or current.receiver is not None:
         return False
-    return before.advancing or is_.replayed > was.replayed
+    return before.advancing or current.replayed > earlier.replayed

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from typing import Any
+from typing import Any, NamedTuple
 
 from hasteward import (
     Absent,
@@ -35,23 +35,25 @@ from hasteward_cnpg.facts.capacity import counted, human
 from hasteward_cnpg.facts.names import ordinal_of
 from hasteward_cnpg.facts.server import not_following, streams_damaged
 
-#: these have WAL that the reference lacks
-_APART = frozenset({Standing.WITHOUT_COMMITS, Standing.AHEAD, Standing.DIVERGED})
+#: a member with one of these standings has WAL that the reference lacks
+_HAS_OWN_WAL = frozenset({Standing.WITHOUT_COMMITS, Standing.AHEAD, Standing.DIVERGED})
 
 
 def assess(
     evidence: Evidence,
     member: MemberEvidence,
     primary: MemberEvidence | None,
-    verdict: Verdict,
+    decision: Verdict,
     *,
     lag_bytes: int,
     patience: float,
 ) -> Assessment:
-    """The assessment of one member. `primary` is named by the Cluster and accepts writes, or is the
-    designated primary of a replica cluster; None if there is neither.
+    """Return the health of one member, the evidence for it, and the remediation that the member needs.
+
+    `primary` is the member that the Cluster names and that accepts writes, or the designated primary of a
+    replica cluster; None if there is neither.
     """
-    reference = server_of(primary)
+    primary_server = server_of(primary)
     cluster = cluster_of(evidence)
     notes = _pod_evidence(member.pod)
     if cluster is not None and member.name in cluster.diverged:
@@ -62,77 +64,83 @@ def assess(
         notes.append(member.seeding)
     if not member.named and cluster is not None:
         notes.append("the Cluster's status does not list it")
-    health, more, missing = _health(member, primary, reference, lag_bytes)
-    standing = verdict.standing[member.name]
-    if standing in _APART and health is not Health.DOWN:
+    health, health_notes, missing = _health(member, primary, primary_server, lag_bytes)
+    standing = decision.standing[member.name]
+    if standing in _HAS_OWN_WAL and health is not Health.DOWN:
         # a second writable server, or a standby on another timeline: neither streams from the primary
-        health, missing = Health.NOT_STREAMING, ()
-    if cluster is not None and not cluster.source_archives and source_disconnected(member, cluster):
-        health = Health.NOT_STREAMING if health is Health.HEALTHY else health
+        health = Health.NOT_STREAMING
+        missing = ()
+    is_cut_off = cluster is not None and not cluster.source_archives and source_disconnected(member, cluster)
+    if is_cut_off and health is Health.HEALTHY:
+        health = Health.NOT_STREAMING
     if health is not Health.HEALTHY and member.last_error:
-        more = (*more, f"its log: {member.last_error}")
-    found = remedy(member, health, standing, cluster, reference, patience=patience)
+        health_notes = (*health_notes, f"its log: {member.last_error}")
+    needed = remedy(member, health, standing, cluster, primary_server, patience=patience)
     has_files = standing is not Standing.NOTHING and not is_lost(member.claim)
     return Assessment(
         member=member.name,
         role=_role(member),
         health=health,
-        evidence=(*notes, *more, *_standing_evidence(standing, verdict.branches.get(member.name))),
+        evidence=(*notes, *health_notes, *_standing_evidence(standing, decision.branches.get(member.name))),
         missing=missing,
-        details=_details(member, reference) | _history(member, reference_of(evidence), standing),
+        details=_details(member, primary_server) | _history_details(member, reference_of(evidence), standing),
         ordinal=ordinal_of(member.name),
-        remediation=found.remediation,
-        reason=found.reason,
-        branch=verdict.branches.get(member.name),
+        remediation=needed.remediation,
+        reason=needed.reason,
+        branch=decision.branches.get(member.name),
         blank=isinstance(member.position, Absent),
-        behind=better_candidate(evidence, verdict, member),
+        behind=better_candidate(evidence, decision, member),
         # its PVCs get deleted, and WAL without a commit can still have a prepared transaction
         capture=cluster is not None and member.name in cluster.diverged and has_files,
     )
 
 
 def server_of(member: MemberEvidence | None) -> ServerFacts | None:
-    """The facts of its running server; None if it did not answer."""
+    """Return the facts of the member's running server; None if the server did not answer."""
     return member.server.value if member is not None and isinstance(member.server, Known) else None
 
 
 def readable_when_stopped(
     evidence: Evidence, *, patience: float = PATIENCE_SECONDS
 ) -> tuple[MemberEvidence, ...]:
-    """Members whose container runs but whose server does not answer; their files can be read only once it
-    is stopped.
+    """Return the members whose server must be stopped so that their files can be read.
 
-    Never the current or the target primary, and a fenced member only if its server was seen running. A server
-    may take `patience` seconds to start.
+    Their container runs, but their server does not answer. The current and the target primary are never
+    included, and a fenced member only if its server was seen running. A server may take `patience` seconds to
+    start.
     """
     cluster = cluster_of(evidence)
     if cluster is None:
         return ()
-    reference = server_of(evidence.member(cluster.current_primary))
-    named = {cluster.current_primary, cluster.target_primary}
+    primary_server = server_of(evidence.member(cluster.current_primary))
+    primaries = {cluster.current_primary, cluster.target_primary}
     return tuple(
         member
         for member in evidence.members
-        if member.name not in named
+        if member.name not in primaries
         and (not cluster.is_fenced(member.name) or IN_USE in why_not(member.files))
-        and not (reference is not None and streams_damaged(member, reference))
-        and _runs_unread(member, patience)
-        and not recovery_reason(member, cluster, reference)
+        and not (primary_server is not None and streams_damaged(member, primary_server))
+        and _is_running_but_unreadable(member, patience)
+        and not recovery_reason(member, cluster, primary_server)
     )
 
 
-def _runs_unread(member: MemberEvidence, patience: float) -> bool:
-    """Whether its container runs and had time to start, but it does not serve and its position is unknown."""
+def _is_running_but_unreadable(member: MemberEvidence, patience: float) -> bool:
+    """Return whether the member runs without serving, and its WAL position could not be read.
+
+    A new pod gets `patience` seconds to start before it counts.
+    """
     if not failed(member.position) or not isinstance(member.pod, Known):
         return False
     pod = member.pod.value
     starting = pod.fresh and not member.troubles and (pod.unready is None or pod.unready <= patience)
     bound = isinstance(member.claim, Known) and member.claim.value is ClaimState.BOUND
-    runs = pod.container is ContainerState.RUNNING and not _up(member, pod) and not pod.terminating
+    runs = pod.container is ContainerState.RUNNING and not _is_up(member, pod) and not pod.terminating
     return runs and not starting and bound
 
 
 def _standing_evidence(standing: Standing, branch: Branch | None) -> tuple[str, ...]:
+    """Return a line for the report if the member has diverged or has no data."""
     match standing:
         case Standing.WITHOUT_COMMITS | Standing.AHEAD | Standing.DIVERGED:
             return (f"has diverged: {branch.text}",) if branch is not None else ()
@@ -150,6 +158,7 @@ def _role(member: MemberEvidence) -> str:
 
 
 def _pod_evidence(pod: Reading[PodFacts]) -> list[str]:
+    """Return the lines that describe the state of a member's pod in the report."""
     match pod:
         case Known(facts):
             reason = f" ({facts.reason})" if facts.reason else ""
@@ -164,46 +173,50 @@ def _pod_evidence(pod: Reading[PodFacts]) -> list[str]:
             return []
 
 
-Judgement = tuple[Health, tuple[str, ...], tuple[str, ...]]
+class _HealthResult(NamedTuple):
+    """A member's health, with the lines that explain it in the report."""
+
+    health: Health
+    evidence: tuple[str, ...] = ()
+    #: what would have to be known to determine the health
+    missing: tuple[str, ...] = ()
 
 
 def _health(
-    member: MemberEvidence,
-    primary: MemberEvidence | None,
-    reference: ServerFacts | None,
-    lag_bytes: int,
-) -> Judgement:
+    member: MemberEvidence, primary: MemberEvidence | None, primary_server: ServerFacts | None, lag_bytes: int
+) -> _HealthResult:
+    """Determine a member's health from its pod and, if the pod is up, from its server."""
     match member.pod:
         case Absent():
-            return Health.DOWN, (), ()
-        case Known(facts) if not _up(member, facts):
-            return Health.DOWN, _down_evidence(member, facts), ()
+            return _HealthResult(Health.DOWN)
+        case Known(facts) if not _is_up(member, facts):
+            return _HealthResult(Health.DOWN, _down_evidence(member, facts))
         case Unread(reason):
-            return Health.UNDETERMINABLE, (), (reason, *_why(member.server))
+            return _HealthResult(Health.UNDETERMINABLE, missing=(reason, *_why_unread(member.server)))
         case Known():
-            return _server_health(member, primary, reference, lag_bytes)
+            return _server_health(member, primary, primary_server, lag_bytes)
 
 
 def _server_health(
-    member: MemberEvidence,
-    primary: MemberEvidence | None,
-    reference: ServerFacts | None,
-    lag_bytes: int,
-) -> Judgement:
+    member: MemberEvidence, primary: MemberEvidence | None, primary_server: ServerFacts | None, lag_bytes: int
+) -> _HealthResult:
+    """Determine the health of a member whose pod is up, according to the role of its server."""
     match member.server:
         case Absent(reason) | Unread(reason):
-            return Health.UNDETERMINABLE, (), (reason,)
+            return _HealthResult(Health.UNDETERMINABLE, missing=(reason,))
         case Known(server) if not server.in_recovery:
-            return _primary_health(member, server, primary, reference)
+            return _primary_health(member, server, primary, primary_server)
         case Known(server) if member is primary:
-            return Health.HEALTHY, _designated_evidence(server), ()
+            return _HealthResult(Health.HEALTHY, _designated_evidence(server))
         case Known(server):
-            return _standby_health(member.name, server, reference, lag_bytes)
+            return _standby_health(member.name, server, primary_server, lag_bytes)
 
 
-def _up(member: MemberEvidence, pod: PodFacts) -> bool:
-    """A server that answers is up: its pod becomes ready only ten seconds later or more. The readiness probe
-    does not log in, so a ready pod can be down.
+def _is_up(member: MemberEvidence, pod: PodFacts) -> bool:
+    """Return whether the member's server is up, which is not the same as its pod being ready.
+
+    A server answers ten seconds or more before its pod becomes ready. And the readiness probe does not log
+    in, so the server in a ready pod can be unusable.
     """
     runs = pod.container is ContainerState.RUNNING and not pod.terminating
     return (
@@ -212,14 +225,17 @@ def _up(member: MemberEvidence, pod: PodFacts) -> bool:
 
 
 def _down_evidence(member: MemberEvidence, facts: PodFacts) -> tuple[str, ...]:
-    """Evidence in addition to the state of its pod."""
+    """Return the report's lines about a member that is down, in addition to the state of its pod."""
     if isinstance(member.server, Known):
         return ("its server answered",)
     ended = (f"its last container ended with {facts.last}",) if facts.last else ()
-    return (*ended, *(_why(member.server) if facts.container is ContainerState.RUNNING else ()))
+    if facts.container is ContainerState.RUNNING:
+        return ended + _why_unread(member.server)
+    return ended
 
 
-def _why(server: Reading[ServerFacts]) -> tuple[str, ...]:
+def _why_unread(server: Reading[ServerFacts]) -> tuple[str, ...]:
+    """Return the reason why the server could not be read, or an empty tuple if it answered."""
     match server:
         case Known():
             return ()
@@ -231,19 +247,21 @@ def _primary_health(
     member: MemberEvidence,
     server: ServerFacts,
     primary: MemberEvidence | None,
-    reference: ServerFacts | None,
-) -> Judgement:
-    words = (f"accepts writes on timeline {server.timeline} at {server.current}",)
+    primary_server: ServerFacts | None,
+) -> _HealthResult:
+    """Determine the health of a member that accepts writes. Only the Cluster's named primary is healthy."""
+    evidence = (f"accepts writes on timeline {server.timeline} at {server.current}",)
     if member is primary:
-        return Health.HEALTHY, words, ()
-    lacking = "whether and where its timeline diverged from the primary's"
-    if reference is None:
-        lacking = "why the Cluster does not name it as its primary"
-    return Health.UNDETERMINABLE, words, (lacking,)
+        return _HealthResult(Health.HEALTHY, evidence)
+    if primary_server is None:
+        missing = "why the Cluster does not name it as its primary"
+    else:
+        missing = "whether and where its timeline diverged from the primary's"
+    return _HealthResult(Health.UNDETERMINABLE, evidence, missing=(missing,))
 
 
 def _designated_evidence(server: ServerFacts) -> tuple[str, ...]:
-    """Evidence for the designated primary, which streams from another cluster."""
+    """Return the report's lines about a designated primary, which streams from another cluster."""
     last = f"; last replayed transaction {server.last_replay}" if server.last_replay else ""
     if server.receiver is None:
         return (f"designated primary of a replica cluster; it has no WAL receiver{last}",)
@@ -251,39 +269,42 @@ def _designated_evidence(server: ServerFacts) -> tuple[str, ...]:
 
 
 def _standby_health(
-    name: str, server: ServerFacts, reference: ServerFacts | None, lag_bytes: int
-) -> Judgement:
+    name: str, server: ServerFacts, primary: ServerFacts | None, lag_bytes: int
+) -> _HealthResult:
+    """Determine a standby's health: it must stream from the primary and lag by at most `lag_bytes`."""
     if server.receiver is None:
-        return Health.NOT_STREAMING, ("it has no WAL receiver",), ()
-    words = _standby_evidence(server, server.receiver)
-    lacking = _lacking(server, reference)
-    lag = None if reference is None else _lag(name, server, reference)
-    if lacking or reference is None or lag is None:
-        return Health.UNDETERMINABLE, words, (lacking,)
-    obstacle = not_following(server, reference)
+        return _HealthResult(Health.NOT_STREAMING, ("it has no WAL receiver",))
+    evidence = _standby_evidence(server, server.receiver)
+    missing = _missing_standby_fact(server, primary)
+    lag = None if primary is None else _lag(name, server, primary)
+    if missing or primary is None or lag is None:
+        return _HealthResult(Health.UNDETERMINABLE, evidence, missing=(missing,))
+    obstacle = not_following(server, primary)
     if obstacle:
-        return Health.NOT_STREAMING, (*words, obstacle), ()
-    words = (*words, f"lag {human(lag)} (threshold {human(lag_bytes)})")
-    return (Health.LAGGING if lag > lag_bytes else Health.HEALTHY), words, ()
+        return _HealthResult(Health.NOT_STREAMING, (*evidence, obstacle))
+    health = Health.LAGGING if lag > lag_bytes else Health.HEALTHY
+    return _HealthResult(health, (*evidence, f"lag {human(lag)} (threshold {human(lag_bytes)})"))
 
 
-def _lag(name: str, server: ServerFacts, reference: ServerFacts) -> int | None:
-    """Bytes that a standby has still to replay. pg_stat_replication shows both positions at one moment; ours
-    are read one after the other, and a busy primary writes a lot in between.
+def _lag(name: str, server: ServerFacts, primary: ServerFacts) -> int | None:
+    """Return the bytes of WAL that the standby `name` still has to replay; None if a position is unknown.
+
+    The two servers are read one after the other, and a busy primary writes a lot in between. The primary's
+    pg_stat_replication shows both positions at one moment, so the smaller lag is used.
     """
-    if reference.reached is None or server.replayed is None:
+    if primary.reached is None or server.replayed is None:
         return None
-    seen = max(0, reference.reached - server.replayed)
-    told = [
-        max(0, reference.reached - row.replayed)
-        for row in reference.standbys
+    measured = max(0, primary.reached - server.replayed)
+    reported_by_primary = [
+        max(0, primary.reached - row.replayed)
+        for row in primary.standbys
         if row.name == name and row.replayed
     ]
-    return min([seen, *told])
+    return min([measured, *reported_by_primary])
 
 
-def _lacking(server: ServerFacts, reference: ServerFacts | None) -> str:
-    """What is missing to judge a standby that has a WAL receiver; "" if nothing."""
+def _missing_standby_fact(server: ServerFacts, reference: ServerFacts | None) -> str:
+    """Return what would have to be known to assess a standby that has a WAL receiver; "" if nothing."""
     if reference is None or reference.reached is None:
         return "the position and timeline of the primary"
     if server.system_id != reference.system_id:
@@ -307,7 +328,9 @@ def _standby_evidence(server: ServerFacts, receiver: Receiver) -> tuple[str, ...
 
 
 def _details(member: MemberEvidence, reference: ServerFacts | None) -> dict[str, Any]:
-    """JSON: positions as PostgreSQL writes them, `lagBytes` in bytes; null if unknown."""
+    """Return a member's details for the JSON report. Positions are in PostgreSQL's notation, None is
+    unknown.
+    """
     server = server_of(member)
     pod = member.pod.value if isinstance(member.pod, Known) else None
     details: dict[str, Any] = {
@@ -321,21 +344,28 @@ def _details(member: MemberEvidence, reference: ServerFacts | None) -> dict[str,
         "serverVersion": server.version,
         "systemId": server.system_id,
         "timeline": server.timeline,
-        "currentLsn": _text(server.current),
-        "receivedLsn": _text(server.received),
-        "replayedLsn": _text(server.replayed),
+        "currentLsn": _str_or_none(server.current),
+        "receivedLsn": _str_or_none(server.received),
+        "replayedLsn": _str_or_none(server.replayed),
         "lagBytes": lag,
         "lastReplayedTransaction": server.last_replay or None,
     }
 
 
-def _history(member: MemberEvidence, reference: MemberEvidence | None, standing: Standing) -> dict[str, Any]:
-    """JSON: `follows` is the member whose history it is on, `fork` the position at which it has left that."""
+def _history_details(
+    member: MemberEvidence, reference: MemberEvidence | None, standing: Standing
+) -> dict[str, Any]:
+    """Return the details of the JSON report that place a member in the cluster's WAL history.
+
+    `follows` names the member whose history it shares. `fork` is the position at which it left that history.
+    """
     if reference is not None and standing in {Standing.REFERENCE, Standing.COMPLETE, Standing.BEHIND}:
         return {"follows": reference.name}
-    relation = needs_comparison(member, reference) if standing in _APART and reference is not None else None
+    relation = (
+        needs_comparison(member, reference) if standing in _HAS_OWN_WAL and reference is not None else None
+    )
     return {"fork": str(relation.fork)} if relation is not None else {}
 
 
-def _text(value: object) -> str | None:
+def _str_or_none(value: object) -> str | None:
     return None if value is None else str(value)

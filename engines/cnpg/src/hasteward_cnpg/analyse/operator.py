@@ -1,4 +1,4 @@
-"""What the operator does not do, and what it would do to a member that starts. Pure."""
+"""Detects an inactive operator, and predicts what the operator does with fenced members. Pure."""
 
 from __future__ import annotations
 
@@ -11,22 +11,23 @@ from hasteward_cnpg.evidence import Evidence, MemberEvidence
 
 
 def operator_inactive(evidence: Evidence) -> str:
-    """Evidence that the operator does not reconcile the Cluster; "" if there is none.
+    """Return evidence that the operator does not reconcile the Cluster; "" if there is none.
 
-    The operator's own namespace is usually not readable for us. But it updates the Cluster's status within
-    seconds, so a status that stays outdated shows that it does not run.
+    The operator's own namespace is usually not readable for hasteward. But the operator updates the Cluster's
+    status within seconds, so a status that stays outdated shows that it does not run.
     """
     cluster = cluster_of(evidence)
     if cluster is None or cluster.reconciliation_off or cluster.hibernated:
         return ""
     for member in evidence.members:
-        why = _not_healthy(member) if member.name in cluster.reported_ready else ""
+        why = _why_unhealthy(member) if member.name in cluster.reported_ready else ""
         if why:
             return f"the Cluster's status still lists {member.name} as healthy, but {why}"
     return ""
 
 
-def _not_healthy(member: MemberEvidence) -> str:
+def _why_unhealthy(member: MemberEvidence) -> str:
+    """Return evidence that the member has no pod, or has been unready for some time; "" if there is none."""
     match member.pod:
         case Absent():
             return "it has no pod"
@@ -37,17 +38,21 @@ def _not_healthy(member: MemberEvidence) -> str:
 
 
 def fences_in_the_way(evidence: Evidence, name: str) -> tuple[str, ...]:
-    """The other fenced members that have a pod: the operator creates none for `name` until they are ready."""
+    """Return the other fenced members that keep the operator from creating a pod for the member `name`.
+
+    The operator creates no pod until the existing pods are ready, which a fenced pod is not.
+    """
     cluster = cluster_of(evidence)
     if cluster is None or cluster.diverged:  # an operator that fences replicas itself waits for no fenced pod
         return ()
-    others = (one.name for one in evidence.members if one.name != name and isinstance(one.pod, Known))
-    return tuple(filter(cluster.is_fenced, others))
+    with_pod = [member.name for member in evidence.members if isinstance(member.pod, Known)]
+    return tuple(other for other in with_pod if other != name and cluster.is_fenced(other))
 
 
 def rewound_at_start(evidence: Evidence, standing: Mapping[str, Standing], fenced: str) -> tuple[str, ...]:
-    """Members that may lose commits of their own when the fence of `fenced` is lifted: the operator rewinds
-    a former primary as it starts. A fence of ``*`` can only be lifted for all.
+    """Return the members that may lose commits of their own when the fence of the member `fenced` is lifted.
+
+    The operator rewinds a former primary as it starts. A fence of ``*`` can only be lifted for all members.
     """
     cluster = cluster_of(evidence)
     if cluster is None:

@@ -13,39 +13,48 @@ from hasteward_cnpg.facts.lineage import compare
 UNRECOVERABLE_DAMAGE = frozenset({Trouble.NO_CONTROL, Trouble.NO_CHECKPOINT})
 
 
-def not_promotable(verdict: Verdict, member: str, captures: Collection[str]) -> str:
-    """Why promoting the member would lose commits; "" if every other commit is captured first."""
-    if verdict.illegible:
-        return _not_captured(verdict, member, captures)
-    if verdict.authority is Authority.UNDETERMINABLE:
-        return verdict.reason
-    if verdict.authority is not Authority.DIVERGED and member not in verdict.newest:
-        return f"it does not have the latest data: {verdict.reason}"
-    kept = {member, *captures, *verdict.newest}
+def not_promotable(decision: Verdict, member: str, captures: Collection[str]) -> str:
+    """Return why promoting the member would lose commits; "" if it would not.
+
+    `captures` are the members whose data is saved before the promotion, so that their commits are not lost.
+    """
+    if decision.illegible:
+        return _why_unsafe_with_illegible(decision, member, captures)
+    if decision.authority is Authority.UNDETERMINABLE:
+        return decision.reason
+    if decision.authority is not Authority.DIVERGED and member not in decision.newest:
+        return f"it does not have the latest data: {decision.reason}"
+    preserved = {member, *captures, *decision.newest}
     lost = [
         f"{name} has commits that would be lost ({branch.text})"
-        for name, branch in verdict.branches.items()
-        if not branch.empty and name not in kept
+        for name, branch in decision.branches.items()
+        if not branch.empty and name not in preserved
     ]
     return "; ".join(lost)
 
 
-def _not_captured(verdict: Verdict, member: str, captures: Collection[str]) -> str:
-    """With illegible members, everybody must be captured who is not proven to have nothing of its own."""
-    at_stake = set(verdict.illegible)
-    if member not in verdict.newest:
-        at_stake |= {name for name, found in verdict.standing.items() if found not in CONTAINED}
-    lost = ", ".join(sorted(at_stake - {member, *captures}))
-    return lost and f"{lost} may have commits that would be lost: {verdict.reason}"
+def _why_unsafe_with_illegible(decision: Verdict, member: str, captures: Collection[str]) -> str:
+    """Return why promoting `member` may lose commits while some members are illegible; "" if it cannot.
 
-
-def better_candidate(evidence: Evidence, verdict: Verdict, standby: MemberEvidence) -> str:
-    """Name a member that could be promoted, and whose WAL continues that of the standby; "" if none does.
-
-    A member that wrote its own WAL has none: members that were promoted separately have equal timeline
-    numbers. Neither has a member with every commit, because the WAL that it lacks holds no data.
+    An illegible member cannot be compared with the others. So every member that is not proven to have no
+    commits of its own must be among `captures`, whose data is saved first.
     """
-    if standby.writes or standby.name in verdict.newest or not isinstance(standby.position, Known):
+    at_risk = set(decision.illegible)
+    if member not in decision.newest:
+        at_risk |= {name for name, standing in decision.standing.items() if standing not in CONTAINED}
+    uncaptured = ", ".join(sorted(at_risk - {member, *captures}))
+    if not uncaptured:
+        return ""
+    return f"{uncaptured} may have commits that would be lost: {decision.reason}"
+
+
+def better_candidate(evidence: Evidence, decision: Verdict, standby: MemberEvidence) -> str:
+    """Return the name of a promotable member whose WAL continues the WAL of `standby`; "" if there is none.
+
+    No candidate is named for a member that wrote its own WAL, because members that were promoted separately
+    have equal timeline numbers. Nor for a member with every commit: the WAL that it lacks holds no data.
+    """
+    if standby.writes or standby.name in decision.newest or not isinstance(standby.position, Known):
         return ""
     for other in evidence.members:
         usable = other.system_id == standby.system_id and not other.troubles & UNRECOVERABLE_DAMAGE
@@ -61,29 +70,46 @@ def better_candidate(evidence: Evidence, verdict: Verdict, standby: MemberEviden
 
 
 def highest_timeline(evidence: Evidence) -> int:
-    """Of all members. A server knows its timeline even if it has lost the history, and so its position."""
-    readings = [reading for member in evidence.members for reading in (member.position, member.server)]
-    return max((one.value.timeline for one in readings if isinstance(one, Known)), default=1)
+    """Return the highest timeline that any member is known to be on, or 1 if no timeline is known.
+
+    A running server knows its timeline even if it has lost the history file, and with it its position.
+    """
+    timelines = []
+    for member in evidence.members:
+        for reading in (member.position, member.server):
+            if isinstance(reading, Known):
+                timelines.append(reading.value.timeline)
+    return max(timelines, default=1)
 
 
 def rewind_point(evidence: Evidence, member: MemberEvidence, promoted: MemberEvidence) -> Lsn | None:
-    """Their fork, if the two are proven to have the same WAL up to it, and to still have what follows.
+    """Return the fork to which `member` can safely be rewound to follow `promoted`; None if there is none.
 
-    pg_rewind trusts the history files. Members that were promoted separately have equal ones, and it would
-    leave a mixture of both.
+    Both must be proven to have the same WAL up to the fork, and to still have the WAL after it. pg_rewind
+    only trusts the history files. Members that were promoted separately have equal history files, and
+    pg_rewind would leave a mixture of their data.
     """
-    mine, theirs, reference = member.position, promoted.position, reference_of(evidence)
-    if not isinstance(mine, Known) or not isinstance(theirs, Known) or reference is None:
+    member_position = member.position
+    promoted_position = promoted.position
+    reference = reference_of(evidence)
+    if (
+        not isinstance(member_position, Known)
+        or not isinstance(promoted_position, Known)
+        or reference is None
+    ):
         return None
-    fork = compare(mine.value, theirs.value).fork
-    by_reference = all(_agrees(one, reference, fork) for one in (member, promoted))
-    return fork if by_reference or _agrees(member, promoted, fork) else None
+    fork = compare(member_position.value, promoted_position.value).fork
+    both_match_reference = _has_same_wal(member, reference, fork) and _has_same_wal(promoted, reference, fork)
+    return fork if both_match_reference or _has_same_wal(member, promoted, fork) else None
 
 
-def _agrees(member: MemberEvidence, other: MemberEvidence, until: Lsn) -> bool:
+def _has_same_wal(member: MemberEvidence, other: MemberEvidence, until: Lsn) -> bool:
+    """Return whether two members provably have the same WAL up to `until`, and their later WAL is
+    readable.
+    """
     if member.name == other.name or follows(member, other):
         return True
-    found = member.against(other.name)
-    if found is None or any(isinstance(tally, Unread) for tally in (found.mine, found.theirs)):
+    comparison = member.against(other.name)
+    if comparison is None or any(isinstance(tally, Unread) for tally in (comparison.mine, comparison.theirs)):
         return False
-    return found.fork >= until and isinstance(found.alike, Known) and found.alike.value
+    return comparison.fork >= until and isinstance(comparison.alike, Known) and comparison.alike.value

@@ -37,7 +37,7 @@ PATIENCE_SECONDS = 600.0
 #: after this many restarts in a new pod, another new pod does not help
 _USELESS_RESTARTS = 3
 
-_NOTHING = Remedy(Remediation.NONE)
+_NO_REMEDY = Remedy(Remediation.NONE)
 _SHADOWED = "primary_conninfo in its postgresql.auto.conf overrides the operator's and is removed"
 _IF_NAMED = "so it is only reseeded if you name it with -i"
 _ONLY_A_CLONE_HELPS = {
@@ -49,7 +49,7 @@ _ONLY_A_CLONE_HELPS = {
 
 
 def is_lost(claim: Reading[ClaimState]) -> bool:
-    """Whether the volume provably no longer exists. A claim that could not be read does not count."""
+    """Return whether the volume provably no longer exists. A PVC that could not be read does not count."""
     match claim:
         case Known(state):
             return state is ClaimState.LOST
@@ -60,25 +60,28 @@ def is_lost(claim: Reading[ClaimState]) -> bool:
 
 
 def full_volume(member: MemberEvidence) -> str:
-    """Says that a volume of the member is full, and which size to enlarge if that is known."""
+    """Return the message that a volume of the member is full, with the Cluster's field to enlarge if
+    known.
+    """
     if not member.full:
         return "its log says that a volume is full, which was not measured"
     if member.fixed.intersection(member.full):
         return "its volume is full, and its storage class cannot enlarge it"
-    fields = (field.partition(" ") for field in member.full)
-    sizes = (
-        f"storage.size of tablespace {name}" if name else f"spec.{kind}.size" for kind, _, name in fields
-    )
+    sizes = []
+    for volume in member.full:
+        kind, _, tablespace = volume.partition(" ")
+        sizes.append(f"storage.size of tablespace {tablespace}" if tablespace else f"spec.{kind}.size")
     return f"its volume is full: enlarge {' and '.join(sizes)} of the Cluster"
 
 
 def may_be_overwritten(
     standing: Standing, *, agreed: bool, empty: bool, captured_blind: bool = False
 ) -> bool:
-    """Whether a member with this standing, read again while its server is stopped, may be overwritten.
+    """Return whether a member may be overwritten, given its standing as read again with its server stopped.
 
-    `agreed`: its branch is captured first, or its loss was confirmed. `empty`: the plan found no data.
-    `captured_blind`: it is illegible, and its files are captured first.
+    `agreed` means that its own commits are captured first, or that their loss was confirmed. `empty` means
+    that the plan found no data; plan and standing must match in this. `captured_blind` means that the member
+    cannot be compared with the others, and that its files are captured first.
     """
     if empty or standing is Standing.NOTHING:
         return empty and standing is Standing.NOTHING
@@ -96,56 +99,60 @@ def remediation(
     *,
     patience: float = PATIENCE_SECONDS,
 ) -> Remedy:
-    """The remediation that `member` needs; `primary` are the facts of the reference's running server.
+    """Return the least remediation that `member` needs, with the reason.
 
-    A server may take `patience` seconds to start.
+    `primary` holds the facts of the primary's running server. A server may take `patience` seconds to start.
     """
     if standing is Standing.SEEDING:
         return Remedy(Remediation.WAIT, member.seeding)
     if health is Health.HEALTHY or standing in {Standing.REFERENCE, Standing.UNKNOWN, Standing.AHEAD}:
-        return _no_repair(member, health, standing, cluster, primary)
+        return _remedy_without_repair(member, health, standing, cluster, primary)
     if health is Health.LAGGING:
         return Remedy(Remediation.WAIT, "it streams and is replaying WAL")
-    found = _NOTHING
+    needed = _NO_REMEDY
     if not streams(member, primary):
-        found = _needed(member, health, standing, cluster, primary, patience=patience)
-    if held := _left_to_a_person(member, found, cluster, primary):
-        return Remedy(Remediation.NONE, held)
-    useless = restart_useless(member, patience) if found.remediation is Remediation.RESTART else ""
-    if not useless:
-        return found
-    told = f"{useless}; another restart would not help, but repair -i {ordinal_of(member.name)} reseeds it"
-    return Remedy(Remediation.NONE, told)
+        needed = _needed_remedy(member, health, standing, cluster, primary, patience=patience)
+    if why_manual := _why_not_automatic(member, needed, cluster, primary):
+        return Remedy(Remediation.NONE, why_manual)
+    why_useless = restart_useless(member, patience) if needed.remediation is Remediation.RESTART else ""
+    if not why_useless:
+        return needed
+    reason = (
+        f"{why_useless}; another restart would not help, but repair -i {ordinal_of(member.name)} reseeds it"
+    )
+    return Remedy(Remediation.NONE, reason)
 
 
 def only_if_named(assessed: Assessment) -> bool:
-    """Whether the member needs new data, but a repair without ``-i`` leaves it alone."""
+    """Return whether the member needs new data, but a repair without ``-i`` leaves it alone."""
     return assessed.reason.endswith(_IF_NAMED)
 
 
-def _no_repair(
+def _remedy_without_repair(
     member: MemberEvidence,
     health: Health,
     standing: Standing,
     cluster: ClusterFacts | None,
     primary: ServerFacts | None,
 ) -> Remedy:
-    """It is healthy, or has or may have the latest data."""
+    """Return NONE or WAIT for a member that must not be repaired: it is healthy, or may have the latest
+    data.
+    """
     if health is Health.NOT_STREAMING and source_disconnected(member, cluster):
         return Remedy(Remediation.NONE, "it receives nothing from its source, which no repair can change")
-    unseen = health is Health.DOWN and standing is Standing.UNKNOWN
-    back = recovery_reason(member, cluster, primary) if unseen else ""
-    return Remedy(Remediation.WAIT, back) if back else _NOTHING
+    is_down_and_unknown = health is Health.DOWN and standing is Standing.UNKNOWN
+    why_recovering = recovery_reason(member, cluster, primary) if is_down_and_unknown else ""
+    return Remedy(Remediation.WAIT, why_recovering) if why_recovering else _NO_REMEDY
 
 
 def streams(member: MemberEvidence, primary: ServerFacts | None) -> bool:
-    """Whether it streams; then it is left alone, whatever else is unknown."""
+    """Return whether the member streams from the primary. Then it is left alone, whatever else is unknown."""
     if not isinstance(member.server, Known) or primary is None or not member.server.value.in_recovery:
         return False
     return not not_following(member.server.value, primary)
 
 
-def _needed(
+def _needed_remedy(
     member: MemberEvidence,
     health: Health,
     standing: Standing,
@@ -154,38 +161,39 @@ def _needed(
     *,
     patience: float,
 ) -> Remedy:
-    """The remediation for an unhealthy member, whether it was stopped on purpose or not."""
+    """Return the remedy for an unhealthy member, without regard to whether it was stopped on purpose."""
     blocked = blocked_by(member)
     if blocked:
         return Remedy(Remediation.WAIT, blocked)
     if standing is Standing.NOTHING:
         return Remedy(Remediation.RESEED, "it has no data")
-    if _fenced_as_diverged(member, cluster):
+    if _is_fenced_as_diverged(member, cluster):
         return Remedy(Remediation.RESEED, "the operator keeps it fenced as diverged until it has new PVCs")
     # a diverged member that recovers loses its own commits, so a person has to decide
     recovering = recovery_reason(member, cluster, primary) if standing is not Standing.DIVERGED else ""
-    if recovering and not _fenced(member, cluster):
+    if recovering and not _is_fenced(member, cluster):
         return Remedy(Remediation.WAIT, recovering)
     if standing in {Standing.WITHOUT_COMMITS, Standing.DIVERGED}:
-        return _diverged_timeline(member, standing, primary)
-    return _same_timeline(member, health, cluster, primary, patience)
+        return _remedy_if_diverged(member, standing, primary)
+    return _remedy_on_same_timeline(member, health, cluster, primary, patience)
 
 
-def _fenced(member: MemberEvidence, cluster: ClusterFacts | None) -> bool:
+def _is_fenced(member: MemberEvidence, cluster: ClusterFacts | None) -> bool:
     return cluster is not None and cluster.is_fenced(member.name)
 
 
-def _fenced_as_diverged(member: MemberEvidence, cluster: ClusterFacts | None) -> bool:
+def _is_fenced_as_diverged(member: MemberEvidence, cluster: ClusterFacts | None) -> bool:
+    """Return whether the operator itself has fenced the member because it found the member diverged."""
     return cluster is not None and member.name in cluster.diverged
 
 
-def _left_to_a_person(
+def _why_not_automatic(
     member: MemberEvidence, needed: Remedy, cluster: ClusterFacts | None, primary: ServerFacts | None
 ) -> str:
-    """Why no repair does what is `needed` by itself; "" if it may."""
+    """Return why the `needed` remedy requires a person's decision; "" if a repair may apply it unasked."""
     if cluster is not None and cluster.hibernated:
         return "the cluster is hibernated"
-    if _fenced(member, cluster) and not _fenced_as_diverged(member, cluster):
+    if _is_fenced(member, cluster) and not _is_fenced_as_diverged(member, cluster):
         if needed.remediation.overwrites:
             return f"{needed.reason}; it is fenced, {_IF_NAMED}"
         return "it is fenced: without the fence it starts, and with -i it is reseeded"
@@ -195,7 +203,7 @@ def _left_to_a_person(
 
 
 def blocked_by(member: MemberEvidence) -> str:
-    """What its pod or volume waits for and no repair can provide; "" if nothing."""
+    """Return what blocks the member's pod or PVC and cannot be fixed by a repair; "" if nothing does."""
     if isinstance(member.claim, Known) and member.claim.value in {ClaimState.PENDING, ClaimState.TERMINATING}:
         return f"its volume claim is {member.claim.value}"
     if not isinstance(member.pod, Known):
@@ -203,45 +211,55 @@ def blocked_by(member: MemberEvidence) -> str:
     return f"its pod cannot be scheduled: {member.pod.value.unplaced}" if member.pod.value.unplaced else ""
 
 
-def _diverged_timeline(member: MemberEvidence, standing: Standing, primary: ServerFacts | None) -> Remedy:
-    """Its WAL has diverged from the primary's: it must be rewound to the fork, or reseeded."""
-    what = (
+def _remedy_if_diverged(member: MemberEvidence, standing: Standing, primary: ServerFacts | None) -> Remedy:
+    """Return the remedy for a member whose WAL has diverged: a rewind if pg_rewind can work, else a
+    reseed.
+    """
+    commits = (
         "no commits"
         if standing is Standing.WITHOUT_COMMITS
         else "commits of its own, which are captured first"
     )
-    own = member.position.value.timeline if isinstance(member.position, Known) else None
-    if primary is not None and own == primary.timeline:  # pg_rewind would find nothing to do
+    timeline = member.position.value.timeline if isinstance(member.position, Known) else None
+    if primary is not None and timeline == primary.timeline:  # pg_rewind would find nothing to do
         return Remedy(
-            Remediation.RESEED, f"its WAL diverged with {what}, under the primary's timeline number"
+            Remediation.RESEED, f"its WAL diverged with {commits}, under the primary's timeline number"
         )
     readable = any(isinstance(comparison.mine, Known) for comparison in member.comparisons)
     if readable and not member.troubles & {Trouble.NO_CHECKPOINT, Trouble.NO_CONTROL}:
-        return Remedy(Remediation.REWIND, f"its WAL diverged from the primary's with {what}, and is readable")
-    return Remedy(Remediation.RESEED, f"its WAL diverged from the primary's with {what}, and is incomplete")
+        return Remedy(
+            Remediation.REWIND, f"its WAL diverged from the primary's with {commits}, and is readable"
+        )
+    return Remedy(
+        Remediation.RESEED, f"its WAL diverged from the primary's with {commits}, and is incomplete"
+    )
 
 
-def _same_timeline(
+def _remedy_on_same_timeline(
     member: MemberEvidence,
     health: Health,
     cluster: ClusterFacts | None,
     primary: ServerFacts | None,
     patience: float,
 ) -> Remedy:
-    """Its data is a part of the primary's: can it continue from there?"""
+    """Return the remedy for an unhealthy member that has not diverged from the primary.
+
+    It is only reseeded if it cannot continue from its data: the files are damaged, or the WAL it needs is
+    gone.
+    """
     for trouble, reason in _ONLY_A_CLONE_HELPS.items():
         if trouble in member.troubles:
             return Remedy(Remediation.RESEED, reason)
-    if _starting(member, patience) and not _fenced(member, cluster):
+    if _is_starting(member, patience) and not _is_fenced(member, cluster):
         return Remedy(Remediation.WAIT, "its server is starting")
-    lost = _wal_missing(member)
-    if lost:
-        return Remedy(Remediation.RESEED, lost)
-    return _fixable(member, health, primary)
+    why_missing = _why_wal_is_missing(member)
+    if why_missing:
+        return Remedy(Remediation.RESEED, why_missing)
+    return _remedy_without_reseed(member, health, primary)
 
 
-def _fixable(member: MemberEvidence, health: Health, primary: ServerFacts | None) -> Remedy:
-    """The WAL that it needs is not known to be lost: what prevents the member from streaming it?"""
+def _remedy_without_reseed(member: MemberEvidence, health: Health, primary: ServerFacts | None) -> Remedy:
+    """Return the remedy for whatever keeps a member from streaming, if the WAL it needs may still exist."""
     if Trouble.DISK_FULL in member.troubles:
         return Remedy(Remediation.NONE, full_volume(member))
     if Trouble.MODE in member.troubles:
@@ -251,14 +269,14 @@ def _fixable(member: MemberEvidence, health: Health, primary: ServerFacts | None
     no_wal = never_streamed(member, primary) if health is Health.NOT_STREAMING else ""
     if no_wal:
         return Remedy(Remediation.REWIND, f"{no_wal}, so another restart would not help")
-    what = "is down" if health is Health.DOWN else "does not stream"
-    if any(isinstance(one.alike, Unread) for one in member.comparisons):
-        return Remedy(Remediation.RESTART, f"it {what}; whether the WAL it needs still exists is unknown")
-    return Remedy(Remediation.RESTART, f"it {what}, and the WAL it needs still exists")
+    symptom = "is down" if health is Health.DOWN else "does not stream"
+    if any(isinstance(comparison.alike, Unread) for comparison in member.comparisons):
+        return Remedy(Remediation.RESTART, f"it {symptom}; whether the WAL it needs still exists is unknown")
+    return Remedy(Remediation.RESTART, f"it {symptom}, and the WAL it needs still exists")
 
 
 def never_streamed(member: MemberEvidence, primary: ServerFacts | None) -> str:
-    """Evidence that a standby received no WAL although the primary was running; "" if it may have.
+    """Return evidence that a standby received no WAL although the primary was running; "" if it may have.
 
     The facts of the servers decide, not the order of log lines: a rewind writes them in a different order.
     """
@@ -271,14 +289,14 @@ def never_streamed(member: MemberEvidence, primary: ServerFacts | None) -> str:
     server = member.server.value
     if not server.in_recovery or server.has_received or server.uptime is None or primary.uptime is None:
         return ""
-    both = min(server.uptime, primary.uptime)
-    if both < 2 * SETTLE_SECONDS:
+    shared_uptime = min(server.uptime, primary.uptime)
+    if shared_uptime < 2 * SETTLE_SECONDS:
         return ""
-    return f"it received no WAL in {both:.0f} s, although its server and the primary were running"
+    return f"it received no WAL in {shared_uptime:.0f} s, although its server and the primary were running"
 
 
-def _starting(member: MemberEvidence, patience: float) -> bool:
-    """Whether it starts for the first time and is still within its time."""
+def _is_starting(member: MemberEvidence, patience: float) -> bool:
+    """Return whether the member's container is in its first start, and has not used up `patience` seconds."""
     if not isinstance(member.pod, Known):
         return False
     pod = member.pod.value
@@ -292,30 +310,31 @@ def _starting(member: MemberEvidence, patience: float) -> bool:
 
 
 def restart_useless(member: MemberEvidence, patience: float) -> str:
-    """Evidence that another pod would not help this member; "" if it may.
+    """Return evidence that a new pod would not help this member; "" if it may help.
 
     A restart replaces the pod and leaves no other trace. So a pod that was never ready counts as the result
-    of a restart, and one that was ready before is worth restarting.
+    of a restart, while a pod that was ready before is worth restarting.
     """
     if not isinstance(member.pod, Known) or not member.pod.value.fresh or member.troubles:
         return ""
     pod = member.pod.value
-    late = pod.unready is not None and pod.unready > patience
-    return crash_loop(pod) or (
-        f"its pod was not ready for {pod.unready:.0f} s, for no known reason" if late else ""
-    )
+    if crashes := crash_loop(pod):
+        return crashes
+    if pod.unready is not None and pod.unready > patience:
+        return f"its pod was not ready for {pod.unready:.0f} s, for no known reason"
+    return ""
 
 
 def crash_loop(pod: PodFacts) -> str:
-    """Evidence that the server in a new pod ends at every start; "" if there is none yet."""
+    """Return evidence that the server in a new pod crashes at every start; "" if there is none yet."""
     if not pod.fresh or pod.restarts < _USELESS_RESTARTS:
         return ""
     last = f" (the last one ended with {pod.last})" if pod.last else ""
     return f"its pod was never ready, and its container started {pod.restarts + 1} times{last}"
 
 
-def _wal_missing(member: MemberEvidence) -> str:
-    """Why the WAL after the member's end no longer exists; "" if it does, as far as is known.
+def _why_wal_is_missing(member: MemberEvidence) -> str:
+    """Return evidence that the WAL which the member needs next no longer exists; "" if there is none.
 
     The state of a replication slot is no proof: once invalidated it stays "lost", even if its replica streams
     through it.

@@ -1,4 +1,4 @@
-"""Which members would lose commits if the operator started them. Pure."""
+"""Finds the members that would lose commits if the operator started them. Pure."""
 
 from __future__ import annotations
 
@@ -10,23 +10,26 @@ from hasteward_cnpg.evidence import Evidence, MemberEvidence
 
 
 def endangered(evidence: Evidence, members: Collection[str], *, suspects: Collection[str]) -> tuple[str, ...]:
-    """The former primaries among `members` that are not proven to have only commits of the primary.
+    """Return the former primaries among `members` that may have commits which the primary lacks.
 
-    The operator rewinds them as they start. A member that cannot be read counts if it is among `suspects`.
+    The operator rewinds a former primary as it starts, which destroys those commits. A member that cannot be
+    read counts as a former primary if it is among `suspects`.
     """
-    cluster, standing = cluster_of(evidence), judge(evidence).standing
+    cluster = cluster_of(evidence)
+    standing = judge(evidence).standing
     return tuple(
         name
         for name in members
         if (cluster is None or name != cluster.target_primary)
         and standing.get(name) not in CONTAINED
-        and _starts_as_primary(evidence.member(name), unread=name in suspects)
+        and _starts_as_primary(evidence.member(name), if_unread=name in suspects)
     )
 
 
-def _starts_as_primary(member: MemberEvidence | None, *, unread: bool) -> bool:
+def _starts_as_primary(member: MemberEvidence | None, *, if_unread: bool) -> bool:
+    """Return whether the member has a primary's data directory, or `if_unread` if it could not be read."""
     if member is not None and isinstance(member.server, Known):
         return member.writes
     if member is not None and isinstance(member.files, Known):
         return member.writes and not member.files.value.standby
-    return unread
+    return if_unread

@@ -25,44 +25,45 @@ from hasteward_cnpg.resources import SLOT_PREFIX
 
 #: what must be free afterwards: the instance manager starts no server without space for one segment
 _SEGMENTS_FREE = 2
-#: the data of these is a part of the primary's, so they need its WAL only from their end on
+#: a replica with one of these standings has not diverged, so it only needs the WAL after its own position
 _FOLLOWING = frozenset({Standing.COMPLETE, Standing.BEHIND})
 
 
 @dataclass(frozen=True, slots=True)
 class Retention:
-    """Which WAL the replicas still need.
+    """The WAL of the primary that the replicas still need."""
 
-    `slots` are the positions to which their replication slots can be advanced. `keep` is the number of
-    segments before the current one that replicas without a slot need. `complete` is whether the position of
-    every replica is known, and not only what its slot retains. `keep_for` is the replica that needs all of
-    `keep`. `dropped` are the slots of replicas that are given up.
-    """
-
+    #: the positions to which replication slots can be advanced
     slots: Mapping[str, Lsn] = field(default_factory=dict)
+    #: how many segments before the current segment are needed by replicas without a slot
     keep: int = 0
+    #: whether the position of every replica is known, and not only what its slot retains
     complete: bool = True
+    #: the replica that needs all of the `keep` segments
     keep_for: str = ""
+    #: the slots of replicas that are given up
     dropped: tuple[str, ...] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class Relief:
-    """A checkpoint frees `frees` bytes of WAL, with this `retention`. `archive` is whether segments that are
-    not archived stay. `saved` are those that do not, and have to be saved first. `running` is whether the
-    server makes the checkpoint while it serves clients. `held` names what retains most of the rest.
-    """
+    """A way to free space on a full primary by a checkpoint."""
 
+    #: the bytes of WAL that the checkpoint removes
     frees: int
     retention: Retention
+    #: whether segments stay until they are archived
     archive: bool
+    #: the unarchived segments that do not stay, and have to be saved first
     saved: tuple[str, ...] = ()
+    #: whether the server makes the checkpoint while it serves clients
     running: bool = False
+    #: a description of what retains most of the remaining WAL
     held: str = ""
 
 
 @dataclass(frozen=True, slots=True)
-class _Wal:
+class _PrimaryWal:
     """The WAL of the full primary: where it ends, and how many bytes are free beside it."""
 
     end: Lsn
@@ -76,25 +77,32 @@ class _Wal:
         return self.end.position // self.segment_bytes
 
 
-def _wal_of(member: MemberEvidence) -> _Wal | None:
-    """From the running server, else from the files; None if that is not known."""
+def _wal_of(member: MemberEvidence) -> _PrimaryWal | None:
+    """Return the state of a primary's WAL, from its running server or else its files; None if it is
+    unknown.
+    """
     if not isinstance(member.wal, Known):
         return None
     if isinstance(member.server, Known):
         server = member.server.value
         if server.in_recovery or server.current is None or member.wal.value.keep is None:
             return None
-        slots = tuple(WalSlot(one.name, one.kind == "logical", one.restart) for one in server.slots)
-        return _Wal(server.current, server.segment_bytes, 0, replace(member.wal.value, slots=slots))
+        slots = tuple(WalSlot(slot.name, slot.kind == "logical", slot.restart) for slot in server.slots)
+        return _PrimaryWal(
+            server.current, server.segment_bytes, free=0, facts=replace(member.wal.value, slots=slots)
+        )
     if not isinstance(member.files, Known):
         return None
     files = member.files.value
     free = 0 if files.free is None else files.free[1]
-    return _Wal(files.position.end, files.control.segment_bytes, free, member.wal.value)
+    return _PrimaryWal(files.position.end, files.control.segment_bytes, free, member.wal.value)
 
 
 def with_relief(evidence: Evidence, standing: Mapping[str, Standing], assessed: Assessment) -> Assessment:
-    """The assessment of a full primary, with the remediation or the reason why there is none."""
+    """Add to the assessment of a primary with a full volume how space can be freed, or why it cannot.
+
+    Any other assessment is returned unchanged.
+    """
     member = evidence.member(assessed.member)
     if (
         member is None
@@ -103,36 +111,45 @@ def with_relief(evidence: Evidence, standing: Mapping[str, Standing], assessed: 
         or assessed.remediation is not Remediation.NONE
     ):
         return assessed
-    found = relief(evidence, standing, member)
-    if isinstance(found, str):
-        return replace(assessed, reason=found)
-    why = f"its volume is full, and its next checkpoint frees {human(found.frees)} of WAL that nobody needs"
-    why += f"; {found.held}" if found.held else ""
-    return replace(assessed, remediation=Remediation.RELIEF, reason=why)
+    outcome = relief(evidence, standing, member)
+    if isinstance(outcome, str):
+        return replace(assessed, reason=outcome)
+    reason = (
+        f"its volume is full, and its next checkpoint frees {human(outcome.frees)} of WAL that nobody needs"
+    )
+    if outcome.held:
+        reason += f"; {outcome.held}"
+    return replace(assessed, remediation=Remediation.RELIEF, reason=reason)
 
 
 def blocking_replicas(
     evidence: Evidence, standing: Mapping[str, Standing], member: MemberEvidence
 ) -> tuple[str, ...]:
-    """The fewest replicas, those furthest behind, without which the stopped primary gets free space. Empty if
-    it does anyway, or if that does not help. Those that could not be read are always among them, because
-    nothing is done beside such a member unless a person says so.
+    """Return the fewest replicas that must be given up to free space on `member`, a stopped full primary.
+
+    The replicas furthest behind are given up first. Unreadable replicas are always included, because nothing
+    is done beside such a member unless a person says so. The result is empty if no replica has to be given
+    up, or if giving up all of them would not help.
     """
     wal = _wal_of(member)
     if wal is None or isinstance(member.server, Known):
         return ()
-    stored = {slot.name: slot.restart for slot in wal.facts.slots}
+    slot_positions = {slot.name: slot.restart for slot in wal.facts.slots}
 
-    def oldest(other: MemberEvidence) -> int:
-        known = (_end(other, standing), stored.get(_slot_of(evidence, other.name)))
-        unbound = wal.end.position if standing.get(other.name) is Standing.NOTHING else 0
-        return max((at.position for at in known if at is not None), default=unbound)
+    def needs_wal_from(replica: MemberEvidence) -> int:
+        """Return the position from which the replica needs WAL; 0 (all WAL) if that is unknown."""
+        lsns = (_needed_from(replica, standing), slot_positions.get(_slot_of(evidence, replica.name)))
+        fallback = wal.end.position if standing.get(replica.name) is Standing.NOTHING else 0
+        return max((lsn.position for lsn in lsns if lsn is not None), default=fallback)
 
-    others = [other for other in sorted(evidence.members, key=oldest) if other is not member]
-    unread = [other.name for other in others if failed(other.position) and not other.seeding]
-    rest = [other.name for other in others if other.name not in unread]
-    tried = ((*unread, *rest[:count]) for count in range(len(rest) + 1))
-    return next((some for some in tried if isinstance(relief(evidence, standing, member, some), Relief)), ())
+    replicas = [other for other in sorted(evidence.members, key=needs_wal_from) if other is not member]
+    unread = [replica.name for replica in replicas if failed(replica.position) and not replica.seeding]
+    readable = [replica.name for replica in replicas if replica.name not in unread]
+    for count in range(len(readable) + 1):
+        given_up = tuple(unread + readable[:count])
+        if isinstance(relief(evidence, standing, member, without=given_up), Relief):
+            return given_up
+    return ()
 
 
 def relief(
@@ -141,60 +158,81 @@ def relief(
     member: MemberEvidence,
     without: Collection[str] = (),
 ) -> Relief | str:
-    """How the primary gets free space, or why it does not. No WAL is kept for the replicas in `without`."""
-    cluster, wal = cluster_of(evidence), _wal_of(member)
-    enlarge = full_volume(member)
+    """Return how a checkpoint frees space on the full primary `member`, or a text that says why it cannot.
+
+    No WAL is kept for the replicas in `without`.
+    """
+    cluster = cluster_of(evidence)
+    wal = _wal_of(member)
+    advice = full_volume(member)
     if cluster is None or wal is None:
-        return enlarge
-    field_of_wal = "walStorage" if "walStorage" in dict(cluster.sizes) else "storage"
-    if field_of_wal not in member.full:
-        return enlarge
+        return advice
+    wal_volume = "walStorage" if "walStorage" in dict(cluster.sizes) else "storage"
+    if wal_volume not in member.full:
+        return advice
     running = isinstance(member.server, Known)
     if wal.facts.special and not running:
-        return f"{enlarge}; its server would not start normally ({', '.join(wal.facts.special)})"
+        return f"{advice}; its server would not start normally ({', '.join(wal.facts.special)})"
     retention = needed_by(evidence, standing, member, wal, without)
     if isinstance(retention, str):
-        return f"{enlarge}; its WAL is retained, because {retention}"
+        return f"{advice}; its WAL is retained, because {retention}"
     if running:  # its slots advance by themselves, and its configuration counts
-        kept = (wal.facts.keep or 0) * MIB // wal.segment_bytes
+        configured_segments = (wal.facts.keep or 0) * MIB // wal.segment_bytes
         retention = replace(retention, slots={})
-        if kept >= retention.keep:
-            retention = replace(retention, keep=kept, keep_for="wal_keep_size")
-    found = _least(wal, retention, archives=cluster.archives, running=running)
-    return found or f"{enlarge}; {_why_none(wal, retention)}"
+        if configured_segments >= retention.keep:
+            retention = replace(retention, keep=configured_segments, keep_for="wal_keep_size")
+    possible = _least_harmful_relief(wal, retention, archives=cluster.archives, running=running)
+    return possible or f"{advice}; {_why_too_little(wal, retention)}"
 
 
-def _why_none(wal: _Wal, retention: Retention) -> str:
-    """Why a checkpoint frees too little."""
+def _why_too_little(wal: _PrimaryWal, retention: Retention) -> str:
+    """Explain why a checkpoint would remove too little WAL to free the full volume."""
     waiting = wal.facts.unarchived & set(removable(wal, retention, archive=False))
     unarchived = f"{human(len(waiting) * wal.segment_bytes)} of WAL is not archived" if waiting else ""
     size = human(len(wal.facts.segments) * wal.segment_bytes)
-    causes = "; ".join(filter(None, (_held(wal, retention), unarchived)))
+    causes = "; ".join(filter(None, (_describe_retention(wal, retention), unarchived)))
     return causes or f"a checkpoint frees too little of its {size} of WAL"
 
 
-def _least(wal: _Wal, retention: Retention, *, archives: bool, running: bool) -> Relief | None:
-    """Unarchived segments are removed only if the others are not enough. That leaves a gap in the archive, so
-    it needs the position of every replica: an unknown one may be the only reason why they are not enough.
+def _least_harmful_relief(
+    wal: _PrimaryWal, retention: Retention, *, archives: bool, running: bool
+) -> Relief | None:
+    """Return the least harmful way in which a checkpoint frees enough space; None if there is none.
+
+    If the cluster `archives` its WAL, unarchived segments are only removed if the archived segments are not
+    enough. That leaves a gap in the archive, so it requires the position of every replica: an unknown
+    position may be the only reason why they are not enough.
     """
-    gap_allowed = not archives or retention.complete
-    for archive in (*((True,) if archives else ()), *((False,) if gap_allowed else ())):
-        gone = removable(wal, retention, archive=archive)
-        frees = wal.segment_bytes * len(gone)
+    choices = []
+    if archives:
+        choices.append(True)
+    if not archives or retention.complete:
+        choices.append(False)
+    for keep_unarchived in choices:
+        removed = removable(wal, retention, archive=keep_unarchived)
+        frees = wal.segment_bytes * len(removed)
         if frees and wal.free + frees >= _SEGMENTS_FREE * wal.segment_bytes:
-            lacking = wal.facts.unarchived & set(gone) if running else wal.facts.unarchived
-            saved = tuple(sorted(lacking)) if archives and not archive else ()
-            return Relief(frees, retention, archive, saved, running, _held(wal, retention))
+            unarchived = wal.facts.unarchived & set(removed) if running else wal.facts.unarchived
+            leaves_gap = archives and not keep_unarchived
+            return Relief(
+                frees=frees,
+                retention=retention,
+                archive=keep_unarchived,
+                saved=tuple(sorted(unarchived)) if leaves_gap else (),
+                running=running,
+                held=_describe_retention(wal, retention),
+            )
     return None
 
 
 def _slot_of(evidence: Evidence, member: str) -> str:
+    """Return the name of the replication slot that the operator creates for the member."""
     cluster = cluster_of(evidence)
     return slot_name(member, SLOT_PREFIX if cluster is None else cluster.slot_prefix)
 
 
-def _end(replica: MemberEvidence, standing: Mapping[str, Standing]) -> Lsn | None:
-    """From where on the replica needs the primary's WAL; None if that is unknown."""
+def _needed_from(replica: MemberEvidence, standing: Mapping[str, Standing]) -> Lsn | None:
+    """Return the position from which the replica needs the primary's WAL; None if that is unknown."""
     follows = standing.get(replica.name) in _FOLLOWING
     return replica.position.value.end if follows and isinstance(replica.position, Known) else None
 
@@ -203,62 +241,75 @@ def needed_by(
     evidence: Evidence,
     standing: Mapping[str, Standing],
     member: MemberEvidence,
-    wal: _Wal,
+    wal: _PrimaryWal,
     without: Collection[str] = (),
 ) -> Retention | str:
-    """What the other members still need of the member's WAL; the reason if that is unknown."""
+    """Return which WAL of the primary `member` its replicas still need, or a text that says why it is
+    unknown.
+
+    The replicas in `without` are given up: no WAL is kept for them, and their slots are to be dropped.
+    """
     if not isinstance(evidence.inventory, Known):
         return "not all members are known"
-    stored = {
+    slot_positions = {
         slot.name: slot.restart for slot in wal.facts.slots if not slot.logical and slot.restart is not None
     }
     # the operator drops the slot of a former member, but only on a server that runs
-    former = stored.keys() - {_slot_of(evidence, other.name) for other in evidence.members}
-    generated = _slot_of(evidence, member.name).rstrip(digits)
-    slots = {name: wal.end for name in sorted(former) if name.rstrip(digits) == generated}
-    keep, complete = (0, ""), True
+    unowned_slots = slot_positions.keys() - {_slot_of(evidence, other.name) for other in evidence.members}
+    operator_prefix = _slot_of(evidence, member.name).rstrip(digits)
+    advance_to = {name: wal.end for name in sorted(unowned_slots) if name.rstrip(digits) == operator_prefix}
+    keep = 0
+    keep_for = ""
+    complete = True
     for other in evidence.members:
         if other.name in {member.name, *without} or standing.get(other.name) is Standing.NOTHING:
             continue
-        end, slot = _end(other, standing), _slot_of(evidence, other.name)
-        complete = complete and end is not None
-        if slot in stored:
-            if end is not None and end > stored[slot]:
-                slots[slot] = min(end, wal.end)
-        elif end is None:
+        needed_from = _needed_from(other, standing)
+        slot = _slot_of(evidence, other.name)
+        complete = complete and needed_from is not None
+        if slot in slot_positions:
+            if needed_from is not None and needed_from > slot_positions[slot]:
+                advance_to[slot] = min(needed_from, wal.end)
+        elif needed_from is None:
             return f"it is unknown what {other.name} needs"
         else:
             # the server may be in the next segment when it removes WAL
-            keep = max(keep, (wal.last + 1 - end.position // wal.segment_bytes, other.name))
-    return Retention(slots, keep[0], complete, keep[1], tuple(_slot_of(evidence, name) for name in without))
+            segments = wal.last + 1 - needed_from.position // wal.segment_bytes
+            keep, keep_for = max((keep, keep_for), (segments, other.name))
+    dropped = tuple(_slot_of(evidence, name) for name in without)
+    return Retention(slots=advance_to, keep=keep, complete=complete, keep_for=keep_for, dropped=dropped)
 
 
-def _restarts(wal: _Wal, retention: Retention) -> list[tuple[Lsn, str]]:
-    """From where on each slot retains WAL at the checkpoint."""
-    found = ((retention.slots.get(slot.name, slot.restart), slot.name) for slot in wal.facts.slots)
-    return [(at, name) for at, name in found if at is not None and name not in retention.dropped]
+def _slot_restarts(wal: _PrimaryWal, retention: Retention) -> list[tuple[Lsn, str]]:
+    """Return the restart LSN and name of each slot that still retains WAL once `retention` is applied."""
+    positions = ((retention.slots.get(slot.name, slot.restart), slot.name) for slot in wal.facts.slots)
+    return [(lsn, name) for lsn, name in positions if lsn is not None and name not in retention.dropped]
 
 
-def removable(wal: _Wal, retention: Retention, *, archive: bool) -> tuple[str, ...]:
-    """The segments that the server removes at a checkpoint at the end of its WAL."""
-    restarts = (at.position // wal.segment_bytes for at, _ in _restarts(wal, retention))
-    oldest = min([wal.last - retention.keep, *restarts])
+def removable(wal: _PrimaryWal, retention: Retention, *, archive: bool) -> tuple[str, ...]:
+    """Return the segments that the server removes at a checkpoint at the end of its WAL.
+
+    With `archive`, segments that are not archived yet stay.
+    """
+    slot_segments = (lsn.position // wal.segment_bytes for lsn, _ in _slot_restarts(wal, retention))
+    oldest_needed = min([wal.last - retention.keep, *slot_segments])
     return tuple(
         name
         for name in wal.facts.segments
-        if segment_number(name, wal.segment_bytes) < oldest and not (archive and name in wal.facts.unarchived)
+        if segment_number(name, wal.segment_bytes) < oldest_needed
+        and not (archive and name in wal.facts.unarchived)
     )
 
 
-def _held(wal: _Wal, retention: Retention) -> str:
-    """What retains most of the WAL, as text; "" if nothing retains a segment."""
-    at, slot = min(_restarts(wal, retention), default=(wal.end, ""))
+def _describe_retention(wal: _PrimaryWal, retention: Retention) -> str:
+    """Describe the slot, replica or setting that retains the most WAL; "" if nothing retains a segment."""
+    oldest_restart, slot = min(_slot_restarts(wal, retention), default=(wal.end, ""))
     numbers = [segment_number(name, wal.segment_bytes) for name in wal.facts.segments]
-    kept = wal.segment_bytes * sum(wal.last - retention.keep <= number < wal.last for number in numbers)
+    kept_bytes = wal.segment_bytes * sum(wal.last - retention.keep <= number < wal.last for number in numbers)
     # a replica that connects after its WAL was removed sets its slot back to there
-    retained = min(wal.end - at, wal.segment_bytes * len(numbers))
-    if kept > max(retained, wal.segment_bytes):
-        return f"{human(kept)} of WAL is kept for {retention.keep_for}"
-    if retained >= wal.segment_bytes:
-        return f"replication slot {slot} retains {human(retained)} of WAL"
+    slot_bytes = min(wal.end - oldest_restart, wal.segment_bytes * len(numbers))
+    if kept_bytes > max(slot_bytes, wal.segment_bytes):
+        return f"{human(kept_bytes)} of WAL is kept for {retention.keep_for}"
+    if slot_bytes >= wal.segment_bytes:
+        return f"replication slot {slot} retains {human(slot_bytes)} of WAL"
     return ""
