@@ -1,5 +1,6 @@
-"""Performs the steps of a repair. Each checks the current state before it destroys anything, and can be
-repeated.
+"""Performs the steps of a repair.
+
+Each step checks the current state before it destroys anything, and can be repeated.
 """
 
 from __future__ import annotations
@@ -31,14 +32,18 @@ from hasteward_cnpg.plan.space import SpaceKind
 
 
 def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
-    """Perform the steps in the order's journal."""
+    """Perform or roll back the steps in the request's journal, with the handlers for its kind of repair.
+
+    With `only_pause`, only reconciliation is resumed, where that is safe. Unless it is forced, a rollback
+    keeps a fence or a pause that protects commits.
+    """
     target = order.journal.record.target
     client = ClusterClient(cluster)
     if target.remediation is Remediation.RELIEF:
         handlers = relief_handlers(cluster, target.member, order.captures)
     else:
-        steps = promotion_steps if target.remediation is Remediation.PROMOTE else _steps
-        handlers = {kind.value: step for kind, step in steps(client, order.captures).items()}
+        make_handlers = promotion_steps if target.remediation is Remediation.PROMOTE else _replica_steps
+        handlers = {kind.value: step for kind, step in make_handlers(client, order.captures).items()}
         handlers |= {Kind.UNFENCE: Unfence(client), SpaceKind.RECYCLE: Recycle(client)}
     if order.only_pause and can_unpause(order.journal.record):
         unpause(context, order.journal.record, handlers)
@@ -48,8 +53,8 @@ def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> Non
     walk(context, order, handlers)
 
 
-def _steps(client: ClusterClient, captures: Captures) -> dict[Kind, StepHandler]:
-    """The steps on one member."""
+def _replica_steps(client: ClusterClient, captures: Captures) -> dict[Kind, StepHandler]:
+    """Return the handlers for the repair of one replica, by kind of step."""
     isolation: dict[Kind, StepHandler] = {
         Kind.FENCE: FenceReplica(client),
         Kind.PAUSE: Pause(client),

@@ -1,4 +1,4 @@
-"""The base of the steps, and what they look up in the journal."""
+"""The base class of the step handlers, and their look-ups in the journal."""
 
 from __future__ import annotations
 
@@ -11,25 +11,25 @@ from hasteward_cnpg.heal.client import ClusterClient
 
 @dataclass(frozen=True, slots=True)
 class Step(StepHandler):
-    """A step that needs no preparation and has no undo, unless it says otherwise."""
+    """Base of the step handlers. By default a step needs no preparation and has nothing to undo."""
 
     client: ClusterClient
 
 
 def entry_of(record: Record, kind: str) -> Entry:
-    """The first step of this kind."""
+    """Return the journal's entry for the first step of this kind, which must exist."""
     return next(entry for entry in record.entries if entry.act.kind == kind)
 
 
 def helper_of(cluster: ClusterRef, act: Act) -> PodRef:
-    """The helper pod that the act starts."""
+    """Return a reference to the helper pod whose manifest is stored in `act`."""
     body = json.loads(act.args["manifest"])
     container = str(body["spec"]["containers"][0]["name"])
     return PodRef(cluster.namespace, str(body["metadata"]["name"]), container)
 
 
 def claims_of(act: Act) -> list[str]:
-    """The claims of the helper pod that the act starts."""
+    """Return the names of the PVCs mounted by the helper pod whose manifest is stored in `act`."""
     volumes = json.loads(act.args["manifest"])["spec"]["volumes"]
     return [
         volume["persistentVolumeClaim"]["claimName"]

@@ -48,14 +48,16 @@ PATIENCE_SECONDS = 15.0
 
 @dataclass(frozen=True, slots=True)
 class Donor:
-    """The current primary, verified, with its address."""
+    """The verified current primary, from which a member is rewound or cloned."""
 
     name: str
     address: str
     server: ServerFacts
 
     def conninfo(self, application: str) -> str:
-        """The connection string for a helper pod; certificate and key are files in the pod."""
+        """Return the connection string by which a helper pod reaches the donor with its mounted
+        certificates.
+        """
         parameters = {
             "host": self.address,
             "port": str(PORT),
@@ -78,11 +80,13 @@ class ClusterClient:
     cluster: ClusterRef
 
     def refused(self, code: str, text: str) -> Refused:
-        """The cluster is not as the plan found it, so nothing (more) is done."""
+        """Return the error for a cluster that is not as the plan found it, so that no further step is
+        done.
+        """
         return Refused(text, hint=f"hasteward triage {self.cluster.flags} --deep", code=f"heal.{code}")
 
     def overtaken(self, text: str) -> Overtaken:
-        """The repair must not be finished."""
+        """Return the error for a repair that must be abandoned because the cluster has changed meanwhile."""
         return Overtaken(
             f"the cluster has changed: {text}",
             hint=f"hasteward repair {self.cluster.flags}",
@@ -90,70 +94,81 @@ class ClusterClient:
         )
 
     def check_still_replica(self, context: EngineContext, member: str) -> None:
-        """Raises Overtaken if the member is the current or the next primary."""
+        """Raise Overtaken if the member has become the current or the next primary."""
         facts = read_cluster(context, self.cluster)
         if member in {facts.current_primary, facts.target_primary}:
             raise self.overtaken(f"{member} has become the primary")
 
     def check_same_pod(self, context: EngineContext, member: str, record: Record) -> None:
-        """Refused unless the member's pod is the one that the plan is about."""
-        if self.uid(context, member) != record.preconditions["pod"]:
+        """Raise Refused if the member's pod has been replaced since the plan was made."""
+        if self.pod_uid(context, member) != record.preconditions["pod"]:
             raise self.refused("pod_changed", f"pod {member} was replaced since the plan was made")
 
     def check_still_primary(self, context: EngineContext, member: str) -> None:
-        """Raises Overtaken if the member is not the primary, or about to be replaced."""
+        """Raise Overtaken unless the member is both the current and the target primary."""
         facts = read_cluster(context, self.cluster)
         if {facts.current_primary, facts.target_primary} != {member}:
             raise self.overtaken(f"{member} is no longer the primary")
 
     def pod(self, context: EngineContext, name: str) -> Json | None:
-        """The pod; None if it does not exist."""
+        """Return the Pod object, or None if it does not exist."""
         try:
             return context.kubernetes.get(PODS, self.cluster.namespace, name)
         except ApiNotFound:
             return None
 
-    def uid(self, context: EngineContext, name: str) -> str:
-        """The pod's UID; "" if it does not exist."""
+    def pod_uid(self, context: EngineContext, name: str) -> str:
+        """Return the pod's UID, or "" if the pod does not exist."""
         return uid_of(self.pod(context, name))
 
     def has_container(self, context: EngineContext, name: str) -> bool:
-        """Whether the member's container runs, with or without a server."""
+        """Return whether the member's container runs, with or without a server in it."""
         body = self.pod(context, name)
         return body is not None and parse_pod(body).container is ContainerState.RUNNING
 
-    def claim(self, context: EngineContext, name: str) -> str:
-        """The UID of the claim for a member's data; "" if it does not exist."""
+    def claim_uid(self, context: EngineContext, name: str) -> str:
+        """Return the UID of the member's data PVC, or "" if the PVC does not exist."""
         claims = data_claims(context, self.cluster)
         return next((uid_of(body) for body in claims if name_of(body) == name), "")
 
-    def delete(self, context: EngineContext, name: str, *, grace: int | None = None) -> None:
-        """Delete a pod, if it exists. `grace` in seconds; None for the pod's own grace period."""
+    def delete_pod(self, context: EngineContext, name: str, *, grace: int | None = None) -> None:
+        """Delete a pod if it exists. `grace` is in seconds; None means the pod's own grace period."""
         with contextlib.suppress(ApiNotFound):
             context.kubernetes.delete(PODS, self.cluster.namespace, name, grace=grace)
 
     def stale_helpers(self, context: EngineContext, claims: Collection[str], helper: str) -> list[str]:
-        """Helper pods of interrupted runs on these claims. We hold the Lease, so none is in use."""
+        """Return the helper pods that interrupted runs have left on these PVCs, except the pod `helper`.
+
+        This run holds the Lease, so no other run is using them.
+        """
         return [name_of(body) for body in self._pods_using(context, claims, helper) if is_helper(body)]
 
     def pods_using(self, context: EngineContext, claims: Collection[str], helper: str) -> list[str]:
-        """Pods that mount one of the claims, except our own. Jobs do too, with other labels."""
+        """Return the names of the pods that mount any of these PVCs, except this run's pod `helper`."""
         return [name_of(body) for body in self._pods_using(context, claims, helper)]
 
     def _pods_using(self, context: EngineContext, claims: Collection[str], helper: str) -> list[Json]:
-        found = []
+        """Return the unfinished pods that mount any of these PVCs, except this run's pod `helper`.
+
+        The whole namespace is searched, because Jobs mount the PVCs too and have other labels.
+        """
+        pods = []
         for body in context.kubernetes.list(PODS, self.cluster.namespace):
-            phase = mapping(body.get("status")).get("phase")
-            mounted = {
-                str(mapping(mapping(volume).get("persistentVolumeClaim")).get("claimName") or "")
-                for volume in mapping(body.get("spec")).get("volumes") or ()
-            }
-            if name_of(body) != helper and phase not in {"Succeeded", "Failed"} and mounted & set(claims):
-                found.append(body)
-        return found
+            has_finished = mapping(body.get("status")).get("phase") in {"Succeeded", "Failed"}
+            mounted = set()
+            for volume in mapping(body.get("spec")).get("volumes") or ():
+                claim = mapping(mapping(volume).get("persistentVolumeClaim"))
+                mounted.add(str(claim.get("claimName") or ""))
+            if name_of(body) != helper and not has_finished and mounted & set(claims):
+                pods.append(body)
+        return pods
 
     def check_not_primary(self, context: EngineContext, member: str) -> ClusterFacts:
-        """The Cluster. Refused if the member is the current or the target primary."""
+        """Raise Refused if the member is the current or the target primary, or if a switchover is in
+        progress.
+
+        Otherwise return the facts of the Cluster that were read for the check.
+        """
         facts = read_cluster(context, self.cluster)
         if member in {facts.current_primary, facts.target_primary}:
             raise self.refused(
@@ -168,21 +183,30 @@ class ClusterClient:
         return facts
 
     def donor(self, context: EngineContext, record: Record) -> Donor:
-        """The primary. Refused unless it accepts writes and has the expected system identifier."""
-        name, server = self._primary(context, record.target.member)
+        """Return the current primary as the source of a rewind or a clone.
+
+        Raise Refused unless it accepts writes and has the plan's system identifier, so that no member is
+        overwritten with the wrong data.
+        """
+        name, server = self._read_primary(context, record.target.member)
         if server.in_recovery or server.system_id != record.preconditions["system"]:
             raise self.refused(
                 "no_donor",
                 f"{name}, which the Cluster names as its primary, does not accept writes or has another"
                 " system identifier, so no member is cloned from it",
             )
-        address = str(mapping(mapping(self.pod(context, name)).get("status")).get("podIP") or "")
+        pod = mapping(self.pod(context, name))
+        address = str(mapping(pod.get("status")).get("podIP") or "")
         if not address:
             raise RunFailed(f"pod {name} has no address", code="heal.no_address")
         return Donor(name, address, server)
 
-    def _primary(self, context: EngineContext, member: str) -> tuple[str, ServerFacts]:
-        """The named primary and its server's facts; retried for a while, because it may be restarting."""
+    def _read_primary(self, context: EngineContext, member: str) -> tuple[str, ServerFacts]:
+        """Return the primary's name and its server's facts, retrying for a while because it may be
+        restarting.
+
+        `member` is the member under repair, which must not be the primary.
+        """
         deadline = context.clock.monotonic() + PATIENCE_SECONDS
         while True:
             name = self.check_not_primary(context, member).current_primary
@@ -194,19 +218,21 @@ class ClusterClient:
             context.clock.sleep(POLL_SECONDS)
 
     def planned_donor(self, context: EngineContext, record: Record) -> Donor:
-        """The primary if it is still the one of the plan, on the same timeline; else Refused."""
+        """Return the primary. Raise Refused if the primary or its timeline has changed since the plan."""
         donor = self.donor(context, record)
-        wanted = record.preconditions
-        if donor.name != wanted["primary"] or str(donor.server.timeline) != wanted["timeline"]:
+        planned = record.preconditions
+        if donor.name != planned["primary"] or str(donor.server.timeline) != planned["timeline"]:
             raise self.refused(
                 "primary_changed",
-                f"the plan was made with {wanted['primary']} as primary on timeline {wanted['timeline']};"
+                f"the plan was made with {planned['primary']} as primary on timeline {planned['timeline']};"
                 f" now it is {donor.name} on timeline {donor.server.timeline}",
             )
         return donor
 
     def streams_again(self, context: EngineContext, member: str) -> bool:
-        """Whether it streams, after giving a running standby the time to reconnect."""
+        """Return whether the member streams from the primary, after giving a running standby time to
+        reconnect.
+        """
         deadline = context.clock.monotonic() + _RECONNECT_SECONDS
         while not self.streams(context, member):
             if context.clock.monotonic() > deadline or not self.in_recovery(context, member):
@@ -215,21 +241,24 @@ class ClusterClient:
         return True
 
     def streams(self, context: EngineContext, member: str) -> bool:
-        """Whether it streams at every check: a receiver that is rejected each time streams for an instant."""
+        """Return whether the member streams from the primary at several checks in a row.
+
+        One check is not enough: a WAL receiver that is rejected each time still streams for an instant.
+        """
         for check in range(_STREAMING_CHECKS):
-            if check:
+            if check > 0:
                 context.clock.sleep(POLL_SECONDS)
-            if self.not_streaming(context, member):
+            if self.why_not_streaming(context, member):
                 return False
         return True
 
     def in_service(self, context: EngineContext, member: str) -> bool:
-        """Whether it is not fenced, and its server answers."""
+        """Return whether the member is not fenced and its server answers."""
         fenced = read_cluster(context, self.cluster).is_fenced(member)
         return not fenced and self.in_recovery(context, member) is not None
 
     def in_recovery(self, context: EngineContext, member: str) -> bool | None:
-        """Whether its server runs as a standby; None if it does not answer."""
+        """Return whether the member's server runs as a standby; None if it does not answer."""
         try:
             return read_server(short(context), pod_of(self.cluster, member)).in_recovery
         except (HastewardError, ValueError):
@@ -248,15 +277,17 @@ class ClusterClient:
             text = f"the operator does not answer, so no pod would be recreated: {error.message}"
             raise Refused(text, hint=OPERATOR_PODS, code="heal.no_operator") from error
 
-    def not_streaming(self, context: EngineContext, member: str) -> str:
-        """Why a member does not stream from the primary; "" if it does, or has become the primary."""
-        near = short(context)
+    def why_not_streaming(self, context: EngineContext, member: str) -> str:
+        """Return why the member does not stream from the primary; "" if it does, or has become the
+        primary.
+        """
+        quick_context = short(context)
         try:
-            if why := self._not_started(near, member):
+            if why := self._why_not_started(quick_context, member):
                 return why
-            facts = read_cluster(near, self.cluster)
-            primary = read_server(near, pod_of(self.cluster, facts.current_primary))
-            server = read_server(near, pod_of(self.cluster, member))
+            facts = read_cluster(quick_context, self.cluster)
+            primary = read_server(quick_context, pod_of(self.cluster, facts.current_primary))
+            server = read_server(quick_context, pod_of(self.cluster, member))
         except HastewardError as error:
             return error.message
         except ValueError as error:
@@ -267,8 +298,8 @@ class ClusterClient:
             return "" if member == facts.current_primary else f"{member} accepts writes"
         return not_following(server, primary)
 
-    def _not_started(self, context: EngineContext, member: str) -> str:
-        """What the operator has yet to do before the member's server starts; "" if nothing."""
+    def _why_not_started(self, context: EngineContext, member: str) -> str:
+        """Return what the operator has yet to do before the member's server can start; "" if nothing."""
         body = self.pod(context, member)
         if body is None:
             return f"the operator has not created pod {member} yet"
@@ -276,8 +307,10 @@ class ClusterClient:
             return f"its clone has failed ({failure.ended}), and the operator tries again"
         return "the operator is cloning it" if is_bootstrapping(body) else ""
 
-    def blocked(self, context: EngineContext, member: str) -> bool:
-        """Whether the operator waits for another member before it creates this one's pod."""
+    def is_pod_held_up(self, context: EngineContext, member: str) -> bool:
+        """Return whether `member` has no pod because the operator waits for another member to become
+        ready.
+        """
         try:
             pods = member_pods(context, self.cluster)
         except HastewardError:

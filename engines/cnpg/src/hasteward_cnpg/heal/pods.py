@@ -35,7 +35,7 @@ class Restart(Step):
     """Deletes a pod; the operator recreates it on the same volumes, which also ends a back-off."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Refused if the member streams again."""
+        """Raise Refused if the restart has become needless, the plan is outdated, or the operator is down."""
         self.client.planned_donor(context, record)
         if self.client.streams_again(context, act.member):
             raise self.client.refused("member_well", f"{act.member} streams again: it needs no repair")
@@ -44,38 +44,46 @@ class Restart(Step):
         return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Deletes only the pod that the plan is about."""
+        """Delete the replica's pod so that the operator recreates it, unless it has been replaced already."""
         del memo
-        if self.client.uid(context, act.member) != record.preconditions["pod"]:
+        if self.client.pod_uid(context, act.member) != record.preconditions["pod"]:
             return
         self.client.check_still_replica(context, act.member)
         self.client.check_not_primary(context, act.member)
         if self.client.streams(context, act.member):
             raise self.client.overtaken(f"{act.member} streams again")
         context.check_lease()
-        self.client.delete(context, act.member)
+        self.client.delete_pod(context, act.member)
 
 
 class MarkUnrecoverable(Step):
     """Asks the operator to delete a member without data and to clone it again."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """The member is read again: the operator deletes it without a check."""
+        """Raise Refused if the member may have data by now: the operator would delete it without a check.
+
+        The memo names this run, so that a resumed run knows that it has to check again.
+        """
         self.client.planned_donor(context, record)
         if not self._is_empty(context, act.member):
             raise self.client.refused("holds_data", f"{act.member} may have data now, so it is not deleted")
         return {"run": context.run.id}
 
     def _is_empty(self, context: EngineContext, name: str) -> bool:
+        """Read the cluster again, and return whether the member's volume is provably lost or has no data."""
         evidence = collect(context, self.client.cluster)
         member = evidence.member(name)
         lost = member is not None and is_lost(member.claim)
         return lost or analyse(evidence).standing.get(name) is Standing.NOTHING
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Marks only the pod that the plan is about; another one is already the operator's replacement."""
+        """Annotate the member's pod as unrecoverable, so that the operator deletes the member and clones it.
+
+        Only the pod that the plan saw is marked; any other pod is already the operator's replacement. A
+        resumed run first checks again that the member is a replica without data.
+        """
         resumed = memo.get("run") != context.run.id
-        if resumed and self.client.uid(context, act.member) == record.preconditions["pod"]:
+        if resumed and self.client.pod_uid(context, act.member) == record.preconditions["pod"]:
             self.client.check_still_replica(context, act.member)
             if not self._is_empty(context, act.member):
                 raise self.client.overtaken(f"{act.member} may have data now")
@@ -94,13 +102,16 @@ class HelperPod(Step):
     """A helper pod with exclusive use of the member's volumes."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Creates the pod if it does not exist. Refused if another pod uses the volumes."""
+        """Start the helper pod on the member's volumes, after deleting the helpers of interrupted runs.
+
+        Raise Refused if any other pod uses the volumes.
+        """
         del record, memo
         body = json.loads(act.args["manifest"])
         name = str(body["metadata"]["name"])
         claims = claims_of(act)
-        for left in self.client.stale_helpers(context, claims, name):
-            end_helper(context, self.client.cluster.namespace, left)
+        for stale_helper in self.client.stale_helpers(context, claims, name):
+            end_helper(context, self.client.cluster.namespace, stale_helper)
         others = self.client.pods_using(context, claims, name)
         if others:
             raise self.client.refused(
@@ -111,7 +122,7 @@ class HelperPod(Step):
         start_helper(context, self.client.cluster.namespace, body)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Deletes the pod and waits until it is gone: the member's own pod needs the volumes."""
+        """Delete the helper pod and wait until it is gone, because the member's own pod needs the volumes."""
         del record, memo
         end_helper(context, self.client.cluster.namespace, helper_of(self.client.cluster, act).name)
 
@@ -120,25 +131,26 @@ class Rejoin(Step):
     """Waits until a member streams."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> str | None:
-        """Returns why the wait was postponed, or None. If it times out, triage reports the state at the end.
+        """Wait until the repaired member streams. Return the reason if the wait is postponed, otherwise None.
 
         The operator creates a pod only if all others are ready, so a member may have to wait until another
-        one is repaired too.
+        member is repaired too. A timeout is only a warning, because the final triage reports the state.
         """
         del memo
-        started = reported = context.clock.monotonic()
+        started = last_report = context.clock.monotonic()
         while True:
-            why = self._missing(context, act)
-            if not why or self._scaled_away(context, act):
+            why = self._why_not_rejoined(context, act)
+            if not why or self._was_scaled_away(context, act):
                 return None
             waited = context.clock.monotonic() - started
-            if context.clock.monotonic() - reported > _REPORT_SECONDS:
-                reported = context.clock.monotonic()
+            if context.clock.monotonic() - last_report > _REPORT_SECONDS:
+                last_report = context.clock.monotonic()
                 text = f"{act.member} does not stream after {waited:.0f} s: {why}"
                 context.reporter.emit(StepDone("heal", text))
-            if waited > PATIENCE_SECONDS and self.client.blocked(context, act.member):
+            if waited > PATIENCE_SECONDS and self.client.is_pod_held_up(context, act.member):
                 return f"the operator does not create pod {act.member} while another member is down"
-            if text := self._fenced_as_diverged(context, record) or self._restarted_in_vain(context, record):
+            text = self._diverged_warning(context, record) or self._crash_loop_warning(context, record)
+            if text:
                 context.reporter.emit(Warned("heal.not_streaming", text))
                 return None
             if waited > context.tuning.heal_seconds:
@@ -150,24 +162,34 @@ class Rejoin(Step):
                 return None
             context.clock.sleep(POLL_SECONDS)
 
-    def _scaled_away(self, context: EngineContext, act: Act) -> bool:
-        """Whether the cluster is complete without the member, and without a replacement for it."""
+    def _was_scaled_away(self, context: EngineContext, act: Act) -> bool:
+        """Return whether the cluster was scaled down, so that it has neither the member nor a replacement."""
         facts = read_cluster(context, self.client.cluster)
         names = set(facts.instance_names)
-        replaced = "members" in act.args and names - set(json.loads(act.args["members"]))
-        return act.member not in names and len(names) == facts.instances and not replaced
+        has_replacement = "members" in act.args and names - set(json.loads(act.args["members"]))
+        return act.member not in names and len(names) == facts.instances and not has_replacement
 
-    def _restarted_in_vain(self, context: EngineContext, record: Record) -> str:
-        """Triage advises the next stronger repair by the same evidence, so more waiting only delays that."""
+    def _crash_loop_warning(self, context: EngineContext, record: Record) -> str:
+        """Return a message if a restarted member is in a crash loop again; "" otherwise.
+
+        Triage advises the next stronger repair by the same evidence, so waiting longer would only delay that.
+        """
         if record.target.remediation is not Remediation.RESTART:
             return ""
         body = self.client.pod(context, record.target.member)
-        loop = "" if body is None else crash_loop(parse_pod(body))
-        return loop and f"the restart of {record.target.member} has not helped: {loop}"
+        crashes = "" if body is None else crash_loop(parse_pod(body))
+        if not crashes:
+            return ""
+        return f"the restart of {record.target.member} has not helped: {crashes}"
 
-    def _fenced_as_diverged(self, context: EngineContext, record: Record) -> str:
-        """Says so if the operator has listed the member during a repair that keeps its PVCs; "" otherwise."""
-        member, cluster = record.target.member, self.client.cluster
+    def _diverged_warning(self, context: EngineContext, record: Record) -> str:
+        """Return a message if the operator has fenced the member as diverged during this repair; ""
+        otherwise.
+
+        Only new PVCs end that fence, so a repair that keeps the PVCs would wait in vain.
+        """
+        member = record.target.member
+        cluster = self.client.cluster
         if any(entry.act.kind in {Kind.REPLACE, Kind.MARK_UNRECOVERABLE} for entry in record.entries):
             return ""
         facts = read_cluster(context, cluster)
@@ -181,19 +203,25 @@ class Rejoin(Step):
             f" hasteward repair {cluster.flags}"
         )
 
-    def _missing(self, context: EngineContext, act: Act) -> str:
-        if "members" not in act.args:
-            return self._why_not(context, act.member)
-        before = json.loads(act.args["members"])
-        new = [
-            name for name in read_cluster(context, self.client.cluster).instance_names if name not in before
-        ]
-        if not new:
-            return "the operator has not created a new member yet"
-        return self._why_not(context, new[-1])
+    def _why_not_rejoined(self, context: EngineContext, act: Act) -> str:
+        """Return why the member, or its replacement, does not stream yet; "" if it does.
 
-    def _why_not(self, context: EngineContext, member: str) -> str:
-        why = self.client.not_streaming(context, member)
-        if why or self.client.streams(context, member):
-            return why
-        return "its WAL receiver keeps restarting"
+        If the replacement gets another name, the step's `members` lists the names from before the repair.
+        """
+        if "members" not in act.args:
+            return self._why_not_streaming_steadily(context, act.member)
+        old_names = json.loads(act.args["members"])
+        current_names = read_cluster(context, self.client.cluster).instance_names
+        new_names = [name for name in current_names if name not in old_names]
+        if not new_names:
+            return "the operator has not created a new member yet"
+        return self._why_not_streaming_steadily(context, new_names[-1])
+
+    def _why_not_streaming_steadily(self, context: EngineContext, member: str) -> str:
+        """Return why the member does not stream at several checks in a row; "" if it does."""
+        reason = self.client.why_not_streaming(context, member)
+        if reason:
+            return reason
+        if not self.client.streams(context, member):
+            return "its WAL receiver keeps restarting"
+        return ""

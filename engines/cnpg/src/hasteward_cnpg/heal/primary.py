@@ -31,36 +31,40 @@ _STOP_SECONDS = 60.0
 
 @dataclass(frozen=True, slots=True)
 class PrimaryClient(ClusterClient):
-    """The cluster of `member`, the full primary."""
+    """A client for the cluster whose primary, `member`, has a full volume."""
 
     member: str
 
     def pods_using(self, context: EngineContext, claims: Collection[str], helper: str) -> list[str]:
-        """Pods that mount one of the claims, except our own and that of the fenced primary."""
+        """Return the pods that mount any of these PVCs, except `helper` and the pod of the fenced primary."""
         return [
             name for name in ClusterClient.pods_using(self, context, claims, helper) if name != self.member
         ]
 
     def check_primary(self, context: EngineContext, record: Record) -> None:
-        """Refused if the cluster has changed since the plan, or the server runs again."""
+        """Raise Refused if the primary or its pod has changed since the plan, or if it accepts writes
+        again.
+        """
         self.check_role(context)
         self.check_same_pod(context, self.member, record)
         if self.accepts_writes(context):
             raise self.refused("member_well", f"{self.member} accepts writes again: it needs no repair")
 
     def check_role(self, context: EngineContext) -> None:
-        """Refused if it is no longer the primary, or about to be replaced."""
+        """Raise Refused unless the member is still both the current and the target primary."""
         facts = read_cluster(context, self.cluster)
         if {facts.current_primary, facts.target_primary} != {self.member}:
             raise self.refused("primary_changed", f"{self.member} is no longer the primary")
 
     def accepts_writes(self, context: EngineContext) -> bool:
-        """Whether its server answers, as a primary."""
+        """Return whether the member's server answers and is not in recovery."""
         return self.in_recovery(context, self.member) is False
 
     def runs_again(self, context: EngineContext) -> bool:
-        """Whether somebody has lifted our fence and its server answers. Then its WAL is in place, and it is
-        left alone. Raises RunFailed if a server may run there that does not answer us.
+        """Return whether somebody has lifted the repair's fence and the primary's server answers again.
+
+        Then its WAL is in place and must be left alone. Raise RunFailed if the fence is gone and a server may
+        be running that does not answer.
         """
         if self.in_service(context, self.member):
             return True
@@ -73,17 +77,19 @@ class PrimaryClient(ClusterClient):
         )
 
     def await_stopped(self, context: EngineContext, helper: PodRef, data: str) -> Algorithm:
-        """Wait until no server uses the volumes, at several checks in a row: neither in the member's own
-        container, nor in the helper pod, where a killed run may have left one. Returns the digest algorithm
-        that the helper pod has a program for.
+        """Wait until no server uses the volumes, and return the digest algorithm that the helper pod
+        supports.
+
+        Both the member's own container and the helper pod, where a killed run may have left a server, must be
+        without a server at several checks in a row.
         """
         deadline = context.clock.monotonic() + _STOP_SECONDS
-        stopped = 0
+        checks_in_a_row = 0
         while True:
             answer = capture(context, helper, script(SERVES, data))
-            gone = answer.stdout.strip() == b"gone" and self._is_stopped(context)
-            stopped = stopped + 1 if gone else 0
-            if stopped == _STOPPED_CHECKS:
+            is_stopped = answer.stdout.strip() == b"gone" and self._is_stopped(context)
+            checks_in_a_row = checks_in_a_row + 1 if is_stopped else 0
+            if checks_in_a_row == _STOPPED_CHECKS:
                 return answer.algorithm
             if context.clock.monotonic() > deadline:
                 raise RunFailed(
@@ -94,9 +100,9 @@ class PrimaryClient(ClusterClient):
             context.clock.sleep(POLL_SECONDS)
 
     def restart_if_stuck(self, context: EngineContext) -> None:
-        """Restart its container if that runs without a server.
+        """Restart the primary's container if it runs without a server.
 
-        An instance manager whose fence is removed while the volume is full neither ends nor tries again.
+        An instance manager whose fence is removed while the volume is full neither exits nor tries again.
         """
         if self.has_container(context, self.member) and self._is_stopped(context):
             context.check_lease()
@@ -104,11 +110,14 @@ class PrimaryClient(ClusterClient):
                 capture(short(context), pod_of(self.cluster, self.member), script(END_MANAGER))
 
     def _is_stopped(self, context: EngineContext) -> bool:
+        """Return whether provably no server runs in the member's own container. A failed check gives
+        False.
+        """
         if not self.has_container(context, self.member):
             return True
-        own = pod_of(self.cluster, self.member)
+        pod = pod_of(self.cluster, self.member)
         try:
-            answer = capture(short(context), own, script(SERVES, DATA_DIRECTORY))
+            answer = capture(short(context), pod, script(SERVES, DATA_DIRECTORY))
         except HastewardError:
             return False
         return answer.stdout.strip() == b"gone"

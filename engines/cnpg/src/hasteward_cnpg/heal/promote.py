@@ -67,7 +67,7 @@ from hasteward_cnpg.resources import (
 
 #: seconds between messages while waiting
 _REPORT_SECONDS = 15.0
-_STATUS = ("currentPrimary", "targetPrimary", "currentPrimaryTimestamp", "targetPrimaryTimestamp")
+_PRIMARY_FIELDS = ("currentPrimary", "targetPrimary", "currentPrimaryTimestamp", "targetPrimaryTimestamp")
 
 
 @dataclass(frozen=True, slots=True)
@@ -78,17 +78,20 @@ class Branch:
     client: Client
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Records where its WAL ends."""
-        found = read_files(context, Place(self.volumes.helper(record), act.args["data"]))
-        if not isinstance(found, Known):
-            raise RunFailed(f"the files of {act.member} could not be read: {found}", code="heal.unread")
-        position = found.value.position
+        """Record the timeline and the end of the member's WAL, so that `do` can check its recovery."""
+        files = read_files(context, Place(self.volumes.helper(record), act.args["data"]))
+        if not isinstance(files, Known):
+            raise RunFailed(f"the files of {act.member} could not be read: {files}", code="heal.unread")
+        position = files.value.position
         return {"end": str(position.end), "timeline": str(position.timeline)}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Raises RunFailed unless all of its WAL was recovered."""
+        """Recover the member to promote in its helper pod, and start a new timeline at the end of its WAL.
+
+        Raise RunFailed if recovery stopped early, because the new primary would lack commits.
+        """
         pod = self.volumes.isolate(context, record)
-        files = {
+        later_histories = {
             name: text
             for name, text in json.loads(act.args["histories"]).items()
             if name > history_name(int(memo["timeline"]))
@@ -96,7 +99,12 @@ class Branch:
         options = settings(int(memo["timeline"]))
         context.check_lease()
         argv = shell.script(
-            BRANCH, act.args["data"], RUN, record.preconditions["timeline"], *_pairs(files), *options
+            BRANCH,
+            act.args["data"],
+            RUN,
+            record.preconditions["timeline"],
+            *_files_as_arguments(later_histories),
+            *options,
         )
         output = run_script(context, pod, argv, what=f"recovering {act.member}")
         reached = Lsn.parse(output.split()[-1])
@@ -107,20 +115,27 @@ class Branch:
             )
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """The timeline stays, because it has no commits; the data is marked as a standby's again."""
+        """Mark the member's data as a standby's again, which isolating its volumes does in a promotion.
+
+        The new timeline stays, because it has no commits.
+        """
         del act, memo
-        if not self.client.left_alone(context, record):
+        if not self.client.must_leave_alone(context, record):
             self.volumes.isolate(context, record)
 
 
-def _pairs(files: Mapping[str, str]) -> list[str]:
-    """Files as arguments of a script: their number, then each name and text."""
-    return [str(len(files)), *(part for pair in sorted(files.items()) for part in pair)]
+def _files_as_arguments(files: Mapping[str, str]) -> list[str]:
+    """Encode files as the arguments of a script: their count, then the name and the content of each file."""
+    encoded = [str(len(files))]
+    for name, content in sorted(files.items()):
+        encoded += [name, content]
+    return encoded
 
 
-def _remove_pods(context: EngineContext, client: Client, record: Record) -> None:
-    """Delete the fenced pods that a late pass of the operator has created. It would wait for them to become
-    ready before it creates that of the new primary.
+def _remove_recreated_pods(context: EngineContext, client: Client, record: Record) -> None:
+    """Delete the pods of fenced members that a late reconciliation has recreated.
+
+    The operator would wait for them to become ready before it creates the pod of the new primary.
     """
     facts = read_cluster(context, client.cluster)
     for entry in record.entries:
@@ -132,35 +147,49 @@ class Name(ClusterStep):
     """Names the member as the primary. No instance manager runs that could react to it."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Records the status."""
+        """Check that the fences and the primary are as planned, and record the Cluster's status for an
+        undo.
+        """
         super().prepare(context, act, record)
-        self.client.promoted(context, record)
+        self.client.check_named_primary(context, record)
         status = mapping(cluster_body(context, self.client.cluster).get("status"))
-        return {name: str(status[name]) for name in _STATUS if status.get(name)}
+        return {name: str(status[name]) for name in _PRIMARY_FIELDS if status.get(name)}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Both fields at once, so that no switchover begins."""
+        """Name the member as the primary in the Cluster's status, unless it is named already.
+
+        The current and the target primary are set at once, so that no switchover begins.
+        """
         del memo
-        _remove_pods(context, self.client, record)
+        _remove_recreated_pods(context, self.client, record)
         now = context.clock.now().astimezone(UTC).strftime("%Y-%m-%dT%H:%M:%S.%fZ")
-        wanted = dict(zip(_STATUS, (act.member, act.member, now, now), strict=True))
-        self._write(context, lambda status: None if status.get(_STATUS[0]) == act.member else wanted)
+        fields = {
+            "currentPrimary": act.member,
+            "targetPrimary": act.member,
+            "currentPrimaryTimestamp": now,
+            "targetPrimaryTimestamp": now,
+        }
+        self._patch_status(context, fields, only_if=lambda primary: primary != act.member)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Restore the status, unless another member has become the primary, or this one has started."""
-        if self.client.left_alone(context, record):
+        """Restore the Cluster's status, unless another member is the primary or the promoted one has
+        started.
+        """
+        if self.client.must_leave_alone(context, record):
             return
-        wanted = {name: memo.get(name) for name in _STATUS}
-        self._write(context, lambda status: wanted if status.get(_STATUS[0]) == act.member else None)
+        fields = {name: memo.get(name) for name in _PRIMARY_FIELDS}
+        self._patch_status(context, fields, only_if=lambda primary: primary == act.member)
 
-    def _write(
-        self, context: EngineContext, new: Callable[[Mapping[str, object]], Mapping[str, str | None] | None]
+    def _patch_status(
+        self, context: EngineContext, fields: Mapping[str, str | None], *, only_if: Callable[[object], bool]
     ) -> None:
-        def change(body: Json) -> Json | None:
-            wanted = new(mapping(body.get("status")))
-            return None if wanted is None else {"status": dict(wanted)}
+        """Write `fields` to the Cluster's status, if `only_if` is true of the current primary's name."""
 
-        update_cluster(context, self.client, change, CLUSTER_STATUS)
+        def make_patch(body: Json) -> Json | None:
+            current_primary = mapping(body.get("status")).get("currentPrimary")
+            return {"status": dict(fields)} if only_if(current_primary) else None
+
+        update_cluster(context, self.client, make_patch, CLUSTER_STATUS)
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,33 +200,48 @@ class Start:
     pause: Pause
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Refused without an operator: nothing would start the new primary."""
+        """Raise Refused if a fence was lifted, or if the operator is down and could not start the new
+        primary.
+        """
         del act
         self.client.check_fences(context, record)
         self.client.check_operator(context)
         return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """As soon as its pod exists, reconciliation is paused again."""
-        del memo
-        entry = entry_of(record, Kind.PAUSE)
-        if self._why_not(context, act, record):
-            if self.client.pod(context, act.member) is None:
-                self.pause.do(context, entry.act, record, entry.memo)
-                _remove_pods(context, self.client, record)
-            lift_fence(context, self.client, act.member)
-            self.pause.undo(context, entry.act, record, entry.memo)
-            self._wait(context, f"the operator creates pod {act.member}", lambda: self._no_pod(context, act))
-        self.pause.do(context, entry.act, record, entry.memo)
-        self._wait(context, f"{act.member} accepts writes", lambda: self._why_not(context, act, record))
+        """Start the new primary, and wait until it accepts writes.
 
-    def _no_pod(self, context: EngineContext, act: Act) -> str:
-        """The label routes clients to it; the operator adds it after it has created the pod."""
+        Reconciliation is resumed only until the operator has created the primary's pod. Then it is paused
+        again, so that the other members get no pods yet.
+        """
+        del memo
+        pause_entry = entry_of(record, Kind.PAUSE)
+        if self._why_not_writable(context, act, record):
+            if self.client.pod(context, act.member) is None:
+                self.pause.do(context, pause_entry.act, record, pause_entry.memo)
+                _remove_recreated_pods(context, self.client, record)
+            lift_fence(context, self.client, act.member)
+            self.pause.undo(context, pause_entry.act, record, pause_entry.memo)
+            self._wait_until(
+                context, f"the operator creates pod {act.member}", lambda: self._why_no_pod(context, act)
+            )
+        self.pause.do(context, pause_entry.act, record, pause_entry.memo)
+        self._wait_until(
+            context, f"{act.member} accepts writes", lambda: self._why_not_writable(context, act, record)
+        )
+
+    def _why_no_pod(self, context: EngineContext, act: Act) -> str:
+        """Return "" once the new primary has a pod with the primary label, otherwise the reason to wait.
+
+        The label routes clients to the pod. The operator adds it after it has created the pod.
+        """
         self.client.check_still_primary(context, act.member)
-        labels = mapping(mapping(mapping(self.client.pod(context, act.member)).get("metadata")).get("labels"))
+        pod = mapping(self.client.pod(context, act.member))
+        labels = mapping(mapping(pod.get("metadata")).get("labels"))
         return "" if labels.get(LABEL_INSTANCE_ROLE) == "primary" else "it is not there yet"
 
-    def _why_not(self, context: EngineContext, act: Act, record: Record) -> str:
+    def _why_not_writable(self, context: EngineContext, act: Act, record: Record) -> str:
+        """Return why the promoted member does not accept writes on its new timeline yet; "" if it does."""
         self.client.check_still_primary(context, act.member)
         try:
             server = read_server(short(context), pod_of(self.client.cluster, act.member))
@@ -207,42 +251,52 @@ class Start:
             return f"it is {'a standby' if server.in_recovery else 'a primary'} on timeline {server.timeline}"
         return ""
 
-    def _wait(self, context: EngineContext, what: str, missing: Callable[[], str]) -> None:
-        started = reported = context.clock.monotonic()
-        while why := missing():
+    def _wait_until(self, context: EngineContext, goal: str, why_waiting: Callable[[], str]) -> None:
+        """Poll until `why_waiting` returns "", and report progress. Raise RunFailed after
+        ``--heal-timeout``.
+        """
+        started = last_report = context.clock.monotonic()
+        while why := why_waiting():
             now = context.clock.monotonic()
             if now - started > context.tuning.heal_seconds:
                 raise RunFailed(
-                    f"after {now - started:.0f} s still waiting until {what}: {why}", code="heal.start"
+                    f"after {now - started:.0f} s still waiting until {goal}: {why}", code="heal.start"
                 )
-            if now - reported > _REPORT_SECONDS:
-                reported = now
-                context.reporter.emit(StepDone("heal", f"waiting until {what}: {why}"))
+            if now - last_report > _REPORT_SECONDS:
+                last_report = now
+                context.reporter.emit(StepDone("heal", f"waiting until {goal}: {why}"))
             context.clock.sleep(POLL_SECONDS)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Cannot be undone: clients may have written."""
+        """Do nothing: the start of the new primary cannot be undone, because clients may have written to
+        it.
+        """
 
 
 class Follow(Rewind):
     """Rewinds a member to the new primary, or clones it, and adds the history of the new timeline."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Without these files, a standby could follow an older timeline that it finds in the archive."""
+        """Rewind or clone the member, then give it the history files up to the new primary's timeline.
+
+        Without these files, a standby could follow an older timeline that it finds in the archive.
+        """
         super().do(context, act, record, memo)
-        client, name = self.volumes.client, history_name(int(record.preconditions["timeline"]))
+        client = self.volumes.client
+        name = history_name(int(record.preconditions["timeline"]))
         argv = shell.script(READ_WAL_FILE, name)
         primary = pod_of(client.cluster, record.preconditions["primary"])
         text = run_script(context, primary, argv, what=f"reading {name}")
         files = {**json.loads(act.args["histories"]), name: text}
-        argv = shell.script(shell.HISTORIES, *arguments(act, *_pairs(files)))
+        argv = shell.script(shell.HISTORIES, *arguments(act, *_files_as_arguments(files)))
         run_script(context, self.volumes.helper(record), argv, what=f"adding {name}")
 
 
-def promotion_steps(found: ClusterClient, captures: Captures) -> dict[Kind, StepHandler]:
-    """The steps of a promotion by their kind."""
-    client = Client(found.cluster)
-    pause, helper = PauseAll(client), OwnVolumes(client)
+def promotion_steps(cluster_client: ClusterClient, captures: Captures) -> dict[Kind, StepHandler]:
+    """Return the handlers for a promotion, by kind of step."""
+    client = Client(cluster_client.cluster)
+    pause = PauseAll(client)
+    helper = OwnVolumes(client)
     isolation: dict[Kind, StepHandler] = {
         Kind.FENCE: StopServer(client),
         Kind.PAUSE: pause,
@@ -250,7 +304,7 @@ def promotion_steps(found: ClusterClient, captures: Captures) -> dict[Kind, Step
         Kind.HELPER: helper,
     }
     volumes = VolumeMaintenance(client, isolation)
-    members: dict[Kind, StepHandler] = {
+    member_steps: dict[Kind, StepHandler] = {
         **isolation,
         Kind.HELPER: Rechecked(helper, volumes),
         Kind.CAPTURE: CaptureStopped(volumes, captures),
@@ -260,9 +314,9 @@ def promotion_steps(found: ClusterClient, captures: Captures) -> dict[Kind, Step
         Kind.REPLACE: ReplaceVolumes(volumes),
         Kind.REJOIN: Rejoin(client),
     }
-    whole: dict[Kind, StepHandler] = {
+    cluster_steps: dict[Kind, StepHandler] = {
         Kind.REREAD: Reread(client),
         Kind.NAME: Name(client),
         Kind.START: Start(client, pause),
     }
-    return {kind: OneMember(step, client) for kind, step in members.items()} | whole
+    return {kind: OneMember(step, client) for kind, step in member_steps.items()} | cluster_steps

@@ -32,33 +32,43 @@ from hasteward_cnpg.plan.acts import Kind
 
 @dataclass(frozen=True, slots=True)
 class Rechecked:
-    """A step that stops a member again, or overwrites its data."""
+    """Wraps a step that stops a member again or overwrites its data, and first checks the cluster again."""
 
     step: StepHandler
     volumes: VolumeMaintenance
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Once data is overwritten, any primary will do."""
+        """Prepare the wrapped step, unless the repair is past its point of no return.
+
+        The preparation insists on the plan's primary. Once data has been overwritten, any primary will do.
+        """
         return {} if record.point_of_no_return else self.step.prepare(context, act, record)
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> str | None:
-        """Raises Overtaken if the member serves, or has other data than the plan gives up."""
-        if first := record.point_of_no_return:
+        """Perform the wrapped step. From the point of no return on, first check that it is still safe.
+
+        Raise Overtaken if the member serves again, or has other data than the plan gives up.
+        """
+        if first_irreversible := record.point_of_no_return:
             self._check_member(context, act.member, record)
             if act.reversal is Reversal.FORWARD_ONLY and act.kind != Kind.ADOPT:
                 self._await_primary(context, act, record)
-            if act == first.act:
+            if act == first_irreversible.act:
                 self._check_data(context, act, record)
         return self.step.do(context, act, record, memo)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Undo the step."""
+        """Undo the wrapped step."""
         self.step.undo(context, act, record, memo)
 
     def _check_member(self, context: EngineContext, member: str, record: Record) -> None:
+        """Raise Overtaken unless the member is still a stopped replica on the PVC that the plan saw.
+
+        In a promotion, the promoted member must also still be the primary.
+        """
         client = self.volumes.client
         client.check_still_replica(context, member)
-        if client.claim(context, member) != record.preconditions["claim"]:
+        if client.claim_uid(context, member) != record.preconditions["claim"]:
             raise client.overtaken(f"the volume of {member} was removed or replaced")
         if client.in_service(context, member):
             raise client.overtaken(f"the fence of {member} was lifted, and its server runs")
@@ -66,7 +76,11 @@ class Rechecked:
             client.check_still_primary(context, record.preconditions["primary"])
 
     def _await_primary(self, context: EngineContext, act: Act, record: Record) -> None:
-        """If the primary was lost, our pause is what keeps the cluster down. The step pauses again."""
+        """Resume reconciliation if the cluster has lost its primary, and wait until it has a primary again.
+
+        The repair's pause would otherwise keep the cluster down. The wrapped step pauses reconciliation
+        again.
+        """
         client = self.volumes.client
         if self._has_primary(context):
             return
@@ -78,12 +92,13 @@ class Rechecked:
         deadline = context.clock.monotonic() + context.tuning.heal_seconds
         while not self._has_primary(context):
             if context.clock.monotonic() > deadline:
-                left = f"{act.args['data']}.hasteward-*-{act.args['run']}"
-                raise client.overtaken(f"no primary has returned ({left} may remain on {act.member})")
+                leftovers = f"{act.args['data']}.hasteward-*-{act.args['run']}"
+                raise client.overtaken(f"no primary has returned ({leftovers} may remain on {act.member})")
             context.clock.sleep(POLL_SECONDS)
         self._check_member(context, act.member, record)
 
     def _has_primary(self, context: EngineContext) -> bool:
+        """Return whether the Cluster's primary is serving, and is neither being deleted nor switched over."""
         client = self.volumes.client
         facts = read_cluster(context, client.cluster)
         body = client.pod(context, facts.current_primary)
@@ -92,7 +107,12 @@ class Rechecked:
         return parse_pod(body).serving or client.in_service(context, facts.current_primary)
 
     def _check_data(self, context: EngineContext, act: Act, record: Record) -> None:
-        """Its comparison and its capture are outdated if it had a pod since, or the primary has changed."""
+        """Raise Overtaken if the member that is about to be overwritten may have commits that the primary
+        lacks.
+
+        The member is only read again if it has a pod again or the primary has changed, because only then are
+        its earlier comparison and its capture outdated.
+        """
         client = self.volumes.client
         with contextlib.suppress(HastewardError):
             client.planned_donor(context, record)

@@ -51,26 +51,28 @@ OLDEST_SQL = (
 
 
 def drop_slot(name: str) -> str:
-    """The statement that drops a physical slot, if it exists and is not in use."""
+    """Return the SQL statement that drops a physical replication slot, if it exists and is not in use."""
     which = f"slot_name = {literal(name)} AND database IS NULL AND NOT active"
     return f"SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE {which}"  # noqa: S608  quoted
 
 
-def _sql(context: EngineContext, pod: PodRef, sql: str) -> str:
+def _run_sql(context: EngineContext, pod: PodRef, sql: str) -> str:
     return run_script(context, pod, ["psql", "-XAtqw", "-U", SUPERUSER, "-c", sql], what="psql").strip()
 
 
-def _free(context: EngineContext, pod: PodRef) -> int:
-    """Free bytes on the volume of the WAL."""
-    return int(capture(short(context), pod, script(FREE_BLOCKS, DATA_DIRECTORY)).stdout or 0) * 1024
+def _free_bytes(context: EngineContext, pod: PodRef) -> int:
+    """Return the free bytes on the volume that holds the WAL."""
+    answer = capture(short(context), pod, script(FREE_BLOCKS, DATA_DIRECTORY))
+    free_kib = int(answer.stdout or 0)
+    return free_kib * 1024
 
 
 def warn_of_gap(context: EngineContext, cluster: ClusterRef, ordinal: int, snapshot: str) -> None:
-    """Say where the WAL is that the archive will never have."""
-    saved = f"-i {ordinal} --raw --snapshot {snapshot[:8]} -o wal.tar"
+    """Warn that the WAL archive gets a gap, and say how to export the missing WAL from `snapshot`."""
+    export_options = f"-i {ordinal} --raw --snapshot {snapshot[:8]} -o wal.tar"
     text = (
         f"the WAL archive gets a gap. Make a base backup: hasteward backup {cluster.flags} --method native."
-        f" The missing WAL can be had with: hasteward export {cluster.flags} {saved}"
+        f" The missing WAL can be had with: hasteward export {cluster.flags} {export_options}"
     )
     context.reporter.emit(Warned("heal.archive_gap", text))
 
@@ -81,7 +83,7 @@ class _OnPrimary(Step):
     client: PrimaryClient
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Refused if another member is the primary now."""
+        """Raise Refused if another member has become the primary."""
         del act, record
         self.client.check_role(context)
         return {}
@@ -89,18 +91,22 @@ class _OnPrimary(Step):
 
 @dataclass(frozen=True, slots=True)
 class SaveReady(_OnPrimary):
-    """Saves the WAL that the archive does not have, while the server runs. Nothing writes to a segment that
-    waits for the archive. An undo leaves the snapshot.
+    """Saves the unarchived WAL while the server runs. An undo leaves the snapshot.
+
+    That is safe because nothing writes to a segment that waits for the archive.
     """
 
     captures: Captures
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Repeated if an earlier run was interrupted: only a proven snapshot counts."""
+        """Save the running primary's unarchived segments in the repository, and warn of the archive's gap.
+
+        After an interruption this starts over, because only a verified snapshot counts.
+        """
         del memo
         pod = pod_of(self.client.cluster, act.member)
         algorithm = capture(short(context), pod, script(SERVES, DATA_DIRECTORY)).algorithm
-        saved = save_wal(
+        snapshot = save_wal(
             context,
             self.captures,
             member=act.member,
@@ -110,14 +116,14 @@ class SaveReady(_OnPrimary):
             algorithm=algorithm,
             last=act.args["last"],
         )
-        warn_of_gap(context, self.client.cluster, record.target.ordinal, saved)
+        warn_of_gap(context, self.client.cluster, record.target.ordinal, snapshot)
 
 
 class MarkSaved(_OnPrimary):
     """Marks the saved segments as archived, so that PostgreSQL removes them."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Only renames files, so it needs no space."""
+        """Mark the saved segments as archived. That only renames files, so it works on a full volume."""
         del record, memo
         context.check_lease()
         pod = pod_of(self.client.cluster, act.member)
@@ -129,63 +135,80 @@ class Recycle(Step):
     """Makes a checkpoint on the running primary, so that it removes WAL that is no longer retained."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Repeated until there is space for a segment, because the slots advance only after a while. The
-        members have been repaired, so a failure is only a warning.
+        """Run checkpoints on the primary until its volume has space for a WAL segment, for a limited time.
+
+        One checkpoint may not be enough, because the slots advance only after a while. The members have been
+        repaired by now, so a failure is only a warning.
         """
         del record, memo
         deadline = context.clock.monotonic() + _CONFIRMS_SECONDS
         try:
-            while (why := self._full(context, act)) and context.clock.monotonic() < deadline:
+            why_full = self._try_checkpoint(context, act)
+            while why_full and context.clock.monotonic() < deadline:
                 context.clock.sleep(4 * POLL_SECONDS)
+                why_full = self._try_checkpoint(context, act)
         except (HastewardError, ValueError) as error:
-            why = str(error)
-        if why:
-            text = f"the volume of {act.member} is still full ({why})"
+            why_full = str(error)
+        if why_full:
+            text = f"the volume of {act.member} is still full ({why_full})"
             context.reporter.emit(Warned("heal.still_full", text))
 
-    def _full(self, context: EngineContext, act: Act) -> str:
-        """Make a checkpoint. Returns why there is no space for a segment afterwards; "" if there is."""
+    def _try_checkpoint(self, context: EngineContext, act: Act) -> str:
+        """Run a checkpoint if that is safe. Return why there is still no space for a segment; "" if there
+        is.
+        """
         pod = pod_of(self.client.cluster, act.member)
         context.check_lease()
-        if _free(context, pod) < _CHECKPOINT_BYTES:
+        if _free_bytes(context, pod) < _CHECKPOINT_BYTES:
             return "a checkpoint needs a free block"
-        _sql(context, pod, "CHECKPOINT")
-        free, segment = _free(context, pod), read_server(short(context), pod).segment_bytes
-        return "" if free >= segment else f"{human(free)} free"
+        _run_sql(context, pod, "CHECKPOINT")
+        free = _free_bytes(context, pod)
+        segment_bytes = read_server(short(context), pod).segment_bytes
+        return "" if free >= segment_bytes else f"{human(free)} free"
 
 
 class DropCopies(Step):
-    """Drops the standbys' copies of slots that were given up. The operator does not: it makes the original
-    again, without a position, and leaves the copies of such a slot as they are.
+    """Drops the standbys' copies of the replication slots that were given up.
+
+    The operator does not: it recreates the original slot without a position, and leaves the copies of such a
+    slot as they are.
     """
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """A standby that does not answer must not keep the primary down. Triage finds its copy later."""
+        """Drop the copies of the given-up slots on each remaining standby, so that they retain no WAL there.
+
+        A failure is only a warning, because a standby that does not answer must not keep the primary down.
+        Triage finds its copy later.
+        """
         del record, memo
-        cluster, slots = self.client.cluster, json.loads(act.args["drop"])
+        cluster = self.client.cluster
+        slots = json.loads(act.args["drop"])
         facts = read_cluster(context, cluster)
         for name in facts.instance_names:
             if name == act.member or slot_name(name, facts.slot_prefix) in slots:
                 continue
             context.check_lease()
             try:
-                self._drop(context, pod_of(cluster, name), slots)
+                self._drop_on_standby(context, pod_of(cluster, name), slots)
             except (HastewardError, ValueError) as error:
                 text = f"{name} may still retain that WAL ({error}): hasteward triage {cluster.flags} --deep"
                 context.reporter.emit(Warned("heal.copy_stays", text))
 
     @staticmethod
-    def _drop(context: EngineContext, pod: PodRef, slots: list[str]) -> None:
+    def _drop_on_standby(context: EngineContext, pod: PodRef, slots: list[str]) -> None:
+        """Drop the slots on one standby, and free the WAL that they retained.
+
+        If a checkpoint leaves too little space, the segments that the standby no longer needs are deleted.
+        """
         server = read_server(short(context), pod)
         if not server.in_recovery:  # it was promoted since the plan, so these are no copies
             return
         for slot in slots:
-            _sql(context, pod, drop_slot(slot))
-        if _free(context, pod) >= _CHECKPOINT_BYTES:
-            _sql(context, pod, "CHECKPOINT")
+            _run_sql(context, pod, drop_slot(slot))
+        if _free_bytes(context, pod) >= _CHECKPOINT_BYTES:
+            _run_sql(context, pod, "CHECKPOINT")
         # a standby removes no WAL unless it has replayed a checkpoint since its last restartpoint
-        if _free(context, pod) < _STANDBY_SEGMENTS * server.segment_bytes:
-            oldest = segment_name(
-                server.timeline, Lsn.parse(_sql(context, pod, OLDEST_SQL)), server.segment_bytes
-            )
+        if _free_bytes(context, pod) < _STANDBY_SEGMENTS * server.segment_bytes:
+            needed_from = Lsn.parse(_run_sql(context, pod, OLDEST_SQL))
+            oldest = segment_name(server.timeline, needed_from, server.segment_bytes)
             run_script(context, pod, script(REMOVE_OLDER, DATA_DIRECTORY, oldest), what="removing old WAL")

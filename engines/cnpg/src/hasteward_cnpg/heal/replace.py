@@ -16,26 +16,31 @@ from hasteward_cnpg.plan.acts import Kind
 
 @dataclass(frozen=True, slots=True)
 class ReplaceVolumes(StepHandler):
-    """Deletes the claims that the helper pod mounts. The operator then creates a new member.
+    """Deletes the PVCs that the helper pod mounts. The operator then creates a new member.
 
-    The data claim goes first. No pod can start on it from then on, so a resumed run only deletes the rest.
+    The data PVC goes first. No pod can start on it from then on, so a resumed run only deletes the rest.
     """
 
     volumes: VolumeMaintenance
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Until data has been overwritten, the primary must be the one of the plan."""
+        """Raise Refused if the primary has changed since the plan, unless data has already been
+        overwritten.
+        """
         del act
         if not record.point_of_no_return:
             self.volumes.client.planned_donor(context, record)
         return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Raises Overtaken if the data claim is another one by now, or was detached to be kept."""
+        """Delete the member's data PVC, then its other PVCs, so that the operator clones a new member.
+
+        Raise Overtaken if the data PVC is not the one that the plan saw, or was detached in order to be kept.
+        """
         client = self.volumes.client
         claims = parse_volumes(data_claims(context, client.cluster))
-        planned = record.preconditions["claim"]
-        if act.member in claims.detached or claims.identities.get(act.member, planned) != planned:
+        planned_uid = record.preconditions["claim"]
+        if act.member in claims.detached or claims.identities.get(act.member, planned_uid) != planned_uid:
             raise client.overtaken(f"the volume of {act.member} was detached or replaced")
         if act.member in claims.owners:
             Rechecked(_DeleteDataClaim(self.volumes), self.volumes).do(context, act, record, memo)
@@ -49,7 +54,7 @@ class _DeleteDataClaim(StepHandler):
     volumes: VolumeMaintenance
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Refused unless there is a primary to clone from."""
+        """Delete the member's data PVC, after checking that there is a primary to clone a new member from."""
         del memo
         client = self.volumes.client
         self.volumes.isolate(context, record)

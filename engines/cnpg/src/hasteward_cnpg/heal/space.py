@@ -58,7 +58,7 @@ _POD_SECONDS = 60.0
 
 
 def relief_handlers(cluster: ClusterRef, member: str, captures: Captures) -> dict[str, StepHandler]:
-    """The handlers for the steps of `hasteward_cnpg.plan.space`."""
+    """Return the handlers for freeing space on the full primary `member`, by kind of step."""
     client = PrimaryClient(cluster, member)
     isolation: dict[str, StepHandler] = {
         Kind.PAUSE.value: PausePrimary(client),
@@ -88,10 +88,13 @@ class PausePrimary(Pause):
     client: PrimaryClient
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Refused if the cluster has changed, or if somebody else has paused reconciliation."""
+        """Record the reconciliation annotation for an undo.
+
+        Raise Refused if the cluster has changed, or if somebody else has paused reconciliation.
+        """
         del act
         self.client.check_primary(context, record)
-        return self.current(context)
+        return self.record_annotation(context)
 
 
 class FencePrimary(Fence):
@@ -100,38 +103,43 @@ class FencePrimary(Fence):
     client: PrimaryClient
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Refused if somebody else has fenced it."""
+        """Record the fence annotation for an undo. Raise Refused if somebody else has fenced the primary."""
         self.client.check_primary(context, record)
         text = annotation(context, self.client, FENCED_INSTANCES)
-        names, note = parse_fences(text or "")
-        if note or names & {act.member, "*"}:
+        fenced, parse_error = parse_fences(text or "")
+        if parse_error or fenced & {act.member, "*"}:
             raise self.client.refused("fenced", f"{act.member} was fenced since the plan was made")
         return {} if text is None else {"was": text}
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Afterwards the server runs, or its container is in a crash loop as before."""
+        """Lift the primary's fence, after letting the operator recreate its pod if that is gone.
+
+        Afterwards the server runs, or its container is in a crash loop as before the repair.
+        """
         if self.client.pod(context, act.member) is None:
             # without the fence, the operator would fail over instead of recreating the pod
             pause = entry_of(record, Kind.PAUSE)
             Pause(self.client).undo(context, pause.act, record, pause.memo)
             deadline = context.clock.monotonic() + _POD_SECONDS
-            while not self.client.uid(context, act.member) and context.clock.monotonic() < deadline:
+            while not self.client.pod_uid(context, act.member) and context.clock.monotonic() < deadline:
                 context.clock.sleep(POLL_SECONDS)
         super().undo(context, act, record, memo)
         self.client.restart_if_stuck(context)
 
 
 class SpareClaim(Step):
-    """Creates the claim of the temporary volume, of the same storage class as the member's own."""
+    """Creates the PVC of the temporary volume for the WAL."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Creates it if it does not exist."""
+        """Create the temporary PVC for the WAL, in the storage class of the member's PVC, unless it
+        exists.
+        """
         del record, memo
         body = json.loads(act.args["manifest"])
         namespace = self.client.cluster.namespace
         claims = data_claims(context, self.client.cluster)
-        own = next((claim for claim in claims if name_of(claim) == act.member), None)
-        storage_class = mapping(mapping(own).get("spec")).get("storageClassName")
+        data_claim = next((claim for claim in claims if name_of(claim) == act.member), None)
+        storage_class = mapping(mapping(data_claim).get("spec")).get("storageClassName")
         if storage_class:
             body["spec"]["storageClassName"] = storage_class
         context.check_lease()
@@ -139,7 +147,7 @@ class SpareClaim(Step):
             context.kubernetes.create(PERSISTENT_VOLUME_CLAIMS, namespace, body)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Deletes it. The WAL has been moved back by then."""
+        """Delete the temporary PVC. The WAL has been moved back by then."""
         del record, memo
         name = str(json.loads(act.args["manifest"])["metadata"]["name"])
         with contextlib.suppress(ApiNotFound):
@@ -158,19 +166,27 @@ class _WalStep(Step):
     isolation: Mapping[str, StepHandler]
 
     def isolate(self, context: EngineContext, record: Record) -> PodRef:
-        """The helper pod. The steps are repeated, because any of them may have been undone."""
+        """Make sure that the primary is fenced and the helper pod runs, and return that pod.
+
+        All isolation steps are repeated, because any of them may have been undone meanwhile.
+        """
         for kind in _ISOLATION:
             entry = entry_of(record, kind)
             self.isolation[kind].do(context, entry.act, record, entry.memo)
         return helper_of(self.client.cluster, entry_of(record, Kind.HELPER).act)
 
-    def run(self, context: EngineContext, record: Record, text: str, act: Act, *more: str) -> None:
-        """Run a script once no server can use the volumes. Raises RunFailed with its last lines."""
+    def run(
+        self, context: EngineContext, record: Record, script_text: str, act: Act, *extra_args: str
+    ) -> None:
+        """Run a script on the WAL in the helper pod, once no server can use the volumes.
+
+        If it fails, raise RunFailed with its last lines, or `_NoRoom` if the WAL does not fit on the volume.
+        """
         args = act.args
         pod = self.isolate(context, record)
         algorithm = self.client.await_stopped(context, pod, args["data"])
         context.check_lease()
-        argv = script(text, args["data"], args["wal"], args["spare"], args["run"], *more)
+        argv = script(script_text, args["data"], args["wal"], args["spare"], args["run"], *extra_args)
         status, message = run_tool(context, pod, argv, what=act.text, algorithm=algorithm)
         if status == 0:
             return
@@ -192,17 +208,20 @@ class MoveWal(_WalStep):
     shrinking: Mapping[str, StepHandler]
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """The original is removed only after the copy was compared with it."""
+        """Move the stopped primary's WAL to the temporary volume.
+
+        The original is removed only after the copy has been compared with it.
+        """
         del memo
         if self.client.runs_again(context):
             raise self.client.refused("member_well", f"{act.member} runs again: it needs no repair")
         self.run(context, record, MOVE_OUT, act)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Moves back what is there, whether a checkpoint has removed a part of it or not.
+        """Move the WAL back from the temporary volume, whether a checkpoint has removed a part of it or not.
 
-        The volume was full, and an interrupted recovery has written to it, so all of the WAL may not fit any
-        more. Then the remaining steps up to the checkpoint are performed first, to make it smaller.
+        The member's volume was full, and an interrupted recovery has written to it, so the WAL may no longer
+        fit. Then the remaining steps up to the checkpoint are performed first, to make the WAL smaller.
         """
         del memo
         if self.client.runs_again(context):
@@ -210,10 +229,12 @@ class MoveWal(_WalStep):
         try:
             self.run(context, record, MOVE_BACK, act)
         except _NoRoom as error:
-            steps = [one for one in record.entries if one.act.kind in self.shrinking and not one.over]
-            if not steps:
+            remaining = [
+                entry for entry in record.entries if entry.act.kind in self.shrinking and not entry.over
+            ]
+            if not remaining:
                 raise
-            for step in steps:
+            for step in remaining:
                 context.reporter.emit(PhaseStarted("undo", f"the WAL does not fit back; {step.act.text}"))
                 try:
                     self.shrinking[step.act.kind].do(context, step.act, record, step.memo)
@@ -229,16 +250,19 @@ class MoveWal(_WalStep):
 
 @dataclass(frozen=True, slots=True)
 class SaveWal(_WalStep):
-    """Saves the WAL that the archive does not have, as a proven snapshot. An undo leaves that."""
+    """Saves the unarchived WAL of the stopped primary as a verified snapshot, which an undo leaves."""
 
     captures: Captures
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Repeated if an earlier run was interrupted: only a proven snapshot counts."""
+        """Save the unarchived WAL from the temporary volume in the repository, and warn of the archive's gap.
+
+        After an interruption this starts over, because only a verified snapshot counts.
+        """
         del memo
         pod = self.isolate(context, record)
         algorithm = self.client.await_stopped(context, pod, act.args["data"])
-        saved = save_wal(
+        snapshot = save_wal(
             context,
             self.captures,
             member=act.member,
@@ -247,18 +271,21 @@ class SaveWal(_WalStep):
             directory=f"{act.args['spare']}/pg_wal",
             algorithm=algorithm,
         )
-        warn_of_gap(context, self.client.cluster, record.target.ordinal, saved)
+        warn_of_gap(context, self.client.cluster, record.target.ordinal, snapshot)
 
 
 class Checkpoint(_WalStep):
     """Recovers the server up to its next checkpoint, without starting it for clients."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """If it is interrupted, the next recovery continues from the last checkpoint, like any other."""
+        """Recover the server in the helper pod, drop or advance its slots, and let a checkpoint remove WAL.
+
+        If this is interrupted, the next recovery continues from the last checkpoint, like any crash recovery.
+        """
         del memo
         if self.client.runs_again(context):
             return
-        drop = map(drop_slot, json.loads(act.args.get("drop", "[]")))
+        drop = [drop_slot(slot) for slot in json.loads(act.args.get("drop", "[]"))]
         advance = [
             f"SELECT pg_replication_slot_advance({literal(slot)}, {literal(position)})"
             for slot, position in sorted(json.loads(act.args["slots"]).items())
@@ -266,7 +293,7 @@ class Checkpoint(_WalStep):
         self.run(context, record, RECOVER, act, act.args["keep"], act.args["archive"], *drop, *advance)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Nothing to undo: the data is the same, and nobody needs the WAL that was removed."""
+        """Do nothing: the checkpoint has changed no data, and the WAL that it removed is not needed."""
 
 
 class Serve(Step):
@@ -275,16 +302,19 @@ class Serve(Step):
     client: PrimaryClient
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """A container that has failed several times is restarted only after up to five minutes."""
+        """Wait until the primary accepts writes again, for at most ``--heal-timeout``.
+
+        Kubernetes restarts a container that has failed several times only after up to five minutes.
+        """
         del memo
         deadline = context.clock.monotonic() + context.tuning.heal_seconds
-        told = False
+        has_reported_back_off = False
         while not self.client.accepts_writes(context):
             body = self.client.pod(context, act.member)
             if body is None or read_cluster(context, self.client.cluster).target_primary != act.member:
-                return  # it never will while reconciliation is paused
-            if not told and parse_pod(body).container is ContainerState.WAITING:
-                told = True
+                return  # it will never accept writes while reconciliation is paused
+            if not has_reported_back_off and parse_pod(body).container is ContainerState.WAITING:
+                has_reported_back_off = True
                 text = f"Kubernetes starts the container of {act.member} after its back-off"
                 context.reporter.emit(StepDone("heal", f"{text}, within five minutes"))
             if context.clock.monotonic() > deadline:
@@ -292,7 +322,8 @@ class Serve(Step):
                     f"{act.member} has free space, but does not accept writes after"
                     f" {context.tuning.heal_seconds:.0f} s (--heal-timeout)"
                 )
-                if record.point_of_no_return is not None:  # no rollback would resume reconciliation
+                if record.point_of_no_return is not None:
+                    # There is no rollback any more, so a failure would leave reconciliation paused.
                     context.reporter.emit(Warned("heal.not_serving", text))
                     return
                 hint = f"hasteward triage {self.client.cluster.flags} --deep"

@@ -54,10 +54,13 @@ _POD_SECONDS = 60.0
 
 
 class Client(ClusterClient):
-    """The cluster while its primary is replaced: the primary is treated like every other member."""
+    """A client for a cluster during a promotion, in which the primary is treated like every other member."""
 
     def check_not_primary(self, context: EngineContext, member: str) -> ClusterFacts:
-        """The Cluster. Refused during a switchover."""
+        """Return the Cluster's facts, or raise Refused during a switchover.
+
+        Unlike in other repairs, `member` may be the primary, because a promotion stops the primary too.
+        """
         del member
         facts = read_cluster(context, self.cluster)
         if facts.switching:
@@ -68,66 +71,93 @@ class Client(ClusterClient):
         return facts
 
     def donor(self, context: EngineContext, record: Record) -> Donor:
-        """The promoted member. Refused if another one is the primary by now."""
-        found = super().donor(context, record)
-        if found.name != record.preconditions["primary"]:
-            raise self.refused("primary_changed", f"{found.name} is the primary by now")
-        return found
+        """Return the promoted member as the donor. Raise Refused if another member has become the primary."""
+        primary = super().donor(context, record)
+        if primary.name != record.preconditions["primary"]:
+            raise self.refused("primary_changed", f"{primary.name} is the primary by now")
+        return primary
 
-    def blocked(self, context: EngineContext, member: str) -> bool:
-        """Never: a promotion brings all other members back too, so it is worth waiting for the pod."""
+    def is_pod_held_up(self, context: EngineContext, member: str) -> bool:
+        """Return False: a promotion brings all other members back too, so it is worth waiting for the pod."""
         del context, member
         return False
 
-    def promoted(self, context: EngineContext, record: Record) -> bool:
-        """Whether the Cluster has come to name the member; a primary that is down may be named from the
-        start. Refused if it names neither this one nor the old primary.
+    def check_named_primary(self, context: EngineContext, record: Record) -> bool:
+        """Return whether the Cluster's primary has changed from the old primary to the member to promote.
+
+        If both are the same member (a primary that is down), the answer is False. Raise Refused if the
+        Cluster names a third member.
         """
-        named = self.check_not_primary(context, record.target.member).current_primary
-        if named not in {record.preconditions["old"], record.preconditions["primary"]}:
-            raise self.refused("primary_changed", f"{named} has become the primary since the plan was made")
-        return named != record.preconditions["old"]
+        current_primary = self.check_not_primary(context, record.target.member).current_primary
+        if current_primary not in {record.preconditions["old"], record.preconditions["primary"]}:
+            raise self.refused(
+                "primary_changed", f"{current_primary} has become the primary since the plan was made"
+            )
+        return current_primary != record.preconditions["old"]
 
     def check_fences(self, context: EngineContext, record: Record) -> None:
-        """Refused if a member that we have stopped may run: what was read and captured is outdated then."""
+        """Raise Refused if a fence that this promotion has set was lifted.
+
+        That member may have run since, so what was read and captured of it is outdated.
+        """
         facts = read_cluster(context, self.cluster)
         for entry in record.entries:
             if entry.act.kind == Kind.FENCE and entry.over and not facts.is_fenced(entry.act.member):
                 raise self.refused("fence_lifted", f"our fence of {entry.act.member} was lifted")
 
-    def left_alone(self, context: EngineContext, record: Record) -> bool:
-        """Whether a rollback must not touch the member to promote: it is gone, or may have clients."""
-        name, facts = record.preconditions["primary"], read_cluster(context, self.cluster)
-        if _was_started(record) or self.claim(context, name) != record.preconditions[f"claim {name}"]:
+    def must_leave_alone(self, context: EngineContext, record: Record) -> bool:
+        """Return whether a rollback must not touch the member to promote: its PVC is gone, or it may
+        serve.
+        """
+        name = record.preconditions["primary"]
+        facts = read_cluster(context, self.cluster)
+        if _was_started(record) or self.claim_uid(context, name) != record.preconditions[f"claim {name}"]:
             return True
         if name == facts.target_primary and not facts.is_fenced(name):
             return self.pod(context, name) is not None
         return self.in_service(context, name)
 
 
+def _planned_pods(record: Record) -> dict[str, str]:
+    """Return the UID that each member's pod had when the promotion was planned; "" if it had no pod."""
+    return {
+        key.removeprefix("pod "): uid for key, uid in record.preconditions.items() if key.startswith("pod ")
+    }
+
+
 def _was_started(record: Record) -> bool:
+    """Return whether the step that starts the new primary has begun."""
     return entry_of(record, Kind.START).state is not ActState.PENDING
 
 
 def stays_fenced(facts: ClusterFacts, record: Record, member: str) -> bool:
-    """Whether it is a former primary whose promotion is undone: it would lose its commits by following."""
-    known = record.preconditions
-    if known.get("own") != "yes" or member != known["primary"] or not facts.is_fenced(member):
+    """Return whether the member must keep its fence when a promotion is rolled back.
+
+    This applies to the member to promote if it was once a primary: it would lose its own commits by
+    following the primary. It does not apply once the Cluster has chosen it in place of the old primary.
+    """
+    planned = record.preconditions
+    has_own_wal = planned.get("own") == "yes"
+    if not has_own_wal or member != planned["primary"] or not facts.is_fenced(member):
         return False
-    return member == known["old"] or member != facts.target_primary
+    return member == planned["old"] or member != facts.target_primary
 
 
 def of_member(record: Record, member: str) -> Record:
-    """The part of the treatment that is about one member."""
-    known = record.preconditions
-    mine = {"pod": known[f"pod {member}"], "claim": known[f"claim {member}"], "follows": "yes"}
+    """Narrow the journal record of a promotion to one member, so that ordinary repair steps can use it."""
+    planned = record.preconditions
+    member_preconditions = {
+        "pod": planned[f"pod {member}"],
+        "claim": planned[f"claim {member}"],
+        "follows": "yes",
+    }
     entries = tuple(
         entry
         for entry in record.entries
         if entry.act.member == member or entry.act.kind in {Kind.PAUSE, Kind.START}
     )
     target = replace(record.target, member=member, ordinal=ordinal_of(member) or 0)
-    return replace(record, target=target, preconditions={**known, **mine}, entries=entries)
+    return replace(record, target=target, preconditions={**planned, **member_preconditions}, entries=entries)
 
 
 @dataclass(frozen=True, slots=True)
@@ -138,22 +168,22 @@ class OneMember:
     client: Client
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Until the new primary starts, all our fences must hold."""
+        """Prepare the wrapped step. Until the new primary starts, refuse if any fence has been lifted."""
         if not _was_started(record):
             self.client.check_fences(context, record)
         return self.step.prepare(context, act, of_member(record, act.member))
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> str | None:
-        """Perform the step."""
+        """Perform the wrapped step with the record narrowed to the step's member."""
         return self.step.do(context, act, of_member(record, act.member), memo)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Undo the step."""
+        """Undo the wrapped step with the record narrowed to the step's member."""
         self.step.undo(context, act, of_member(record, act.member), memo)
 
 
 def is_new(record: Record) -> bool:
-    """Whether the record is about the member that is promoted."""
+    """Return whether the record's target is the member that is being promoted."""
     return record.target.member == record.preconditions["primary"]
 
 
@@ -168,60 +198,72 @@ class StopServer(Fence):
     client: Client
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Refused if it was changed since the plan. The member to promote may be fenced already."""
-        if self.client.promoted(context, record):
+        """Record the fence annotation for an undo, after checking that the plan of the promotion still holds.
+
+        Raise Refused if the primary, the member's pod or its fence has changed, or if the operator is down.
+        The member to promote may be fenced already, as may a member whose fence the plan knew (`theirs`).
+        """
+        is_already_promoted = self.client.check_named_primary(context, record)
+        if is_already_promoted:
             why = f"{record.preconditions['primary']} has become the primary since the plan was made"
             raise self.client.refused("primary_changed", why)
         self.client.check_operator(context)
         self.client.check_same_pod(context, act.member, record)
         text = annotation(context, self.client, FENCED_INSTANCES)
-        names, note = parse_fences(text or "")
+        names, parse_error = parse_fences(text or "")
         fenced = "*" in names or (act.member in names and not is_new(record))
-        if note or (fenced and "theirs" not in act.args):
+        if parse_error or (fenced and "theirs" not in act.args):
             raise self.client.refused("fenced", f"{act.member} was fenced since the plan was made")
         return {} if text is None else {"was": text}
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """If the member to promote was a primary, it stays fenced: it would lose its commits by following.
+        """Lift the fence that the promotion has set on a member, where that is safe.
 
-        The current primary starts only in its pod: while there is none, the operator would choose another.
+        If the member to promote was once a primary, it stays fenced: it would lose its commits by following.
         """
-        known, facts = record.preconditions, read_cluster(context, self.client.cluster)
+        planned = record.preconditions
+        facts = read_cluster(context, self.client.cluster)
         if stays_fenced(facts, record, act.member):
             text = f"{act.member} stays fenced, because its server would follow the primary and lose data"
             text += "; meanwhile the operator may create no pod for the other replicas"
             hint = promote(self.client.cluster, record.target.ordinal, force=bool(record.target.captures))
             context.reporter.emit(Warned("undo.fenced", f"{text}; promote it with: {hint}"))
             return
-        if facts.target_primary != known["old"] or not facts.is_fenced(act.member):
+        if facts.target_primary != planned["old"] or not facts.is_fenced(act.member):
             remove_fence(context, self.client, act.member, memo.get("was"))
             return
-        if act.member != known["old"] or not known["pod"] or fenced_by(memo.get("was"), act.member):
-            if self.client.pod(context, act.member) is None:
-                record = replace(record, preconditions={**known, "pod": ""})
-            super().undo(context, act, record, memo)
+        if act.member == planned["old"] and planned["pod"] and not fenced_by(memo.get("was"), act.member):
+            self._unfence_old_primary(context, act, record, memo)
             return
-        if self._without_pod(context, [act.member]):
+        if self.client.pod(context, act.member) is None:
+            # Without a pod in the record, the undo does not wait for the member to return.
+            record = replace(record, preconditions={**planned, "pod": ""})
+        super().undo(context, act, record, memo)
+
+    def _unfence_old_primary(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
+        """Lift the old primary's fence once it has a pod again, then wait for the pods of the other members.
+
+        If it were unfenced without a pod, the operator would choose another primary.
+        """
+        if self._await_pods(context, [act.member]):
             text = f"the operator has not recreated pod {act.member} yet, so it stays fenced"
             raise RunFailed(text, code="heal.no_pod")
         super().undo(context, act, record, memo)
-        if known["own"] != "yes":  # the operator creates the other pods once the primary runs
-            had = [
-                name.removeprefix("pod ") for name, uid in known.items() if name.startswith("pod ") and uid
-            ]
-            for name in self._without_pod(context, had):
-                context.reporter.emit(
-                    Warned("undo.pod_waits", f"the operator has not recreated pod {name} yet")
-                )
+        if record.preconditions["own"] == "yes":
+            return  # the member to promote stays fenced, so the operator may create no further pod
+        had_pod = [name for name, uid in _planned_pods(record).items() if uid]
+        for name in self._await_pods(context, had_pod):
+            context.reporter.emit(Warned("undo.pod_waits", f"the operator has not recreated pod {name} yet"))
 
-    def _without_pod(self, context: EngineContext, members: list[str]) -> list[str]:
-        """Wait for the pods of these members; returns those that have none in the end."""
+    def _await_pods(self, context: EngineContext, members: list[str]) -> list[str]:
+        """Wait a limited time for the pods of these members, and return the members that still have none."""
         deadline = context.clock.monotonic() + _POD_SECONDS
-        while members := [name for name in members if self.client.pod(context, name) is None]:
-            if context.clock.monotonic() > deadline:
-                break
+        missing = members
+        while True:
+            missing = [name for name in missing if self.client.pod(context, name) is None]
+            if not missing or context.clock.monotonic() > deadline:
+                return missing
             context.clock.sleep(POLL_SECONDS)
-        return members
 
 
 class PauseAll(Pause):
@@ -230,18 +272,20 @@ class PauseAll(Pause):
     client: Client
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Records the annotation."""
+        """Record the reconciliation annotation for an undo, without requiring a running primary."""
         del act, record
-        return self.current(context)
+        return self.record_annotation(context)
 
 
 class OwnVolumes(HelperPod):
-    """A helper pod with exclusive use of a member's volumes."""
+    """Starts a helper pod with exclusive use of a member's volumes during a promotion."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Deletes the member's pod again, if the operator has recreated it while no run was at work.
+        """Start the helper pod, first deleting the member's pod if the operator recreated it between two
+        runs.
 
-        The data of the member to promote is marked, in case that this run ends here.
+        The data of the member to promote is marked as a standby's, so that it is not rewound if this run ends
+        here.
         """
         Remove(self.client).do(context, entry_of(record, Kind.REMOVE).act, record, {})
         super().do(context, act, record, memo)
@@ -257,21 +301,22 @@ class RemovePod(Remove):
     helper: OwnVolumes
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """The Cluster must still name the old primary, or the member to promote."""
+        """Raise Refused unless the Cluster names the old primary or the member to promote as its primary."""
         del act
-        self.client.promoted(context, record)
+        self.client.check_named_primary(context, record)
         return {}
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Make sure that a former primary keeps its commits when the operator recreates its pod.
+        """Mark the member to promote as a standby if it was once a primary, so that it keeps its commits.
 
-        An instance manager that found the data of a primary waits for the current one, and rewinds the data
-        then, be it fenced or marked meanwhile. So its pod is deleted too, before the data is marked.
+        An instance manager that has found a primary's data waits for the current primary and then rewinds the
+        data, even if the member was fenced or marked meanwhile. So the member's pod is deleted first. Then a
+        helper pod is started, which marks the data.
         """
         if (
             not is_new(record)
             or record.preconditions["own"] != "yes"
-            or self.client.left_alone(context, record)
+            or self.client.must_leave_alone(context, record)
         ):
             return
         helper = entry_of(record, Kind.HELPER).act
@@ -290,16 +335,16 @@ class ClusterStep(Step):
     client: Client
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """All our fences must hold."""
+        """Raise Refused if any fence that this promotion has set was lifted."""
         del act
         self.client.check_fences(context, record)
         return {}
 
 
 def place_of(client: ClusterClient, record: Record, member: str) -> Place:
-    """Where a stopped member's files are read: in its helper pod, or else in its own container."""
-    mine = of_member(record, member)
-    helper = next((entry for entry in mine.entries if entry.act.kind == Kind.HELPER), None)
+    """Return where a stopped member's files are read: in its helper pod if started, else in its container."""
+    member_record = of_member(record, member)
+    helper = next((entry for entry in member_record.entries if entry.act.kind == Kind.HELPER), None)
     if helper is not None and helper.begun:
         return Place(helper_of(client.cluster, helper.act), DATA_DIRECTORY)
     return Place(pod_of(client.cluster, member), "")
@@ -309,13 +354,16 @@ class Reread(ClusterStep):
     """Judges the members again, now that nothing writes to their files."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Refused if commits would be lost that the plan does not capture."""
+        """Compare the stopped members again, and raise Refused if the promotion would lose uncaptured
+        commits.
+        """
         del memo
-        members = [name.removeprefix("pod ") for name in record.preconditions if name.startswith("pod ")]
-        places = {name: place_of(self.client, record, name) for name in members}
-        verdict = judge(reread_all(context, self.client.cluster, places))
-        captures = {*record.target.captures, *((act.member,) if record.target.capture else ())}
-        why = not_promotable(verdict, act.member, captures)
+        places = {name: place_of(self.client, record, name) for name in _planned_pods(record)}
+        decision = judge(reread_all(context, self.client.cluster, places))
+        captures = set(record.target.captures)
+        if record.target.capture:
+            captures.add(act.member)
+        why = not_promotable(decision, act.member, captures)
         if why:
             raise self.client.refused(
                 "holds_more",
@@ -327,11 +375,11 @@ class CaptureStopped(Capture):
     """Saves the files of a stopped member, in its helper pod or in its own container."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Needs no primary."""
+        """Skip the usual check for a running primary, because a promotion has stopped all servers."""
         del context, act, record
         return {}
 
     def place(self, context: EngineContext, act: Act, record: Record) -> Place:
-        """All servers are stopped already."""
+        """Return where the member's files are read. All servers are stopped, so no isolation is needed."""
         del context
         return place_of(self.volumes.client, record, act.member)

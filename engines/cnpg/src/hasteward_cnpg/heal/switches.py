@@ -38,7 +38,7 @@ from hasteward_cnpg.resources import (
     pod_of,
 )
 
-_TRIES = 20
+_PATCH_ATTEMPTS = 20
 _DISABLED = "disabled"
 #: a fence stops a server with a fast shutdown; one that does not stop is ended with its pod
 _STOP_SECONDS = 60.0
@@ -55,20 +55,24 @@ def update_cluster(
     change: Callable[[Json], Json | None],
     resource: Resource = CLUSTERS,
 ) -> None:
-    """Apply the merge patch that `change` returns for the current object (None: nothing to do)."""
+    """Patch the Cluster with compare-and-swap, and retry if somebody else has changed it meanwhile.
+
+    `change` gets the current Cluster object and returns a merge patch, or None if there is nothing to do.
+    """
     cluster = client.cluster
-    for attempt in range(1, _TRIES + 1):
+    for attempt in range(1, _PATCH_ATTEMPTS + 1):
         body = context.kubernetes.get(CLUSTERS, cluster.namespace, cluster.name)
-        wanted = change(body)
-        if wanted is None:
+        patch = change(body)
+        if patch is None:
             return
-        version = {"resourceVersion": mapping(body.get("metadata")).get("resourceVersion")}
-        wanted = {**wanted, "metadata": {**mapping(wanted.get("metadata")), **version}}
+        metadata = dict(mapping(patch.get("metadata")))
+        metadata["resourceVersion"] = mapping(body.get("metadata")).get("resourceVersion")
+        patch = {**patch, "metadata": metadata}
         try:
             context.check_lease()
-            context.kubernetes.patch(resource, cluster.namespace, cluster.name, wanted)
+            context.kubernetes.patch(resource, cluster.namespace, cluster.name, patch)
         except ApiConflict:
-            if attempt == _TRIES:
+            if attempt == _PATCH_ATTEMPTS:
                 raise
             context.clock.sleep(POLL_SECONDS)
         else:
@@ -76,77 +80,102 @@ def update_cluster(
 
 
 def update_annotation(
-    context: EngineContext, client: ClusterClient, name: str, new: Callable[[str | None], str | None]
+    context: EngineContext, client: ClusterClient, name: str, transform: Callable[[str | None], str | None]
 ) -> None:
-    """Replace an annotation by what `new` returns for its current value (None: no annotation)."""
+    """Set an annotation of the Cluster to what `transform` returns for its current value.
+
+    None stands for a missing annotation, both as the argument and as the result.
+    """
 
     def change(body: Json) -> Json | None:
-        now = _value(body, name)
-        wanted = new(now)
-        return None if wanted == now else {"metadata": {"annotations": {name: wanted}}}
+        current = _annotation_of(body, name)
+        wanted = transform(current)
+        return None if wanted == current else {"metadata": {"annotations": {name: wanted}}}
 
     update_cluster(context, client, change)
 
 
 def annotation(context: EngineContext, client: ClusterClient, name: str) -> str | None:
-    """The current value of an annotation of the Cluster."""
-    return _value(context.kubernetes.get(CLUSTERS, client.cluster.namespace, client.cluster.name), name)
+    """Read an annotation of the Cluster; None if it is not set."""
+    return _annotation_of(
+        context.kubernetes.get(CLUSTERS, client.cluster.namespace, client.cluster.name), name
+    )
 
 
-def _value(body: Json, name: str) -> str | None:
-    found = mapping(mapping(body.get("metadata")).get("annotations")).get(name)
-    return None if found is None else str(found)
+def _annotation_of(body: Json, name: str) -> str | None:
+    value = mapping(mapping(body.get("metadata")).get("annotations")).get(name)
+    return None if value is None else str(value)
+
+
+def _fenced_names(text: str | None) -> frozenset[str]:
+    """Return the names in a fence annotation such as ``["pg-1", "pg-3"]``; None means no annotation."""
+    names, _ = parse_fences(text or "")
+    return names
 
 
 def fenced_by(text: str | None, member: str) -> bool:
-    """Whether this value of the annotation fences the member."""
-    return not parse_fences(text or "")[0].isdisjoint({member, "*"})
+    """Return whether this value of the fence annotation fences the member, by its name or by ``*``."""
+    names = _fenced_names(text)
+    return member in names or "*" in names
 
 
-def remove_fence(context: EngineContext, client: ClusterClient, member: str, was: str | None) -> None:
-    """Remove the member's own fence. `was` is the annotation before ours was added."""
+def remove_fence(context: EngineContext, client: ClusterClient, member: str, original: str | None) -> None:
+    """Remove the fence that this repair has set on the member, and keep all other fences.
 
-    def removed(text: str | None) -> str | None:
-        names = parse_fences(text or "")[0]
-        if member not in names or fenced_by(was, member):
+    `original` is the annotation from before the repair. A member that was fenced then stays fenced. If
+    nobody else has changed the fences, the original text is restored exactly.
+    """
+
+    def without_member(text: str | None) -> str | None:
+        names = _fenced_names(text)
+        if member not in names or fenced_by(original, member):
             return text
-        left = names - {member}
-        if left == parse_fences(was or "")[0]:
-            return was
-        return json.dumps(sorted(left)) if left else None
+        remaining = names - {member}
+        if remaining == _fenced_names(original):
+            return original
+        return json.dumps(sorted(remaining)) if remaining else None
 
-    update_annotation(context, client, FENCED_INSTANCES, removed)
+    update_annotation(context, client, FENCED_INSTANCES, without_member)
 
 
 class Fence(Step):
     """Adds the member to the fenced instances, and waits for its server to stop."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Refused if the member was changed or fenced since the plan. Records the annotation."""
+        """Record the fence annotation for an undo, after checking that the plan still holds.
+
+        Raise Refused if the primary or the member's pod has changed, if the member streams again, or if it
+        has a fence that the plan did not know (a known fence is marked `theirs`).
+        """
         self.client.planned_donor(context, record)
         self.client.check_same_pod(context, act.member, record)
         if record.preconditions["follows"] == "no" and self.client.streams_again(context, act.member):
             raise self.client.refused("member_well", f"{act.member} streams again: it needs no repair")
         text = annotation(context, self.client, FENCED_INSTANCES)
-        names, note = parse_fences(text or "")
-        if note or (names & {act.member, "*"} and "theirs" not in act.args):
+        names, parse_error = parse_fences(text or "")
+        if parse_error or (names & {act.member, "*"} and "theirs" not in act.args):
             raise self.client.refused(
                 "fenced",
-                f"{act.member} was fenced since the plan was made, or {note or 'all members were'}",
+                f"{act.member} was fenced since the plan was made, or {parse_error or 'all members were'}",
             )
         return {} if text is None else {"was": text}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Adds our fence and keeps those of others."""
+        """Fence the member, keeping all other fences, and wait for its server to stop.
+
+        There is no wait if the plan expects the instance manager to ignore the fence (`ignored`).
+        """
         del record
 
-        def added(text: str | None) -> str | None:
+        def with_member(text: str | None) -> str | None:
             if fenced_by(memo.get("was"), act.member) and fenced_by(text, act.member):
                 return text
-            names = parse_fences(text or "")[0]
-            return text if act.member in names else json.dumps(sorted({*names, act.member}))
+            names = _fenced_names(text)
+            if act.member in names:
+                return text
+            return json.dumps(sorted(names | {act.member}))
 
-        update_annotation(context, self.client, FENCED_INSTANCES, added)
+        update_annotation(context, self.client, FENCED_INSTANCES, with_member)
         if "ignored" not in act.args:
             self._await_stop(context, act.member)
 
@@ -166,42 +195,50 @@ class Fence(Step):
             context.clock.sleep(POLL_SECONDS)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Remove only our fence, and give the member time to start again."""
+        """Remove only this repair's fence, and give the member time to start again if it had a pod before."""
         remove_fence(context, self.client, act.member, memo.get("was"))
         if record.preconditions["pod"]:
             self._await_return(context, act.member, fenced=fenced_by(memo.get("was"), act.member))
             self._warn_if_missing(context, act.member)
 
     def _warn_if_missing(self, context: EngineContext, member: str) -> None:
-        """Warn if the operator does not recreate the pod, so that the member is not as before."""
-        if not self.client.blocked(context, member):
+        """Warn if the member stays without a pod because the operator waits for other members."""
+        if not self.client.is_pod_held_up(context, member):
             return
         text = f"the operator does not create pod {member} until the other members run"
         hint = f"hasteward repair {self.client.cluster.flags}"
         context.reporter.emit(Warned("undo.pod_waits", f"{text}: {hint}"))
 
     def _await_return(self, context: EngineContext, member: str, *, fenced: bool) -> None:
-        """Wait for a limited time. If something else keeps the member down, the next triage reports it."""
+        """Wait a limited time until the member serves again or, if it stays `fenced`, until its container
+        runs.
+
+        A container in the waiting state ends the wait too. If something keeps the member down, the next
+        triage reports it.
+        """
         deadline = context.clock.monotonic() + _RETURN_SECONDS
         while context.clock.monotonic() < deadline:
             with contextlib.suppress(HastewardError):
                 body = self.client.pod(context, member)
                 if body is not None:
                     pod = parse_pod(body)
-                    back = pod.container is ContainerState.RUNNING if fenced else pod.serving
-                    if back or pod.container is ContainerState.WAITING:
+                    is_running = pod.container is ContainerState.RUNNING
+                    has_returned = is_running if fenced else pod.serving
+                    if has_returned or pod.container is ContainerState.WAITING:
                         return
             context.clock.sleep(POLL_SECONDS)
 
 
 class FenceReplica(Fence):
-    """Never fences the primary. Later steps and their rollbacks repeat this one, and by then a person may
-    have removed the fence and promoted the member.
-    """
+    """Fences a replica, and never the primary."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Refused if it is no longer fenced, and is the current or the next primary."""
-        if act.member not in parse_fences(annotation(context, self.client, FENCED_INSTANCES) or "")[0]:
+        """Fence the member, but raise Refused if that would newly fence the current or the next primary.
+
+        Later steps and their rollbacks repeat this step, and by then a person may have removed the fence and
+        promoted the member.
+        """
+        if act.member not in _fenced_names(annotation(context, self.client, FENCED_INSTANCES)):
             self.client.check_not_primary(context, act.member)
         super().do(context, act, record, memo)
 
@@ -210,14 +247,16 @@ class Pause(Step):
     """Pauses reconciliation by the operator."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """The primary must still be the one of the plan."""
+        """Check that the primary is unchanged, and record the reconciliation annotation for an undo."""
         del act
         self.client.planned_donor(context, record)
-        return self.current(context)
+        return self.record_annotation(context)
 
-    def current(self, context: EngineContext) -> Memo:
-        """The annotation. Refused if others have paused reconciliation: then nothing would start the member
-        afterwards.
+    def record_annotation(self, context: EngineContext) -> Memo:
+        """Return a memo with the current reconciliation annotation, from which an undo restores it.
+
+        Raise Refused if somebody else has paused reconciliation, because nothing would start the member
+        afterwards. A pause that an earlier rollback has kept (`HELD_BY`) is taken over instead.
         """
         text = annotation(context, self.client, RECONCILIATION)
         if text is not None and text.lower() == _DISABLED:
@@ -229,56 +268,62 @@ class Pause(Step):
         return {} if text is None else {"was": text}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Takes effect at the operator's next reconciliation."""
+        """Pause reconciliation by annotating the Cluster. This takes effect at the operator's next pass."""
         del act, record, memo
         update_annotation(context, self.client, RECONCILIATION, lambda _text: _DISABLED)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Restore the previous value, unless someone else has changed it."""
+        """Resume reconciliation by restoring the annotation, unless somebody else has changed it.
+
+        The mark of a pause that an earlier rollback has kept is removed too.
+        """
         del act, record
 
-        def change(body: Json) -> Json | None:
-            ours = {RECONCILIATION: memo.get("was")} if _value(body, RECONCILIATION) == _DISABLED else {}
-            if _value(body, HELD_BY):
-                ours[HELD_BY] = None
-            return {"metadata": {"annotations": ours}} if ours else None
+        def make_patch(body: Json) -> Json | None:
+            changes: dict[str, str | None] = {}
+            if _annotation_of(body, RECONCILIATION) == _DISABLED:
+                changes[RECONCILIATION] = memo.get("was")
+            if _annotation_of(body, HELD_BY):
+                changes[HELD_BY] = None
+            return {"metadata": {"annotations": changes}} if changes else None
 
-        update_cluster(context, self.client, change)
+        update_cluster(context, self.client, make_patch)
 
 
 class Remove(Step):
     """Deletes the member's pod; while reconciliation is paused it is not recreated."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """The primary must still be the one of the plan."""
+        """Raise Refused if the primary or its timeline has changed since the plan was made."""
         del act
         self.client.planned_donor(context, record)
         return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Delete it until it is absent twice in a row: the operator may have been recreating it just then.
+        """Delete the member's pod until it is absent at two checks in a row.
 
-        If this step was done before, one check is enough, because that reconciliation is over.
+        A reconciliation that began before the pause may still recreate the pod. If this step was done before,
+        that reconciliation is over, and one check is enough.
         """
         del memo
         cluster = self.client.cluster
         deadline = context.clock.monotonic() + context.tuning.delete_seconds
-        done = any(entry.act == act and entry.state is ActState.DONE for entry in record.entries)
-        checks = 1 if done else 2
-        absent = 0
-        while absent < checks:
+        was_done = any(entry.act == act and entry.state is ActState.DONE for entry in record.entries)
+        checks_needed = 1 if was_done else 2
+        times_absent = 0
+        while times_absent < checks_needed:
             body = self.client.pod(context, act.member)
             if body is None:
-                absent += 1
-                context.clock.sleep(POLL_SECONDS if absent < checks else 0)
+                times_absent += 1
+                context.clock.sleep(POLL_SECONDS if times_absent < checks_needed else 0)
                 continue
-            absent = 0
+            times_absent = 0
             if "deletionTimestamp" not in mapping(body.get("metadata")):
                 self.client.check_not_primary(context, act.member)
                 # if others have ended our pause, the pod would return at once, and rewind a former primary
                 update_annotation(context, self.client, RECONCILIATION, lambda _text: _DISABLED)
                 context.check_lease()
-                self.client.delete(context, act.member, grace=_GRACE_SECONDS)
+                self.client.delete_pod(context, act.member, grace=_GRACE_SECONDS)
             if context.clock.monotonic() > deadline:
                 raise RunFailed(
                     f"pod {act.member} cannot be deleted",
@@ -289,4 +334,4 @@ class Remove(Step):
             context.clock.sleep(POLL_SECONDS)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """The operator recreates it once reconciliation resumes."""
+        """Do nothing: the operator recreates the deleted pod once reconciliation resumes."""

@@ -1,4 +1,4 @@
-"""Lifts a fence that is not the repair's own. Only a confirmed plan has this step, and no undo takes it."""
+"""Lifts a fence that the repair did not set. Only a confirmed plan does that, and never a rollback."""
 
 from __future__ import annotations
 
@@ -19,8 +19,10 @@ def lift_fence(context: EngineContext, client: ClusterClient, member: str) -> No
         facts = parse_cluster(body)
         if not facts.is_fenced(member):
             return None
-        left = {*facts.fenced, *filter(facts.is_fenced, facts.instance_names)} - {"*", member}
-        return {"metadata": {"annotations": {FENCED_INSTANCES: json.dumps(sorted(left)) if left else None}}}
+        fenced = set(facts.fenced) | {name for name in facts.instance_names if facts.is_fenced(name)}
+        remaining = fenced - {"*", member}
+        value = json.dumps(sorted(remaining)) if remaining else None
+        return {"metadata": {"annotations": {FENCED_INSTANCES: value}}}
 
     update_cluster(context, client, change)
 
@@ -29,6 +31,6 @@ class Unfence(Step):
     """Lets a member start once the data that was fenced has been replaced."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """The fences of other members stay."""
+        """Lift the member's fence, whoever set it, and keep the fences of the other members."""
         del record, memo
         lift_fence(context, self.client, act.member)

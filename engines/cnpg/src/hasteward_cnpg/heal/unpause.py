@@ -9,9 +9,10 @@ from hasteward_cnpg.plan.acts import Kind
 
 
 def can_unpause(record: Record) -> bool:
-    """Whether a replica is overwritten in place, or all its PVCs are deleted.
+    """Return whether reconciliation may be resumed although this repair is unfinished.
 
-    A promotion and a relief need their pause to the end.
+    It may if a replica is overwritten in place, or once all its PVCs are deleted. A promotion and the repair
+    of a full primary need their pause to the end.
     """
     in_place = any(entry.act.kind == Kind.ADOPT for entry in record.entries)
     deleted = any(entry.act.kind == Kind.REPLACE and entry.state is ActState.DONE for entry in record.entries)
@@ -19,7 +20,7 @@ def can_unpause(record: Record) -> bool:
 
 
 def unpause(context: EngineContext, record: Record, handlers: Mapping[str, StepHandler]) -> None:
-    """Give the operator its failover back while a replica's data is being replaced.
+    """Delete the helper pod and resume reconciliation, so that failover works during an unfinished repair.
 
     The replica stays fenced, so it is never promoted, and data of its own was captured before the first
     change. The journal stays as it is, because each step on the volumes pauses reconciliation again.

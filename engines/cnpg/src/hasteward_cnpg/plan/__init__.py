@@ -17,7 +17,11 @@ def dump_plan(
     excluded: Sequence[str],
     doubt: str,
 ) -> Plan:
-    """The plan of a dump. `databases` have their size on disk, as an estimate."""
+    """Return the plan that is shown before `member` is dumped; `why` is the reason for choosing that member.
+
+    `databases` are names with their size on disk, as an estimate. `doubt` says why the member may lack the
+    latest data, or is "".
+    """
     total = sum(size for _, size in databases)
     steps = [
         Step(f"read roles, memberships and tablespaces from {member} ({why})"),

@@ -1,4 +1,4 @@
-"""The steps of a repair by this engine, and the order of those on a member's volumes. Pure."""
+"""The kinds of repair steps, and the sequences of steps that work on a member's volumes. Pure."""
 
 from __future__ import annotations
 
@@ -58,7 +58,7 @@ class Kind(StrEnum):
     REJOIN = "rejoin"
     DISCARD = "discard"
     REPLACE = "replace"
-    #: of a promotion
+    # The remaining kinds only occur in a promotion.
     REREAD = "reread"
     BRANCH = "branch"
     NAME = "name"
@@ -66,7 +66,11 @@ class Kind(StrEnum):
 
 
 def rejoin(evidence: Evidence, member: str, primary: str, *, renamed: str = "") -> Act:
-    """Wait until the member or its replacement streams. `renamed` says why that gets another name."""
+    """Return the step that waits until the member, or its replacement, streams from the primary.
+
+    `renamed` says why the replacement gets another name. Then the step records today's members, so that the
+    new member can be recognised.
+    """
     text = f"wait until {member} streams from {primary}"
     args = {}
     if renamed:
@@ -76,21 +80,24 @@ def rejoin(evidence: Evidence, member: str, primary: str, *, renamed: str = "") 
 
 
 def lower_number(evidence: Evidence, member: str) -> str:
-    """Describe the lower free number that the member's replacement gets from 1.30 on; "" if none is free."""
+    """Describe the name that the member's replacement gets if a lower number is free; "" if none is free.
+
+    From version 1.30 on, the operator gives a new member the lowest free number.
+    """
     taken = [known.name for known in evidence.members] + list(evidence.detached)
     name = next_member(taken, member)
     return "" if name == member else f"{name}, the lowest free number"
 
 
 def unfence(member: str) -> Act:
-    """Lift a fence that somebody else has set."""
+    """Return the step that lifts a fence which the member had before the repair."""
     text = f"lift the fence that {member} had before this repair"
     return Act("unfence", Kind.UNFENCE, member, text, Reversal.FORWARD_ONLY, {"of": Kind.FENCE.value})
 
 
 @dataclass(frozen=True, slots=True)
 class Place:
-    """A member's volumes, on which it is rewound to or cloned from `primary`."""
+    """Plans the steps on a member's volumes, by which it is rewound to or cloned from `primary`."""
 
     cluster: ClusterRef
     inputs: RepairInputs
@@ -99,9 +106,9 @@ class Place:
     facts: HelperFacts
     #: writable directories of the helper pod
     scratch: tuple[Scratch, ...] = ()
-    #: whether somebody has fenced it already
+    #: whether somebody has fenced the member already
     fenced: bool = False
-    #: whether its server refuses logins: the instance manager may then wait for one, and never see a fence
+    #: whether the server refuses logins; the instance manager may then wait to log in and never see a fence
     ignores_fence: bool = False
 
     @property
@@ -118,13 +125,17 @@ class Place:
         return Act(kind.value, kind, self.member, text, reversal, args)
 
     def stop(self) -> list[Act]:
-        """Stop its server and prevent a restart."""
+        """Return the steps that stop the member and keep it stopped: fence, pause, and delete its pod."""
         fence = f"fence {self.member} (its own entry in {FENCED_INSTANCES})"
         if self.fenced:
             fence = f"keep the fence that {self.member} has already; an undo leaves it"
         elif not self.ignores_fence:
             fence += ": its server stops"
-        flags = {name: "yes" for name, on in (("theirs", self.fenced), ("ignored", self.ignores_fence)) if on}
+        flags = {}
+        if self.fenced:
+            flags["theirs"] = "yes"
+        if self.ignores_fence:
+            flags["ignored"] = "yes"
         pause = f"pause reconciliation ({RECONCILIATION}: disabled)"
         remove = f"delete pod {self.member}; it is not recreated while reconciliation is paused"
         return [
@@ -134,16 +145,21 @@ class Place:
         ]
 
     def stop_to_read(self) -> list[Act]:
-        """`stop`, with the pod that then reads its files, which is tried before anything is stopped."""
-        *first, last = self.stop()
-        reader = self.facts.on_volumes(
-            self.cluster, self.member, f"hasteward-{self.member}-{self.inputs.run}"
-        )
+        """Return the steps that stop the member so that its files can be read.
+
+        The last step carries the manifest of the reading pod, so that it is tried before anything is stopped.
+        """
+        fence, pause, remove = self.stop()
+        pod_name = f"hasteward-{self.member}-{self.inputs.run}"
+        reader = self.facts.on_volumes(self.cluster, self.member, pod_name)
         pod = json.dumps(manifest(self.cluster.namespace, reader, self.inputs.run))
-        return [*first, replace(last, args={MANIFEST: pod})]
+        return [fence, pause, replace(remove, args={MANIFEST: pod})]
 
     def quiesce(self, *, empty: bool) -> list[Act]:
-        """Get exclusive use of the volumes, and read the member's data again."""
+        """Return the steps that stop the member, start a helper pod on its volumes, and check its data again.
+
+        `empty` is whether the plan found no data on the member.
+        """
         name = self.member
         pod = json.dumps(manifest(self.cluster.namespace, self.helper(), self.inputs.run))
         helper = f"start a helper pod on the volumes of {name}, once no other pod uses them"
@@ -156,14 +172,17 @@ class Place:
         ]
 
     def helper(self) -> Helper:
-        """The pod that gets exclusive use of the volumes."""
+        """Describe the helper pod, which mounts all of the member's volumes and the replication
+        certificates.
+        """
         name = self.member
         pod = f"hasteward-heal-{name}-{self.inputs.run}"
         helper = self.facts.on_volumes(self.cluster, name, pod, read_only=False)
         mounts = list(helper.mounts)
         for folder in self.inputs.tablespaces:
             mount = folder.removesuffix("/data")
-            mounts.append(Mount(claim_of_tablespace(name, mount.rpartition("/")[2]), mount, read_only=False))
+            tablespace = mount.rpartition("/")[2]
+            mounts.append(Mount(claim_of_tablespace(name, tablespace), mount, read_only=False))
         return replace(
             helper,
             mounts=tuple(mounts),
@@ -178,12 +197,12 @@ class Place:
         )
 
     def capture(self) -> Act:
-        """Save all files on the volumes."""
+        """Return the step that saves all files on the member's volumes in the repository."""
         text = f"capture the data directory of {self.member}, which nothing writes to now, and verify it"
         return self._act(Kind.CAPTURE, text, Reversal.READ_ONLY, self._args)
 
     def rewind(self) -> list[Act]:
-        """Rewind it to where its history diverged from the primary's."""
+        """Return the steps that rewind the member to where its history diverged from the primary's."""
         text = (
             f"rewind {self.member} to where its WAL diverged from that of {self.primary} (pg_rewind); if"
             " that fails, clone it"
@@ -192,7 +211,11 @@ class Place:
         return [self._act(Kind.REWIND, text, Reversal.FORWARD_ONLY, self._args), self._adopt(adopt, "drop")]
 
     def clone(self, *, kept: str, empty: bool) -> list[Act]:
-        """Clone it. `kept` says why the old data can stay until the member streams, "" if it cannot."""
+        """Return the steps that replace the member's data with a clone of the primary.
+
+        `kept` says why the old data can stay until the member streams. If it is "", the old data is deleted
+        first, which cannot be undone. An `empty` member has no data to delete.
+        """
         name = self.member
         text = f"clone {self.primary} onto the volume of {name} (pg_basebackup)"
         if kept or empty:
@@ -203,15 +226,15 @@ class Place:
                 adopt = f"rename the clone to the data directory of {name}, which is empty"
             clone = self._act(Kind.CLONE, text, Reversal.REVERSIBLE, self._args)
             return [clone, self._adopt(adopt, "keep" if kept else "drop")]
-        gone = f"delete the data of {name}: there may be no space to keep it beside a clone"
+        delete = f"delete the data of {name}: there may be no space to keep it beside a clone"
         return [
-            self._act(Kind.EMPTY, gone, Reversal.FORWARD_ONLY, self._args),
+            self._act(Kind.EMPTY, delete, Reversal.FORWARD_ONLY, self._args),
             self._act(Kind.CLONE, text, Reversal.FORWARD_ONLY, self._args),
             self._adopt(f"rename the clone to the data directory of {name}", "drop"),
         ]
 
     def replace_volumes(self) -> Act:
-        """Delete the member's claims, so that the operator creates a new member."""
+        """Return the step that deletes the member's PVCs, so that the operator creates a new member."""
         claims = ", ".join(mount.claim for mount in self.helper().mounts)
         text = (
             f"delete the PVCs of {self.member} ({claims}); the operator clones {self.primary} onto new ones"
@@ -219,22 +242,24 @@ class Place:
         return self._act(Kind.REPLACE, text, Reversal.FORWARD_ONLY, self._args)
 
     def _adopt(self, text: str, old: str) -> Act:
+        """Return the step that renames the new data into place. `old` is "keep" or "drop", for the old
+        data.
+        """
         return self._act(Kind.ADOPT, text, Reversal.FORWARD_ONLY, {**self._args, "old": old})
 
     def release(self) -> list[Act]:
-        """Release the volumes, resume reconciliation and remove the fence."""
-        texts = {
-            Kind.HELPER: f"delete the helper pod on the volumes of {self.member}",
-            Kind.PAUSE: "resume reconciliation; the operator recreates the pod",
-            Kind.FENCE: f"remove our fence of {self.member}",
-        }
-        *first, ours = (
-            Act(f"release-{kind}", RELEASE, self.member, text, Reversal.READ_ONLY, {"of": kind.value})
-            for kind, text in texts.items()
-        )
-        return [*first, unfence(self.member) if self.fenced else ours]
+        """Return the steps that delete the helper pod, resume reconciliation and lift the member's fence."""
+        helper = self._release(Kind.HELPER, f"delete the helper pod on the volumes of {self.member}")
+        resume = self._release(Kind.PAUSE, "resume reconciliation; the operator recreates the pod")
+        if self.fenced:
+            return [helper, resume, unfence(self.member)]
+        return [helper, resume, self._release(Kind.FENCE, f"remove our fence of {self.member}")]
+
+    def _release(self, kind: Kind, text: str) -> Act:
+        """Return the step that undoes the earlier step of this kind once it is no longer needed."""
+        return Act(f"release-{kind}", RELEASE, self.member, text, Reversal.READ_ONLY, {"of": kind.value})
 
     def discard(self) -> Act:
-        """Delete the replaced data."""
+        """Return the step that deletes the member's old data once the member streams."""
         text = f"delete the old data on the volume of {self.member}, once it streams"
         return self._act(Kind.DISCARD, text, Reversal.FORWARD_ONLY, self._args)

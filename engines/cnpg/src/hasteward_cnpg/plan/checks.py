@@ -25,11 +25,15 @@ class Checked:
         self._facts = self._cluster_facts()
 
     def _refuse(self, code: str, text: str, hint: str = "") -> Refused:
+        """Return the error that refuses the plan. Without a `hint` it suggests a deep triage."""
         return Refused(
             text, hint=hint or f"hasteward triage {self._cluster.flags} --deep", code=f"plan.{code}"
         )
 
     def _cluster_facts(self) -> ClusterFacts:
+        """Return the Cluster's facts. Raise Refused if the state of the Cluster or the operator allows no
+        repair.
+        """
         if not isinstance(self._evidence.cluster, Known):
             raise self._refuse(
                 "no_cluster", f"the Cluster {self._cluster} could not be read, so nothing can be repaired"
@@ -64,21 +68,30 @@ class Checked:
         return facts
 
     def lifted_fences(self, members: Iterable[str]) -> tuple[str, ...]:
-        """What a person must confirm before a plan overwrites and starts these members."""
+        """Return a loss to confirm for each of these members that a person has fenced.
+
+        The plan overwrites and starts such a member. The operator's own fence of a diverged member needs no
+        confirmation.
+        """
         return tuple(
             f"the data and the fence of {name} (this repair did not set the fence, and lifts it at the end)"
-            for name in filter(self._facts.is_fenced, members)
-            if name not in self._facts.diverged
+            for name in members
+            if self._facts.is_fenced(name) and name not in self._facts.diverged
         )
 
     def _check_fence(self, member: str) -> None:
-        """Refused if somebody has fenced the member. For repairs that run although nobody named it."""
+        """Raise Refused if the member is fenced. This guards repairs that run without the member being named.
+
+        The hint first saves the members that would lose commits when the fence is lifted.
+        """
         if self._facts.is_fenced(member):
             endangered = rewound_at_start(self._evidence, analyse(self._evidence).standing, member)
-            saved = "".join(f"{commands.save(self._cluster, ordinal_of(name))}\n" for name in endangered)
+            save_commands = "".join(
+                f"{commands.save(self._cluster, ordinal_of(name))}\n" for name in endangered
+            )
             raise self._refuse(
                 "fenced",
                 f"{member} is fenced (annotation {FENCED_INSTANCES}) and would not start after a repair;"
                 " remove the fence first",
-                f"{saved}to lift it: {commands.unfence(self._cluster, self._facts, member)}",
+                f"{save_commands}to lift it: {commands.unfence(self._cluster, self._facts, member)}",
             )

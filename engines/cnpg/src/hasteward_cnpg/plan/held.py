@@ -1,4 +1,4 @@
-"""Plans a repair behind the pause that a rollback has kept. The new repair takes it over. Pure."""
+"""Lets a new repair take over the pause of reconciliation that an earlier rollback has kept. Pure."""
 
 from __future__ import annotations
 
@@ -12,7 +12,11 @@ from hasteward_cnpg.facts.names import ordinal_of
 
 
 def without_pause(cluster: ClusterRef, evidence: Evidence, target: Target) -> Evidence:
-    """The evidence to plan with. Refused if the end of the pause would cost another member its commits."""
+    """Return the evidence as if reconciliation were running, if it is only paused by an earlier rollback.
+
+    The new repair takes that pause over and ends it. Raise Refused if the operator would then rewind another
+    member that may have commits of its own.
+    """
     facts = evidence.cluster
     if not isinstance(facts, Known) or not (facts.value.reconciliation_off and facts.value.held):
         return evidence
@@ -27,6 +31,6 @@ def without_pause(cluster: ClusterRef, evidence: Evidence, target: Target) -> Ev
             hint=f"{saves}\nhasteward undo {cluster.flags} --force",
             code="plan.held",
         )
-    # a paused operator does not update the status, which must not be taken for a dead one
+    # a paused operator does not update the status, and must not be taken for a dead operator
     resumed = replace(facts.value, reconciliation_off=False, reported_ready=frozenset())
     return replace(evidence, cluster=replace(facts, value=resumed))

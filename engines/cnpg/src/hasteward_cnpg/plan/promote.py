@@ -47,15 +47,19 @@ _SCRATCH: Final = Scratch(ROOM, 64 * 1024 * 1024)
 def promotion_plan(
     cluster: ClusterRef, evidence: Evidence, inputs: RepairInputs, target: Target, timeline: NextTimeline
 ) -> RepairPlan:
-    """The plan for `target`, which starts `timeline`. Refused if it is not possible, with the reason."""
-    promotion = _Promotion(cluster, evidence, inputs, target, timeline)
+    """Return the plan that promotes `target` on the new `timeline`. Raise Refused if that is impossible."""
+    promotion = _PromotionPlanner(cluster, evidence, inputs, target, timeline)
     note = f"{cluster} is down until {target.member} accepts writes; the others follow later"
-    lifted = promotion.lifted_fences(one.name for one in evidence.members if one.name != target.member)
+    lifted = promotion.lifted_fences(
+        member.name for member in evidence.members if member.name != target.member
+    )
     treatment = Treatment(target, promotion.acts(), promotion.preconditions())
     return RepairPlan((treatment,), notes=(note,), gives_up=lifted)
 
 
-class _Promotion(Checked):
+class _PromotionPlanner(Checked):
+    """Builds the steps of a promotion. The constructor raises Refused if the promotion is impossible."""
+
     def __init__(
         self,
         cluster: ClusterRef,
@@ -74,15 +78,15 @@ class _Promotion(Checked):
         self._inputs = inputs
         self._target = target
         self._timeline = timeline.number
-        self._unchecked = timeline.unchecked
-        self._places = {member.name: self._place(member) for member in evidence.members}
-        if target.member not in self._places:
+        self._why_archive_unchecked = timeline.unchecked
+        self._volume_planners = {member.name: self._volume_planner(member) for member in evidence.members}
+        if target.member not in self._volume_planners:
             raise self._refuse("unknown_member", f"{target.member} is no longer a member")
         self._members = {member.name: member for member in evidence.members}
         self._check_recovers(self._members[target.member])
 
     def _check_recovers(self, member: MemberEvidence) -> None:
-        """Refused unless a server can recover the member's files to a known position."""
+        """Raise Refused unless a server can recover the member's files to a known position."""
         damage = ", ".join(sorted(member.troubles & UNRECOVERABLE_DAMAGE))
         why = why_not(member.position) or damage
         if why:
@@ -91,34 +95,41 @@ class _Promotion(Checked):
 
     @property
     def _others(self) -> list[str]:
-        """The other members, the primary first: its clients stop writing, and the others have its WAL."""
-        names = [name for name in self._places if name != self._target.member]
+        """The members that are not promoted, in the order in which they are stopped.
+
+        The current primary comes first, so that its clients stop writing and the others still receive its
+        WAL.
+        """
+        names = [name for name in self._volume_planners if name != self._target.member]
         return sorted(names, key=lambda name: (name != self._facts.current_primary, ordinal_of(name) or 0))
 
-    def _place(self, member: MemberEvidence) -> Place:
+    def _volume_planner(self, member: MemberEvidence) -> Place:
+        """Return the planner of the steps on the member's volumes. Raise Refused if it has no usable
+        volume.
+        """
         name = member.name
         inputs = self._inputs.members.get(name)
         if isinstance(member.claim, Unread):
             raise self._refuse("no_claim", f"the claim of {name} could not be read ({member.claim.reason})")
         bound = isinstance(member.claim, Known) and member.claim.value is ClaimState.BOUND
-        if inputs is None or not bound or member.seeding:
-            text = f"{name} has no data yet, so the members cannot be compared" if member.seeding else ""
-            text = text or f"{name} has no volume: remove it, and the operator creates a new member later"
-            command = commands.destroy(self._cluster, name)
-            raise self._refuse("no_claim", text, "" if member.seeding else command)
+        if member.seeding:
+            raise self._refuse("no_claim", f"{name} has no data yet, so the members cannot be compared")
+        if inputs is None or not bound:
+            text = f"{name} has no volume: remove it, and the operator creates a new member later"
+            raise self._refuse("no_claim", text, commands.destroy(self._cluster, name))
         scratch = (_SCRATCH,) if name == self._target.member else ()
         return Place(
             self._cluster,
             self._inputs,
-            name,
-            self._target.member,
-            self._helper(inputs, name),
-            scratch,
+            member=name,
+            primary=self._target.member,
+            facts=self._require_helper_facts(inputs, name),
+            scratch=scratch,
             fenced=self._facts.is_fenced(name),
             ignores_fence=Trouble.NO_LOGIN in member.troubles,
         )
 
-    def _helper(self, inputs: MemberInputs, name: str) -> HelperFacts:
+    def _require_helper_facts(self, inputs: MemberInputs, name: str) -> HelperFacts:
         if inputs.helper is None:
             text = f"no image is known for a helper pod on {name}: no member has a pod"
             raise self._refuse("no_image", text)
@@ -127,119 +138,188 @@ class _Promotion(Checked):
     # -- the steps -----------------------------------------------------------------------------------------
 
     def acts(self) -> tuple[Act, ...]:
-        """All steps, in their order."""
-        new, others = self._target.member, self._others
-        stopped = [
+        """Return all steps in order: stop every member, promote the target, have the others follow it."""
+        # The files of these members cannot be read in their own container, so they get a helper pod early.
+        read_in_helper = [
             name
-            for name in others
-            if not self._members[name].has_container or self._places[name].ignores_fence
+            for name in self._others
+            if not self._members[name].has_container or self._volume_planners[name].ignores_fence
         ]
-        running = [name for name in others if name not in stopped]
-        acts = [self._of(others[0], Kind.FENCE)] if others else []
-        acts.append(self._of(new, Kind.PAUSE))
-        acts += [self._of(name, Kind.FENCE) for name in (*others[1:], new)]
-        for name in (*stopped, new):
-            acts += [self._of(name, Kind.REMOVE), self._of(name, Kind.HELPER)]
-        acts.append(self._reread())
-        captured = [new] if self._target.capture else []
-        acts += [_named(self._places[name].capture()) for name in (*captured, *self._target.captures)]
-        acts.append(self._branch())
-        # the primary last: while its pod exists, undo starts it again without the operator
-        acts += [self._of(name, Kind.REMOVE) for name in reversed(running)]
-        acts += [self._name(), self._release(new, Kind.HELPER), self._start()]
+        return (
+            *self._stop_and_capture_steps(read_in_helper),
+            *self._promote_steps(read_in_helper),
+            *self._replica_steps(read_in_helper),
+        )
+
+    def _stop_and_capture_steps(self, read_in_helper: list[str]) -> list[Act]:
+        """Return the steps that stop all servers, read their data again, and capture what would be lost.
+
+        The member to promote and the members in `read_in_helper` have their pod replaced by a helper pod.
+        """
+        promoted = self._target.member
+        others = self._others
+        acts = [self._isolation_step(others[0], Kind.FENCE)] if others else []
+        acts.append(self._isolation_step(promoted, Kind.PAUSE))
+        acts += [self._isolation_step(name, Kind.FENCE) for name in (*others[1:], promoted)]
+        for name in (*read_in_helper, promoted):
+            acts += [self._isolation_step(name, Kind.REMOVE), self._isolation_step(name, Kind.HELPER)]
+        acts.append(self._reread_step())
+        captured = [promoted] if self._target.capture else []
+        captured += self._target.captures
+        acts += [_with_member_id(self._volume_planners[name].capture()) for name in captured]
+        return acts
+
+    def _promote_steps(self, read_in_helper: list[str]) -> list[Act]:
+        """Return the steps that begin the new timeline, delete the remaining pods, and start the new primary.
+
+        The pods of the members in `read_in_helper` have been deleted already.
+        """
+        with_pod = [name for name in self._others if name not in read_in_helper]
+        acts = [self._branch_step()]
+        # The old primary comes last: while its pod exists, an undo starts it again without the operator.
+        acts += [self._isolation_step(name, Kind.REMOVE) for name in reversed(with_pod)]
+        acts += [
+            self._name_primary_step(),
+            self._release_step(self._target.member, Kind.HELPER),
+            self._start_step(),
+        ]
+        return acts
+
+    def _replica_steps(self, read_in_helper: list[str]) -> list[Act]:
+        """Return the steps that rewind or clone the other members, and start them as the new replicas.
+
+        The members in `read_in_helper` have a helper pod already.
+        """
+        others = self._others
+        acts = []
         for name in others:
-            acts += [] if name in stopped else [self._of(name, Kind.HELPER)]
-            acts += [*self._follow(name), self._release(name, Kind.HELPER)]
-        acts += [self._release(name, Kind.FENCE) for name in others]
-        acts.append(self._release(new, Kind.PAUSE))
-        acts += [self._rejoin(name) for name in others]
-        return tuple(acts)
+            if name not in read_in_helper:
+                acts.append(self._isolation_step(name, Kind.HELPER))
+            acts += self._follow_steps(name)
+            acts.append(self._release_step(name, Kind.HELPER))
+        acts += [self._release_step(name, Kind.FENCE) for name in others]
+        acts.append(self._release_step(self._target.member, Kind.PAUSE))
+        acts += [self._rejoin_step(name) for name in others]
+        return acts
 
     def preconditions(self) -> Mapping[str, str]:
-        """What the steps check again. `own` says whether the member was a primary when it last ran."""
+        """Return the facts that the plan relies on, which the steps check again before they change anything.
+
+        `old` is the current primary, and `primary` the member to promote. `own` says whether that member was
+        a primary when it last ran. The UIDs of each member's pod and PVC follow.
+        """
         member = self._members[self._target.member]
-        known = {
+        preconditions = {
             "old": self._facts.current_primary,
             "primary": self._target.member,
             "timeline": str(self._timeline),
             "system": member.system_id,
             "own": "yes" if member.writes else "no",
         }
-        for name in self._places:
-            found = self._inputs.members[name]
-            known |= {f"pod {name}": found.pod, f"claim {name}": found.claim}
-        return known
+        for name in self._volume_planners:
+            inputs = self._inputs.members[name]
+            preconditions |= {f"pod {name}": inputs.pod, f"claim {name}": inputs.claim}
+        return preconditions
 
-    def _of(self, name: str, kind: Kind) -> Act:
-        """A step that stops a member."""
-        acts = self._places[name].quiesce(empty=False)
-        return _named(next(act for act in acts if act.kind == kind))
+    def _isolation_step(self, name: str, kind: Kind) -> Act:
+        """Return the member's fence, pause, remove or helper step, as an ordinary repair would plan it."""
+        acts = self._volume_planners[name].quiesce(empty=False)
+        return _with_member_id(next(act for act in acts if act.kind == kind))
 
     def _act(self, kind: Kind, text: str, reversal: Reversal, args: Mapping[str, str]) -> Act:
+        """Return a step on the member to promote."""
         return Act(f"{kind}-{self._target.member}", kind, self._target.member, text, reversal, args)
 
-    def _reread(self) -> Act:
+    def _reread_step(self) -> Act:
+        """Return the step that checks, with all servers stopped, that the promotion loses no commits."""
         text = f"read all members again, and check that promoting {self._target.member} loses none"
-        return self._act(Kind.REREAD, text, Reversal.READ_ONLY, self._arguments())
+        return self._act(Kind.REREAD, text, Reversal.READ_ONLY, self._volume_arguments())
 
-    def _arguments(self) -> dict[str, str]:
-        return dict(self._places[self._target.member].capture().args)
+    def _volume_arguments(self) -> dict[str, str]:
+        """Return the arguments that all steps on the promoted member's volumes share: paths and the run's
+        id.
+        """
+        return dict(self._volume_planners[self._target.member].capture().args)
 
     def _histories(self) -> str:
-        # where two members have a timeline of the same number, that of the promoted one counts
+        """Return, as JSON, a history file for each timeline below the new one: standbys request them all."""
+        # where two members have a timeline of the same number, the promoted member's history counts
         positions = [self._members[name].position for name in (self._target.member, *self._others)]
         known = [position.value for position in positions if isinstance(position, Known)]
         return json.dumps(history_files(known, self._timeline))
 
-    def _branch(self) -> Act:
-        new = self._target.member
+    def _branch_step(self) -> Act:
+        """Return the step that recovers the member to promote and starts the new timeline.
+
+        Its text says how far the WAL archive was checked for a timeline of the same number.
+        """
+        promoted = self._target.member
         # restore_command fails in the same way for a missing file and for an archive that is away
         archive = "restore_command does not find it in the WAL archive, or cannot reach the archive"
-        if self._unchecked:
-            archive = f"the WAL archive was not checked for it, because {self._unchecked}"
-        text = f"recover {new} in the helper pod and start timeline {self._timeline}; {archive}"
+        if self._why_archive_unchecked:
+            archive = f"the WAL archive was not checked for it, because {self._why_archive_unchecked}"
+        text = f"recover {promoted} in the helper pod and start timeline {self._timeline}; {archive}"
         return self._act(
-            Kind.BRANCH, text, Reversal.REVERSIBLE, {**self._arguments(), "histories": self._histories()}
+            Kind.BRANCH,
+            text,
+            Reversal.REVERSIBLE,
+            {**self._volume_arguments(), "histories": self._histories()},
         )
 
-    def _name(self) -> Act:
+    def _name_primary_step(self) -> Act:
         text = f"name {self._target.member} as the primary in the Cluster's status"
         return self._act(Kind.NAME, text, Reversal.REVERSIBLE, {})
 
-    def _start(self) -> Act:
-        new = self._target.member
+    def _start_step(self) -> Act:
+        """Return the step that starts the new primary, after which the promotion cannot be undone."""
+        promoted = self._target.member
         text = (
-            f"remove the fence of {new} and resume reconciliation until the operator has created its pod;"
-            " wait until it accepts writes"
+            f"remove the fence of {promoted} and resume reconciliation until the operator has created"
+            " its pod; wait until it accepts writes"
         )
         return self._act(Kind.START, text, Reversal.FORWARD_ONLY, {})
 
-    def _follow(self, name: str) -> list[Act]:
+    def _follow_steps(self, name: str) -> list[Act]:
+        """Return the steps that give a member the data of the new primary.
+
+        The member is rewound if that is proven to work, and otherwise cloned. A member that the operator
+        lists as diverged gets new PVCs instead.
+        """
         if name in self._facts.diverged:
-            return [_named(self._places[name].replace_volumes())]
-        rewind, adopt = self._places[name].rewind()
+            return [_with_member_id(self._volume_planners[name].replace_volumes())]
+        rewind, adopt = self._volume_planners[name].rewind()
         args = {**rewind.args, "histories": self._histories()}
-        new = self._target.member
-        fork = rewind_point(self._evidence, self._members[name], self._members[new])
+        promoted = self._target.member
+        fork = rewind_point(self._evidence, self._members[name], self._members[promoted])
         if fork is not None:
-            return [_named(replace(rewind, args={**args, "fork": str(fork)})), _named(adopt)]
-        text = f"delete the data of {name} and clone {new} (pg_basebackup): a rewind is not proven to work"
+            return [
+                _with_member_id(replace(rewind, args={**args, "fork": str(fork)})),
+                _with_member_id(adopt),
+            ]
+        text = (
+            f"delete the data of {name} and clone {promoted} (pg_basebackup): a rewind is not proven to work"
+        )
         return [
-            _named(replace(rewind, text=text, args={**args, "clone": "yes"})),
-            _named(replace(adopt, text=f"rename the clone to the data directory of {name}")),
+            _with_member_id(replace(rewind, text=text, args={**args, "clone": "yes"})),
+            _with_member_id(replace(adopt, text=f"rename the clone to the data directory of {name}")),
         ]
 
-    def _release(self, name: str, kind: Kind) -> Act:
-        acts = {act.args["of"]: act for act in self._places[name].release()}
-        return _named(acts[kind])
+    def _release_step(self, name: str, kind: Kind) -> Act:
+        """Return the step that ends the member's helper pod, pause or fence, according to `kind`."""
+        acts = {act.args["of"]: act for act in self._volume_planners[name].release()}
+        return _with_member_id(acts[kind])
 
-    def _rejoin(self, name: str) -> Act:
+    def _rejoin_step(self, name: str) -> Act:
+        """Return the step that waits until the member, or its replacement, streams from the new primary."""
         renamed = lower_number(self._evidence, name) if name in self._facts.diverged else ""
-        return _named(rejoin(self._evidence, name, self._target.member, renamed=renamed))
+        return _with_member_id(rejoin(self._evidence, name, self._target.member, renamed=renamed))
 
 
-def _named(act: Act) -> Act:
-    """The act with its member in its id, because a promotion has the same acts for several."""
+def _with_member_id(act: Act) -> Act:
+    """Append the member's name to the step's id, because a promotion has the same steps for several members.
+
+    A release step refers to another step by its id, so that reference is changed too.
+    """
     args = dict(act.args)
     if act.kind == RELEASE:
         args["of"] = f"{args['of']}-{act.member}"

@@ -5,7 +5,7 @@ gets exclusive use of its volumes. Then the evidence is read again from files th
 that only this member has is captured, and only then anything is overwritten. The operator's own method
 (``alpha.cnpg.io/unrecoverable``) deletes the volumes without a check, so it is only used for members without
 data. A replica that the operator has fenced as diverged takes the same steps up to its capture, and then
-its claims are deleted.
+its PVCs are deleted.
 """
 
 from __future__ import annotations
@@ -49,21 +49,21 @@ _LOWEST_SINCE: Final = (1, 30)
 #: since this version the operator creates pods while another member is fenced
 _PASSES_FENCES_SINCE: Final = (1, 31)
 #: space to leave free beside a second copy, for new WAL and the file system
-_SPARE: Final = 128 * 1024 * 1024
+_SPARE_BYTES: Final = 128 * 1024 * 1024
 
 
 def repair_plan(
     cluster: ClusterRef, evidence: Evidence, inputs: RepairInputs, targets: tuple[Target, ...]
 ) -> RepairPlan:
-    """The plan for these targets. Refused if one cannot be repaired, with the reason."""
+    """Return the plan that repairs these targets. Raise Refused if any of them cannot be repaired."""
     if any(target.remediation is Remediation.RELIEF for target in targets):
         return relief_plan(cluster, evidence, inputs, targets)
-    planner = _Planner(cluster, evidence, inputs, analyse(evidence))
+    planner = _RepairPlanner(cluster, evidence, inputs, analyse(evidence))
     treatments = with_checkpoint(evidence, tuple(planner.treat(target) for target in targets))
     names = [target.member for target in targets]
     return RepairPlan(
         treatments,
-        notes=(*_notes(treatments), *planner.held_up(names)),
+        notes=(*_pause_notes(treatments), *planner.fence_notes(names)),
         gives_up=(*planner.lifted_fences(names), *planner.lost_quorum(names)),
     )
 
@@ -71,53 +71,61 @@ def repair_plan(
 def stop_plan(
     cluster: ClusterRef, evidence: Evidence, inputs: RepairInputs, *, patience: float
 ) -> RepairPlan:
-    """The plan to stop members whose files can only be read then, in steps that can be undone. Refused as
-    above. A server may take `patience` seconds to start, as in triage.
+    """Return the plan that stops unresponsive members, so that their files can be read.
+
+    All of its steps can be undone. Raise Refused if the cluster allows no repair. A server may take
+    `patience` seconds to start, as in triage.
     """
     unread = readable_when_stopped(evidence, patience=patience)
     if not unread:
         return RepairPlan(())
-    planner = _Planner(cluster, evidence, inputs, analyse(evidence))
+    planner = _RepairPlanner(cluster, evidence, inputs, analyse(evidence))
     treatments = tuple(planner.stop(member) for member in unread)
-    return RepairPlan(treatments, notes=_notes(treatments))
+    return RepairPlan(treatments, notes=_pause_notes(treatments))
 
 
-def _notes(treatments: tuple[Treatment, ...]) -> tuple[str, ...]:
-    kinds = {act.kind for treatment in treatments for act in treatment.acts}
-    if Kind.PAUSE not in kinds:
-        return ()
-    return ("while reconciliation is paused there is no failover; it resumes before the member starts",)
+def _pause_notes(treatments: tuple[Treatment, ...]) -> tuple[str, ...]:
+    """Return a note that there is no failover, if any step pauses reconciliation."""
+    note = "while reconciliation is paused there is no failover; it resumes before the member starts"
+    for treatment in treatments:
+        if any(act.kind == Kind.PAUSE for act in treatment.acts):
+            return (note,)
+    return ()
 
 
-class _Planner(Checked):
-    """Builds the steps, from facts that all members share."""
+class _RepairPlanner(Checked):
+    """Builds the steps that repair replicas from a running primary."""
 
     def __init__(
         self, cluster: ClusterRef, evidence: Evidence, inputs: RepairInputs, analysis: Analysis
     ) -> None:
         super().__init__(cluster, evidence)
-        self._grounds = inputs
+        self._inputs = inputs
         self._analysis = analysis
         self._primary = self._primary_facts()
 
-    # -- what must be so, whoever is treated -------------------------------------------------------------
+    # -- checks and notes for the whole plan -------------------------------------------------------------
 
     def _primary_facts(self) -> ServerFacts:
-        """The primary that every repair relies on. Refused unless the named one accepts writes."""
+        """Return the facts of the primary that every repair relies on. Raise Refused unless it accepts
+        writes.
+        """
         member = self._evidence.member(self._analysis.primary)
         if member is None or not isinstance(member.server, Known):
-            raise self._no_primary()
+            raise self._no_primary_error()
         return member.server.value
 
-    def _no_primary(self) -> Refused:
-        """The hint shows why it does not run; if its volume is full, it enlarges it."""
+    def _no_primary_error(self) -> Refused:
+        """Return the error for a primary that does not accept writes.
+
+        Its hint enlarges the primary's full volumes if it has any, and otherwise shows why it does not run.
+        """
         name = self._facts.current_primary
-        named, assessed = self._evidence.member(name), self._analysis.assessment(name)
+        primary = self._evidence.member(name)
+        assessed = self._analysis.assessment(name)
         why = f" ({assessed.reason})" if assessed is not None and assessed.reason else ""
-        enlarge = named and "\n".join(
-            more_space(self._cluster, self._facts, named, one) for one in named.full
-        )
-        has_pod = named is not None and isinstance(named.pod, Known)
+        enlarge = "" if primary is None else self._enlarge_commands(primary)
+        has_pod = primary is not None and isinstance(primary.pod, Known)
         show = commands.describe_pod(self._cluster, name) if has_pod else commands.describe(self._cluster)
         return self._refuse(
             "no_primary",
@@ -126,8 +134,15 @@ class _Planner(Checked):
             enlarge or show,
         )
 
+    def _enlarge_commands(self, member: MemberEvidence) -> str:
+        """Return a line for each full volume of the member that says how to get more space."""
+        return "\n".join(more_space(self._cluster, self._facts, member, volume) for volume in member.full)
+
     def lost_quorum(self, names: list[str]) -> Iterator[str]:
-        """A person must confirm that commits wait for a standby that still confirms them."""
+        """Yield a loss to confirm for each of these members that commits need as a synchronous standby.
+
+        Such a standby is damaged but still streams. While it is stopped for its repair, commits wait.
+        """
         for member in self._evidence.members:
             if (
                 member.name in names
@@ -136,9 +151,9 @@ class _Planner(Checked):
             ):
                 yield f"the synchronous standby {member.name} (commits wait until it streams again)"
 
-    def held_up(self, names: list[str]) -> Iterator[str]:
-        """Says which of these members cannot return because another one is fenced."""
-        if self._grounds.version is not None and self._grounds.version >= _PASSES_FENCES_SINCE:
+    def fence_notes(self, names: list[str]) -> Iterator[str]:
+        """Yield a note for each of these members that will get no pod because another member is fenced."""
+        if self._inputs.version is not None and self._inputs.version >= _PASSES_FENCES_SINCE:
             return
         for name in names:
             for other in fences_in_the_way(self._evidence, name):
@@ -147,22 +162,27 @@ class _Planner(Checked):
     # -- one member --------------------------------------------------------------------------------------
 
     def treat(self, target: Target) -> Treatment:
-        """The steps for one target."""
+        """Return the repair of one target: a restart, a clone by the operator, or a rewind or clone in
+        place.
+        """
         member = self._evidence.member(target.member)
-        inputs = self._grounds.members.get(target.member)
+        inputs = self._inputs.members.get(target.member)
         if member is None or inputs is None:
             raise self._refuse("unknown_member", f"{target.member} is no longer a member")
-        known = self._preconditions(member, inputs)
+        preconditions = self._preconditions(member, inputs)
         if not target.remediation.overwrites:
-            return Treatment(target, self._restart(target, inputs), known)
+            return Treatment(target, self._restart_steps(target, inputs), preconditions)
         self._check_comparable(target.member)
-        why = self._why_by_operator(target, member, inputs)
-        if why:
-            return Treatment(target, self._mark_unrecoverable(target, why), known)
-        return Treatment(target, self._in_place(target, member, inputs), known)
+        why_by_operator = self._why_by_operator(target, member, inputs)
+        if why_by_operator:
+            return Treatment(target, self._operator_clone_steps(target, why_by_operator), preconditions)
+        return Treatment(target, self._in_place_steps(target, member, inputs), preconditions)
 
     def _check_comparable(self, name: str) -> None:
-        """Refuse now what the comparison would refuse once the member is stopped."""
+        """Raise Refused if the primary's history is unknown, or if the member is ahead of the primary.
+
+        The repair itself would refuse both too, but only after it has stopped the member.
+        """
         primary = self._evidence.member(self._analysis.primary)
         if primary is not None and not isinstance(primary.position, Known):
             text = f"no standby can follow {primary.name}: {why_not(primary.position)}"
@@ -172,18 +192,18 @@ class _Planner(Checked):
             raise self._refuse("ahead", text, commands.repair(self._cluster))
 
     def stop(self, member: MemberEvidence) -> Treatment:
-        """The steps that only stop one member."""
-        inputs = self._grounds.members.get(member.name)
+        """Return the steps that stop one member so that its files can be read, without repairing it."""
+        inputs = self._inputs.members.get(member.name)
         ordinal = ordinal_of(member.name)
         if inputs is None or ordinal is None:
             raise self._refuse("unknown_member", f"{member.name} is no longer a member")
-        place = self._place(member, inputs)
+        place = self._volume_planner(member, inputs)
         reason = "its server runs but does not answer, so its data can only be read while it is stopped"
         target = Target(member.name, ordinal, Remediation.NONE, reason)
         return Treatment(target, tuple(place.stop_to_read()), self._preconditions(member, inputs))
 
     def _preconditions(self, member: MemberEvidence, inputs: MemberInputs) -> Mapping[str, str]:
-        """What `heal` checks again before it destroys anything."""
+        """Return the facts that the plan relies on, which `heal` checks again before it destroys anything."""
         position = member.position.value.end if isinstance(member.position, Known) else None
         return {
             "pod": inputs.pod,
@@ -196,11 +216,15 @@ class _Planner(Checked):
             "diverged": "yes" if self._analysis.standing.get(member.name) is Standing.DIVERGED else "no",
         }
 
-    def _restart(self, target: Target, inputs: MemberInputs) -> tuple[Act, ...]:
+    def _restart_steps(self, target: Target, inputs: MemberInputs) -> tuple[Act, ...]:
+        """Return the steps that delete the member's pod and wait until the member streams.
+
+        A member without a pod is only waited for if other members hold its pod up; otherwise it is refused.
+        """
         name = target.member
-        if not inputs.pod and not self._grounds.all_others_active(name):
+        if not inputs.pod and not self._inputs.all_others_active(name):
             # the operator creates it once the others are ready, perhaps as a result of this plan
-            return (self._rejoin(name),)
+            return (self._rejoin_step(name),)
         if not inputs.pod:
             raise self._refuse(
                 "no_pod",
@@ -208,35 +232,41 @@ class _Planner(Checked):
                 commands.events(self._cluster, name),
             )
         text = f"delete pod {name}; the operator recreates it on the same volumes"
-        return (Act("restart", Kind.RESTART, name, text, Reversal.FORWARD_ONLY), self._rejoin(name))
+        return (Act("restart", Kind.RESTART, name, text, Reversal.FORWARD_ONLY), self._rejoin_step(name))
 
-    def _rejoin(self, name: str, *, renamed: str = "") -> Act:
+    def _rejoin_step(self, name: str, *, renamed: str = "") -> Act:
         return rejoin(self._evidence, name, self._analysis.primary, renamed=renamed)
 
     # -- the operator's way ------------------------------------------------------------------------------
 
     def _why_by_operator(self, target: Target, member: MemberEvidence, inputs: MemberInputs) -> str:
-        """Why the operator is asked to clone the member; "" if it is repaired in place."""
-        version = self._grounds.version
-        able = version is not None and version >= _UNRECOVERABLE_SINCE
+        """Return why the operator is asked to clone the member; "" if the member is repaired in place.
+
+        The operator deletes the volumes without a check, so it is only asked for a member without data. Raise
+        Refused if the volume is lost and the operator cannot replace the member.
+        """
+        version = self._inputs.version
+        is_supported = version is not None and version >= _UNRECOVERABLE_SINCE
         lost = is_lost(member.claim)
         empty = self._analysis.standing.get(target.member) is Standing.NOTHING
         if target.remediation is not Remediation.RESEED or target.capture or not (lost or empty):
             return ""
-        if not able or not inputs.pod or not self._grounds.all_others_active(target.member):
+        if not is_supported or not inputs.pod or not self._inputs.all_others_active(target.member):
             if lost:
-                found = ".".join(map(str, version)) if version else "unknown"
+                version_text = ".".join(map(str, version)) if version else "unknown"
                 raise self._refuse(
                     "no_claim",
-                    f"{target.member} has no volume, and the operator (version {found}) replaces a member"
-                    " only"
-                    " since 1.28, and only while the pods of all other members run",
+                    f"{target.member} has no volume, and the operator (version {version_text}) replaces"
+                    " a member only since 1.28, and only while the pods of all other members run",
                     commands.destroy(self._cluster, target.member),
                 )
             return ""
         return "its volume is lost" if lost else "it has no data"
 
-    def _mark_unrecoverable(self, target: Target, why: str) -> tuple[Act, ...]:
+    def _operator_clone_steps(self, target: Target, why: str) -> tuple[Act, ...]:
+        """Return the steps by which the operator deletes and clones the member; `why` says why that is
+        safe.
+        """
         name = target.member
         text = (
             f"annotate pod {name} with {UNRECOVERABLE}: {why}, so the operator deletes its volumes and clones"
@@ -244,18 +274,18 @@ class _Planner(Checked):
         )
         act = Act("give-up", Kind.MARK_UNRECOVERABLE, name, text, Reversal.FORWARD_ONLY)
         lifted = (unfence(name),) if self._facts.is_fenced(name) else ()
-        return (act, *lifted, self._rejoin(name, renamed=self._renamed(name)))
+        return (act, *lifted, self._rejoin_step(name, renamed=self._why_renamed(name)))
 
-    def _renamed(self, name: str) -> str:
-        """Why the replacement for `name` gets another name; "" if it does not."""
-        version = self._grounds.version
+    def _why_renamed(self, name: str) -> str:
+        """Return why the operator gives the replacement for `name` another name; "" if it keeps the name."""
+        version = self._inputs.version
         if version is None or version < _LOWEST_SINCE:
             return "this operator version uses the next number"
         return lower_number(self._evidence, name)
 
     # -- in place ----------------------------------------------------------------------------------------
 
-    def _helper(self, name: str, inputs: MemberInputs) -> HelperFacts:
+    def _require_helper_facts(self, name: str, inputs: MemberInputs) -> HelperFacts:
         if inputs.helper is None:
             raise self._refuse(
                 "no_image",
@@ -265,47 +295,54 @@ class _Planner(Checked):
             )
         return inputs.helper
 
-    def _place(self, member: MemberEvidence, inputs: MemberInputs) -> Place:
+    def _volume_planner(self, member: MemberEvidence, inputs: MemberInputs) -> Place:
+        """Return the planner of the steps on the member's volumes, with the current primary as their
+        source.
+        """
         return Place(
             self._cluster,
-            self._grounds,
-            member.name,
-            self._analysis.primary,
-            self._helper(member.name, inputs),
+            self._inputs,
+            member=member.name,
+            primary=self._analysis.primary,
+            facts=self._require_helper_facts(member.name, inputs),
             fenced=self._facts.is_fenced(member.name) or member.name in self._facts.diverged,
             ignores_fence=Trouble.NO_LOGIN in member.troubles,
         )
 
-    def _in_place(self, target: Target, member: MemberEvidence, inputs: MemberInputs) -> tuple[Act, ...]:
+    def _in_place_steps(
+        self, target: Target, member: MemberEvidence, inputs: MemberInputs
+    ) -> tuple[Act, ...]:
+        """Return the steps that stop the member, capture it if asked, rewind or clone it, and start it again.
+
+        A member that the operator lists as diverged gets new PVCs instead. If there is space, the old data
+        stays beside a clone until the member streams.
+        """
         empty = self._analysis.standing.get(target.member) is Standing.NOTHING
-        place = self._place(member, inputs)
+        place = self._volume_planner(member, inputs)
         acts = place.quiesce(empty=empty)
         if target.capture:
             acts.append(place.capture())
         if target.member in self._facts.diverged:
-            rejoined = self._rejoin(target.member, renamed=lower_number(self._evidence, target.member))
+            rejoined = self._rejoin_step(target.member, renamed=lower_number(self._evidence, target.member))
             return (*acts, place.replace_volumes(), *place.release(), rejoined)
-        kept = ""
+        why_kept = ""
         if target.remediation is Remediation.REWIND:
             acts += place.rewind()
         else:
-            kept = "" if empty else self._space_for_both(inputs)
-            acts += place.clone(kept=kept, empty=empty)
-        acts += [*place.release(), self._rejoin(target.member)]
-        if kept:
+            why_kept = "" if empty else self._space_for_both(inputs)
+            acts += place.clone(kept=why_kept, empty=empty)
+        acts += [*place.release(), self._rejoin_step(target.member)]
+        if why_kept:
             acts.append(place.discard())
         return tuple(acts)
 
     def _space_for_both(self, inputs: MemberInputs) -> str:
-        """How much space is free, if the old data can stay beside a clone; "" if not, or if unknown."""
+        """Describe the member's free space if its old data fits beside a clone; "" if not, or if unknown."""
         sizes = [database.size for database in self._primary.databases]
-        if self._grounds.tablespaces or not isinstance(inputs.free_space, Known):
+        if self._inputs.tablespaces or not isinstance(inputs.free_space, Known):
             return ""
-        needed = sum(size or 0 for size in sizes)
-        if (
-            None in sizes
-            or inputs.free_space.value.data < needed + _SPARE
-            or inputs.free_space.value.wal < _SPARE
-        ):
+        free = inputs.free_space.value
+        clone_bytes = sum(size or 0 for size in sizes)
+        if None in sizes or free.data < clone_bytes + _SPARE_BYTES or free.wal < _SPARE_BYTES:
             return ""
-        return f"{human(inputs.free_space.value.data)} free"
+        return f"{human(free.data)} free"

@@ -45,11 +45,11 @@ from hasteward_cnpg.resources import (
 )
 
 #: space on the temporary volume beside the WAL, for its file system and for new WAL
-_SPARE: Final = 256 * MIB
+_SPARE_BYTES: Final = 256 * MIB
 
 
 class SpaceKind(StrEnum):
-    """The kinds of steps, in addition to those of `Kind` that fence the member and pause its operator."""
+    """The kinds of steps that only occur when space is freed on a full primary."""
 
     CLAIM = "claim"
     MOVE_WAL = "move-wal"
@@ -63,149 +63,179 @@ class SpaceKind(StrEnum):
 
 
 def with_checkpoint(evidence: Evidence, treatments: tuple[Treatment, ...]) -> tuple[Treatment, ...]:
-    """The treatments of replicas, with a checkpoint on the primary at the end if its volume is full: as soon
-    as they stream, the WAL that their replication slots retained can be removed.
+    """Append a checkpoint on the primary to the last replica's repair, if the primary's volume is full.
+
+    As soon as the replicas stream, the WAL that their replication slots have retained can be removed.
     """
     cluster = cluster_of(evidence)
     primary = None if cluster is None else evidence.member(cluster.current_primary)
     if primary is None or not isinstance(primary.server, Known) or Trouble.DISK_FULL not in primary.troubles:
         return treatments
     *others, last = treatments
-    return (*others, replace(last, acts=(*last.acts, _recycle(primary.name))))
+    return (*others, replace(last, acts=(*last.acts, _recycle_step(primary.name))))
 
 
-def _recycle(name: str) -> Act:
+def _recycle_step(name: str) -> Act:
+    """Return the step that makes a checkpoint on the running primary, so that it removes old WAL."""
     text = f"checkpoint on {name}, whose volume is full: PostgreSQL removes WAL that is no longer retained"
     return Act(SpaceKind.RECYCLE.value, SpaceKind.RECYCLE.value, name, text, Reversal.READ_ONLY)
 
 
-def _running_acts(name: str, found: Relief) -> tuple[Act, ...]:
-    """The steps on a server that still serves clients."""
-    if not found.saved:
-        return (_recycle(name),)
-    last = {"last": found.saved[-1]}
-    size = f"{len(found.saved)} WAL segments"
-    save, mark = SpaceKind.SAVE_READY.value, SpaceKind.MARK_SAVED.value
+def _running_primary_steps(name: str, remedy: Relief) -> tuple[Act, ...]:
+    """Return the steps that free space on a primary that still serves clients.
+
+    Unarchived WAL that has to go is saved and marked as archived, so that the checkpoint removes it.
+    """
+    if not remedy.saved:
+        return (_recycle_step(name),)
+    args = {"last": remedy.saved[-1]}
+    size = f"{len(remedy.saved)} WAL segments"
+    save = SpaceKind.SAVE_READY.value
+    mark = SpaceKind.MARK_SAVED.value
     return (
-        Act(save, save, name, f"save {size} that the archive does not have", Reversal.READ_ONLY, last),
-        Act(mark, mark, name, "mark them as archived, because they are saved", Reversal.FORWARD_ONLY, last),
-        _recycle(name),
+        Act(save, save, name, f"save {size} that the archive does not have", Reversal.READ_ONLY, args),
+        Act(mark, mark, name, "mark them as archived, because they are saved", Reversal.FORWARD_ONLY, args),
+        _recycle_step(name),
     )
 
 
 def relief_plan(
     cluster: ClusterRef, evidence: Evidence, inputs: RepairInputs, targets: tuple[Target, ...]
 ) -> RepairPlan:
-    """The plan for a full primary. Refused if its volume has no WAL that nobody needs."""
-    planner = _Planner(cluster, evidence)
+    """Return the plan that frees space on a full primary. Raise Refused if too little of its WAL can go."""
+    planner = _ReliefPlanner(cluster, evidence)
     treatments: list[Treatment] = []
     notes: list[str] = []
     gaps: list[str] = []
     for target in targets:
-        member, found = planner.found(target)
-        treatments.append(planner.treat(target, inputs, member, found))
-        notes += planner.notes(member, found)
-        gaps += [_gap(cluster, found)] if found.saved else []
+        member, remedy = planner.find_relief(target)
+        treatments.append(planner.treat(target, inputs, member, remedy))
+        notes += planner.notes(member, remedy)
+        if remedy.saved:
+            gaps.append(_describe_archive_gap(cluster, remedy))
     return RepairPlan(tuple(treatments), notes=tuple(notes), gives_up=tuple(gaps))
 
 
-def _gap(cluster: ClusterRef, found: Relief) -> str:
+def _describe_archive_gap(cluster: ClusterRef, remedy: Relief) -> str:
+    """Describe the loss that a person must confirm: removing unarchived WAL leaves a gap in the archive."""
     return (
-        f"the unbroken WAL archive from {found.saved[0]} on (the WAL is saved as a snapshot first; no later"
+        f"the unbroken WAL archive from {remedy.saved[0]} on (the WAL is saved as a snapshot first; no later"
         " point in time can be restored until there is a new base backup:"
         f" hasteward backup {cluster.flags} --method native)"
     )
 
 
-class _Planner(Checked):
-    """Builds the steps. The operator may be down, because no pod is deleted."""
+class _ReliefPlanner(Checked):
+    """Builds the steps for a full primary. The operator may be down, because no pod is deleted."""
 
     recreates = False
 
-    def found(self, target: Target) -> tuple[MemberEvidence, Relief]:
-        """The member, and how it gets free space."""
+    def find_relief(self, target: Target) -> tuple[MemberEvidence, Relief]:
+        """Return the full primary and the way to free space on it. Raise Refused if there is no way.
+
+        If the target has consent to a loss, the replicas that retain the WAL are given up.
+        """
         self._check_fence(target.member)
         member = self._evidence.member(target.member)
-        how = "it is no longer a member"
+        why_not = "it is no longer a member"
         if member is not None:
             standing = analyse(self._evidence).standing
             without = blocking_replicas(self._evidence, standing, member) if target.gives_up else ()
-            found = relief(self._evidence, standing, member, without)
-            if isinstance(found, Relief):
-                return member, found
-            how = found
-        raise self._refuse("no_space", f"{target.member} gets no free space: {how}")
+            outcome = relief(self._evidence, standing, member, without)
+            if isinstance(outcome, Relief):
+                return member, outcome
+            why_not = outcome
+        raise self._refuse("no_space", f"{target.member} gets no free space: {why_not}")
 
-    def notes(self, member: MemberEvidence, found: Relief) -> tuple[str, ...]:
-        """What else the user should know."""
-        larger = (commands.enlarge(self._cluster, self._facts, field, member.name) for field in member.full)
-        small = f"the volume stays as small as it is; enlarge it afterwards: {'; '.join(larger)}"
+    def notes(self, member: MemberEvidence, remedy: Relief) -> tuple[str, ...]:
+        """Return the plan's notes: the volume stays too small, and a stopped primary has no failover
+        meanwhile.
+        """
+        enlarge = (commands.enlarge(self._cluster, self._facts, field, member.name) for field in member.full)
+        size_note = f"the volume stays as small as it is; enlarge it afterwards: {'; '.join(enlarge)}"
         if member.fixed.intersection(member.full):
-            small = (
+            size_note = (
                 "the volume cannot grow; it fills again unless wal_keep_size, max_wal_size and"
                 " max_slot_wal_keep_size in spec.postgresql.parameters fit on it"
             )
         paused = f"there is no failover until {member.name} accepts writes, because reconciliation is paused"
-        return (small,) if found.running else (paused, small)
+        return (size_note,) if remedy.running else (paused, size_note)
 
-    def treat(self, target: Target, inputs: RepairInputs, member: MemberEvidence, found: Relief) -> Treatment:
-        """The steps for one member."""
-        own = inputs.members.get(target.member)
-        if found.running:
-            return Treatment(target, _running_acts(target.member, found))
-        if own is None or not own.pod or own.helper is None:
+    def treat(
+        self, target: Target, inputs: RepairInputs, member: MemberEvidence, remedy: Relief
+    ) -> Treatment:
+        """Return the steps that free space on the primary, running or stopped. A stopped one must have a
+        pod.
+        """
+        member_inputs = inputs.members.get(target.member)
+        if remedy.running:
+            return Treatment(target, _running_primary_steps(target.member, remedy))
+        if member_inputs is None or not member_inputs.pod or member_inputs.helper is None:
             raise self._refuse(
                 "no_pod",
                 f"{target.member} has no pod, so a failover is possible as soon as anything is done",
                 commands.describe(self._cluster),
             )
-        acts = _acts(self._cluster, inputs, own.helper, member, found)
-        return Treatment(target, acts, {"pod": own.pod, "claim": own.claim})
+        acts = _stopped_primary_steps(self._cluster, inputs, member_inputs.helper, member, remedy)
+        return Treatment(target, acts, {"pod": member_inputs.pod, "claim": member_inputs.claim})
 
 
-def _acts(
-    cluster: ClusterRef, inputs: RepairInputs, facts: HelperFacts, member: MemberEvidence, found: Relief
+def _stopped_primary_steps(
+    cluster: ClusterRef, inputs: RepairInputs, facts: HelperFacts, member: MemberEvidence, remedy: Relief
 ) -> tuple[Act, ...]:
+    """Return the steps that free space on a primary that cannot start because its volume is full.
+
+    Its WAL is moved to a temporary volume, where a checkpoint has room to run and removes old segments. The
+    rest is moved back, and the server starts.
+    """
     name = member.name
-    place = Place(cluster, inputs, name, name, facts)
+    place = Place(cluster, inputs, member=name, primary=name, facts=facts)
     args = {
         "data": DATA_DIRECTORY,
         "wal": WAL_DIRECTORY if facts.wal_volume else f"{DATA_DIRECTORY}/pg_wal",
         "spare": SPARE_MOUNT,
         "run": inputs.run,
     }
-    claim = _claim(cluster, inputs, member)
+    claim = _spare_claim_manifest(cluster, inputs, member)
     size = human(int(claim["spec"]["resources"]["requests"]["storage"]))
     helper = place.helper()
     mount = Mount(claim["metadata"]["name"], SPARE_MOUNT, read_only=False)
     pod = manifest(cluster.namespace, replace(helper, mounts=(*helper.mounts, mount)), inputs.run)
 
-    def act(kind: StrEnum, text: str, reversal: Reversal, **more: str) -> Act:
-        return Act(kind.value, kind.value, name, text, reversal, more)
+    def act(kind: StrEnum, text: str, reversal: Reversal, **step_args: str) -> Act:
+        return Act(kind.value, kind.value, name, text, reversal, step_args)
 
     def release(kind: StrEnum, text: str) -> Act:
         return Act(f"release-{kind.value}", RELEASE, name, text, Reversal.READ_ONLY, {"of": kind.value})
 
-    change = Reversal.REVERSIBLE
-    save = act(SpaceKind.SAVE_WAL, "save the WAL that the archive does not have", Reversal.READ_ONLY, **args)
-    return (
-        act(Kind.PAUSE, f"pause reconciliation ({RECONCILIATION}: disabled), so no failover starts", change),
-        act(Kind.FENCE, f"fence {name} (its own entry in {FENCED_INSTANCES}); its pod stays", change),
+    reversible = Reversal.REVERSIBLE
+    acts = [
+        act(
+            Kind.PAUSE,
+            f"pause reconciliation ({RECONCILIATION}: disabled), so no failover starts",
+            reversible,
+        ),
+        act(Kind.FENCE, f"fence {name} (its own entry in {FENCED_INSTANCES}); its pod stays", reversible),
         act(
             SpaceKind.CLAIM,
             f"create a temporary volume of {size} for the WAL of {name}",
-            change,
+            reversible,
             manifest=json.dumps(claim),
         ),
         act(
             Kind.HELPER,
             f"start a helper pod on both volumes, beside pod {name}",
-            change,
+            reversible,
             manifest=json.dumps(pod),
         ),
-        act(SpaceKind.MOVE_WAL, f"move the WAL of {name} to the temporary volume", change, **args),
-        *((save,) if found.saved else ()),
-        *_checkpoint(member, found, args),
+        act(SpaceKind.MOVE_WAL, f"move the WAL of {name} to the temporary volume", reversible, **args),
+    ]
+    if remedy.saved:
+        text = "save the WAL that the archive does not have"
+        acts.append(act(SpaceKind.SAVE_WAL, text, Reversal.READ_ONLY, **args))
+    acts += _checkpoint_steps(member, remedy, args)
+    return (
+        *acts,
         release(SpaceKind.MOVE_WAL, f"move the rest of the WAL of {name} back"),
         release(Kind.HELPER, "delete the helper pod"),
         release(Kind.FENCE, f"remove our fence of {name}: its server starts"),
@@ -215,40 +245,49 @@ def _acts(
     )
 
 
-def _checkpoint(member: MemberEvidence, found: Relief, args: dict[str, str]) -> tuple[Act, ...]:
-    """The steps that remove WAL. The standbys retain the same WAL, on volumes of the same size, so they get
-    their space before the primary sends them more.
+def _checkpoint_steps(member: MemberEvidence, remedy: Relief, args: dict[str, str]) -> tuple[Act, ...]:
+    """Return the checkpoint that removes WAL and, if replicas are given up, the dropping of their slots.
+
+    The standbys retain the same WAL through their copies of those slots, on volumes of the same size. So
+    their copies are dropped too, before the primary sends them more WAL.
     """
-    name, kind, copies = member.name, SpaceKind.CHECKPOINT.value, SpaceKind.DROP_COPIES.value
-    args = args | _settings(member, found)
+    name = member.name
+    checkpoint = SpaceKind.CHECKPOINT.value
+    copies = SpaceKind.DROP_COPIES.value
+    args = args | _retention_arguments(member, remedy)
     text = (
         f"recover {name} there up to its next checkpoint, at which PostgreSQL removes about"
-        f" {human(found.frees)} of WAL"
+        f" {human(remedy.frees)} of WAL"
     )
-    if not found.retention.dropped:
-        return (Act(kind, kind, name, f"{text} that nobody needs", Reversal.REVERSIBLE, args),)
-    slots = f"replication slot {', '.join(found.retention.dropped)}"
-    drop, final = {"drop": json.dumps(found.retention.dropped)}, Reversal.FORWARD_ONLY
+    if not remedy.retention.dropped:
+        return (Act(checkpoint, checkpoint, name, f"{text} that nobody needs", Reversal.REVERSIBLE, args),)
+    slots = f"replication slot {', '.join(remedy.retention.dropped)}"
+    drop = {"drop": json.dumps(remedy.retention.dropped)}
+    final = Reversal.FORWARD_ONLY
     return (
-        Act(kind, kind, name, f"drop {slots}, and {text}", final, args | drop),
+        Act(checkpoint, checkpoint, name, f"drop {slots}, and {text}", final, args | drop),
         Act(copies, copies, name, f"drop the copies of {slots} on the standbys, with their WAL", final, drop),
     )
 
 
-def _settings(member: MemberEvidence, found: Relief) -> dict[str, str]:
-    """The arguments of the recovery."""
-    segment = member.files.value.control.segment_bytes if isinstance(member.files, Known) else 0
-    slots = {name: str(position) for name, position in found.retention.slots.items()}
+def _retention_arguments(member: MemberEvidence, remedy: Relief) -> dict[str, str]:
+    """Return the checkpoint step's arguments that say which WAL must stay.
+
+    `keep` is in MiB, `archive` says whether unarchived segments stay, and `slots` are the slots' new
+    positions.
+    """
+    segment_bytes = member.files.value.control.segment_bytes if isinstance(member.files, Known) else 0
+    slots = {name: str(position) for name, position in remedy.retention.slots.items()}
     return {
-        "keep": str(found.retention.keep * segment // MIB),
-        "archive": "on" if found.archive else "off",
+        "keep": str(remedy.retention.keep * segment_bytes // MIB),
+        "archive": "on" if remedy.archive else "off",
         "slots": json.dumps(slots),
     }
 
 
-def _claim(cluster: ClusterRef, inputs: RepairInputs, member: MemberEvidence) -> Json:
-    """The manifest of the temporary volume's claim."""
-    size = _SPARE
+def _spare_claim_manifest(cluster: ClusterRef, inputs: RepairInputs, member: MemberEvidence) -> Json:
+    """Return the manifest of the temporary PVC, sized for the member's WAL plus 10 % and a fixed reserve."""
+    size = _SPARE_BYTES
     if isinstance(member.wal, Known) and isinstance(member.files, Known):
         size += len(member.wal.value.segments) * member.files.value.control.segment_bytes * 11 // 10
     return {
