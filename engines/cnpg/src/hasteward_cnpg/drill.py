@@ -29,11 +29,11 @@ from hasteward_sql.postgresql.scratch import POSTGRESQL
 def drill(
     context: EngineContext, cluster: ClusterRef, manifest: Manifest, options: DrillOptions
 ) -> AbstractContextManager[ScratchServer | None]:
-    """Start the server on this machine with ``--programs``, otherwise in a pod."""
+    """Start an empty scratch server: on this machine with ``--programs``, otherwise in a pod."""
     if options.programs:
         return on_this_machine(POSTGRESQL, context, cluster, manifest, options)
     pods = member_pods(context, cluster)
-    body = _cluster(context, cluster, options)
+    body = _cluster_with_image(context, cluster, options)
     try:
         facts = helper_facts(body, None, pods)
     except ValueError as error:
@@ -56,26 +56,42 @@ def drill(
 
 
 def extension_paths(body: Json, provisions: Provisions) -> list[tuple[str, str]]:
-    """The settings by which a server finds the extensions in image volumes, as the operator makes them."""
-    mounts = [str(mount["mountPath"]) for _, mount in provisions.images]
+    """Return the settings by which a server finds extensions in image volumes, as the operator sets them.
+
+    `body` is the Cluster object, in which each extension may name its own folders.
+    """
+    mount_paths = [str(mount["mountPath"]) for _, mount in provisions.images]
     settings = []
-    for name, own, usual in (
+    for setting, builtin_path, default_folder in (
         ("extension_control_path", "$system", "share"),
         ("dynamic_library_path", "$libdir", "lib"),
     ):
-        folders = {one["name"]: one[name] for one in extensions_of(body) if one.get(name)}
-        paths = [normpath(f"{at}/{one}") for at in mounts for one in folders.get(basename(at), [usual])]
+        declared_folders = {
+            extension["name"]: extension[setting]
+            for extension in extensions_of(body)
+            if extension.get(setting)
+        }
+        paths = []
+        for mount_path in mount_paths:
+            folders = declared_folders.get(basename(mount_path), [default_folder])
+            paths += [normpath(f"{mount_path}/{folder}") for folder in folders]
         if paths:
-            settings.append((name, ":".join([own, *paths])))
+            settings.append((setting, ":".join([builtin_path, *paths])))
     return settings
 
 
-def _cluster(context: EngineContext, cluster: ClusterRef, options: DrillOptions) -> Json:
-    """The Cluster object, with the image from `options` if there is one; then it need not exist."""
+def _cluster_with_image(context: EngineContext, cluster: ClusterRef, options: DrillOptions) -> Json:
+    """Return the Cluster object, with its image replaced if `options` names an image.
+
+    With such an image the Cluster need not exist.
+    """
     try:
         body = cluster_body(context, cluster)
     except InvalidInput:
         if not options.image:
             raise
         body = {}
-    return body | {"spec": body.get("spec", {}) | {"imageName": options.image}} if options.image else body
+    if not options.image:
+        return body
+    spec = body.get("spec", {}) | {"imageName": options.image}
+    return body | {"spec": spec}

@@ -54,7 +54,7 @@ if TYPE_CHECKING:
     )
 
 #: for `collect`, and for psql, pg_dump and df in the members' pods
-_RIGHTS = (
+_BASE_RIGHTS = (
     Right("get", "postgresql.cnpg.io", "clusters"),
     Right("list", "", "pods"),
     Right("list", "", "persistentvolumeclaims"),
@@ -64,21 +64,21 @@ _RIGHTS = (
     Right("get", "", "pods", "exec"),
     Right("create", "", "pods", "exec"),
 )
-#: other objects that refer to the databases of a restore
-_RELATED_OBJECTS = tuple(
+#: for finding other objects that refer to the databases of a restore
+_RELATED_OBJECT_RIGHTS = tuple(
     Right("list", "postgresql.cnpg.io", plural)
     for plural in ("poolers", "databases", "publications", "subscriptions")
 )
-#: Backup objects for the operator
-_NATIVE = (
+#: for requesting a backup from the operator with a Backup object
+_NATIVE_RIGHTS = (
     Right("get", "postgresql.cnpg.io", "clusters"),
     Right("create", "postgresql.cnpg.io", "backups"),
     Right("get", "postgresql.cnpg.io", "backups"),
     # to name a Backup that blocks ours
     Right("list", "postgresql.cnpg.io", "backups", always=False),
 )
-#: the pod of the scratch server
-_EXTRACT = (
+#: for running the pod of the scratch server
+_EXTRACT_RIGHTS = (
     Right("get", "postgresql.cnpg.io", "clusters"),
     Right("list", "", "pods"),
     Right("get", "", "pods"),
@@ -87,8 +87,8 @@ _EXTRACT = (
     Right("get", "", "pods", "exec"),
     Right("create", "", "pods", "exec"),
 )
-#: the scratch Cluster and its Lease; the hook names the role that has them
-_RECOVER = (
+#: for the scratch Cluster and its Lease; the `recover` hook names the role that has these permissions
+_RECOVER_RIGHTS = (
     *(
         Right(verb, "postgresql.cnpg.io", "clusters", always=False)
         for verb in ("list", "create", "patch", "delete")
@@ -102,7 +102,7 @@ _RECOVER = (
     Right("list", "", "resourcequotas", always=False),
 )
 #: a repair changes annotations of the Cluster, the member's pod, and runs a helper pod on its volumes
-_REPAIR = (
+_REPAIR_RIGHTS = (
     Right("patch", "postgresql.cnpg.io", "clusters"),
     # a promotion names the new primary
     Right("patch", "postgresql.cnpg.io", "clusters", "status"),
@@ -122,7 +122,7 @@ class CnpgEngine(EngineSpec):
 
     @hookimpl
     def info(self) -> EngineInfo:
-        """Name, capabilities and permissions of the engine."""
+        """Return the name, capabilities and required permissions of the engine."""
         return EngineInfo(
             name="cnpg",
             title="PostgreSQL under CloudNativePG",
@@ -130,20 +130,20 @@ class CnpgEngine(EngineSpec):
             dump_file="pgdumpall.sql",
             dump_format="postgresql-sections-2",
             rights={
-                Capability.TRIAGE: _RIGHTS,
-                Capability.DUMP: _RIGHTS,
-                Capability.RESTORE: (*_RIGHTS, *_RELATED_OBJECTS),
-                Capability.NATIVE: _NATIVE,
-                Capability.EXTRACT: _EXTRACT,
-                Capability.RECOVER: (*_RIGHTS, *_RECOVER),
-                Capability.PLAN: _RIGHTS,
-                Capability.HEAL: (*_RIGHTS, *_REPAIR),
+                Capability.TRIAGE: _BASE_RIGHTS,
+                Capability.DUMP: _BASE_RIGHTS,
+                Capability.RESTORE: (*_BASE_RIGHTS, *_RELATED_OBJECT_RIGHTS),
+                Capability.NATIVE: _NATIVE_RIGHTS,
+                Capability.EXTRACT: _EXTRACT_RIGHTS,
+                Capability.RECOVER: (*_BASE_RIGHTS, *_RECOVER_RIGHTS),
+                Capability.PLAN: _BASE_RIGHTS,
+                Capability.HEAL: (*_BASE_RIGHTS, *_REPAIR_RIGHTS),
                 Capability.DISCOVER: (Right("list", "postgresql.cnpg.io", "clusters"),),
                 Capability.DRILL: (
                     Right("get", "postgresql.cnpg.io", "clusters"),
                     Right("list", "", "pods"),
                 ),
-                Capability.CHECKS: _RIGHTS,
+                Capability.CHECKS: _BASE_RIGHTS,
             },
             capture=DumpLayout("pgdata.tar", "physical"),
             features=frozenset(Feature),
@@ -153,7 +153,7 @@ class CnpgEngine(EngineSpec):
 
     @hookimpl
     def options(self) -> tuple[OptionSpec, ...]:
-        """Command-line options of this engine."""
+        """Return the command-line options of this engine."""
         return (
             OptionSpec(
                 "native_method",
@@ -166,21 +166,21 @@ class CnpgEngine(EngineSpec):
 
     @hookimpl
     def discover(self, context: EngineContext, namespace: str) -> Reading[tuple[FoundCluster, ...]]:
-        """Every Cluster object."""
+        """List the Cluster objects in the namespace."""
         from hasteward_cnpg.collect.clusters import discover
 
         return discover(context, namespace)
 
     @hookimpl
     def checks(self, context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
-        """The operator, the client programs, and free space for a restore."""
+        """Check the operator, the client programs, and the free space for a restore."""
         from hasteward_cnpg.collect.checks import checks
 
         return checks(context, cluster)
 
     @hookimpl
     def identify(self, context: EngineContext, cluster: ClusterRef) -> Identity:
-        """The Cluster object's UID and the system identifier."""
+        """Return the Cluster object's UID and PostgreSQL's system identifier."""
         from hasteward_cnpg.collect.identity import identify
 
         return identify(context, cluster)
@@ -219,7 +219,9 @@ class CnpgEngine(EngineSpec):
             plan = promotion_plan(cluster, evidence, inputs, targets[0], timeline)
         else:
             plan = repair_plan(cluster, evidence, inputs, targets)
-        kinds = {act.kind for treatment in plan.treatments for act in treatment.acts}
+        kinds: set[str] = set()
+        for treatment in plan.treatments:
+            kinds.update(act.kind for act in treatment.acts)
         if SpaceKind.CLAIM in kinds:
             check_may_claim(context, cluster)
         if ActKind.REPLACE in kinds:
@@ -239,7 +241,7 @@ class CnpgEngine(EngineSpec):
 
     @hookimpl
     def heal(self, context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
-        """Perform the steps in the journal."""
+        """Perform the repair steps that are recorded in the journal."""
         from hasteward_cnpg.heal import heal
 
         heal(context, cluster, order)
@@ -271,7 +273,7 @@ class CnpgEngine(EngineSpec):
 
     @hookimpl
     def contents(self, source: RestoreSource, place: tuple[str, ...], recursive: bool) -> Contents | None:
-        """Databases and their tables."""
+        """List the databases in a snapshot, and their tables."""
         from hasteward_sql.postgresql.contents import contents
 
         return contents(source, place, recursive=recursive)
@@ -293,7 +295,7 @@ class CnpgEngine(EngineSpec):
         sink: DumpSink,
         options: ExportOptions,
     ) -> bool:
-        """Some databases, or one table."""
+        """Write selected databases, or one table, from a snapshot to `sink`."""
         from hasteward_sql.postgresql.export import export
 
         return export(source, sink, options)
@@ -330,7 +332,7 @@ class CnpgEngine(EngineSpec):
         cluster: ClusterRef,
         options: RecoveryOptions,  # noqa: ARG002  the hook's signature
     ) -> RecoveryWindow | None:
-        """From the end of the oldest base backup."""
+        """Return the period to which the cluster can be recovered, from the end of the oldest base backup."""
         from hasteward_cnpg.recover.window import window
 
         return window(context, cluster)
@@ -339,7 +341,7 @@ class CnpgEngine(EngineSpec):
     def drill(
         self, context: EngineContext, cluster: ClusterRef, manifest: Manifest, options: DrillOptions
     ) -> AbstractContextManager[ScratchServer | None]:
-        """An empty server of the cluster's image."""
+        """Start an empty scratch server with the cluster's image, for a restore test."""
         from hasteward_cnpg.drill import drill
 
         return drill(context, cluster, manifest, options)
@@ -353,7 +355,7 @@ class CnpgEngine(EngineSpec):
 
     @hookimpl
     def kept(self, context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
-        """The databases, tables and scratch Clusters that restores and undos have left."""
+        """List the databases, tables and scratch Clusters that restores and undos have left behind."""
         from hasteward_cnpg.recover.servers import list_kept
 
         return list_kept(context, cluster)
@@ -362,14 +364,14 @@ class CnpgEngine(EngineSpec):
     def kept_in_use(
         self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]
     ) -> Mapping[str, str]:
-        """The kept data that somebody has gone on using."""
+        """Report which of the `chosen` kept data is still being used."""
         from hasteward_cnpg.restore import kept_in_use
 
         return kept_in_use(context, cluster, chosen)
 
     @hookimpl
     def discard(self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
-        """Drop them on the primary, or delete the scratch Cluster."""
+        """Drop the `chosen` kept databases and tables on the primary, and delete chosen scratch Clusters."""
         from hasteward_cnpg.recover.servers import discard
 
         discard(context, cluster, chosen)

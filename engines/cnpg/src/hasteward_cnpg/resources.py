@@ -21,7 +21,7 @@ CONTAINER: Final = "postgres"
 #: from 1.31 on, this init container fills a new member's volumes instead of a Job
 BOOTSTRAP_CONTAINER: Final = "bootstrap-instance"
 SUPERUSER: Final = "postgres"
-#: if PGDATA is not set in the container
+#: used if PGDATA is not set in the container
 DATA_DIRECTORY: Final = "/var/lib/postgresql/data/pgdata"
 #: where a member's volumes are mounted
 MOUNT: Final = "/var/lib/postgresql/data"
@@ -61,8 +61,9 @@ OPERATOR_VERSION: Final = "cnpg.io/operatorVersion"
 #: on a pod: the operator deletes the member with its volumes and clones it again
 UNRECOVERABLE: Final = "alpha.cnpg.io/unrecoverable"
 
-#: on a scratch Cluster: the name of its source, and that --keep-server has left it
+#: on a scratch Cluster: the name of its source cluster
 LABEL_RECOVERY_OF: Final = "hasteward.prplanit.com/recovery-of"
+#: on a scratch Cluster that was kept with --keep-server
 LABEL_KEPT: Final = "hasteward.prplanit.com/kept"
 
 #: the captured files of a stopped member
@@ -71,20 +72,23 @@ CAPTURE_FORMAT: Final = "physical"
 
 
 def instance_selector(name: str) -> str:
-    """Pods of members. Job and pooler pods have the cluster label too and must not match."""
+    """Return the label selector for the members' pods of the cluster `name`.
+
+    Job and pooler pods have the cluster label too and must not match.
+    """
     return f"{LABEL_CLUSTER}={name},{LABEL_POD_ROLE}=instance"
 
 
 def all_pods_selector(name: str) -> str:
-    """All pods of the cluster, including Jobs."""
+    """Return the label selector for all pods of the cluster, including the pods of Jobs."""
     return f"{LABEL_CLUSTER}={name}"
 
 
 def volume_selector(name: str) -> str:
-    """The data volumes of the cluster's members."""
+    """Return the label selector for the data PVCs of the cluster's members."""
     return f"{LABEL_CLUSTER}={name},{LABEL_VOLUME_ROLE}={VOLUME_DATA}"
 
 
 def pod_of(cluster: ClusterRef, member: str) -> PodRef:
-    """The container of a member's server; pod and member have the same name."""
+    """Return a reference to the container of a member's server. Pod and member have the same name."""
     return PodRef(cluster.namespace, member, CONTAINER)

@@ -16,7 +16,6 @@ The tar starts with a file of ours, `NOTE`, that describes it. The manifest's ca
 from __future__ import annotations
 
 import contextlib
-import io
 import json
 import tarfile
 from typing import Any
@@ -114,15 +113,15 @@ def capture_pgdata(
 ) -> DumpProof:
     """Write the member's files as one tar into `sink`. Raises Unproven if they changed meanwhile."""
     context.reporter.emit(PhaseStarted("capture", f"capturing the files of {cluster.namespace}/{member}"))
-    before = _state(context, place, member)
+    before = _read_stopped_state(context, place, member)
     catalog = _catalog(context, member, place, before)
     end_orphans(context, place.pod)
     context.reporter.emit(Progress("dump", 0, about=before.size))
     writer = SectionWriter(context, sink, before.algorithm)
-    writer.text("note", "", _note(catalog, int(context.run.started.timestamp())))
+    writer.text("note", "", _note_entry(catalog, int(context.run.started.timestamp())))
     argv = ["env", "LC_ALL=C", "sh", "-c", TAR, "sh", place.directory]
     writer.stream("files", "pgdata", place.pod, argv, end_marker=END_MARKER)
-    if _state(context, place, member) != before:
+    if _read_stopped_state(context, place, member) != before:
         raise Unproven(
             f"the files of {member} changed while they were captured; nothing was saved",
             hint="find out what writes there, then run the same command again",
@@ -131,7 +130,11 @@ def capture_pgdata(
     return DumpProof(member, before.version, writer.sections, catalog)
 
 
-def _state(context: EngineContext, place: Place, member: str) -> State:
+def _read_stopped_state(context: EngineContext, place: Place, member: str) -> State:
+    """Read the state of a member's data directory, which changes whenever a server uses the files.
+
+    Raise Refused if a server is running there, because a copy of its files would be inconsistent.
+    """
     answer = capture(context, place.pod, ["env", "LC_ALL=C", "sh", "-c", STATE, "sh", place.directory])
     if answer.exit_status != 0:
         raise RunFailed(
@@ -152,12 +155,17 @@ def _state(context: EngineContext, place: Place, member: str) -> State:
 
 
 def _catalog(context: EngineContext, member: str, place: Place, state: State) -> dict[str, Any]:
-    control, end, doubt = None, None, ""
-    found = read_files(context, place)
+    """Return the description of the captured files for the manifest, and warn if they may not be
+    recoverable.
+    """
+    control = None
+    end = None
+    doubt = ""
+    files = read_files(context, place)
     # tried twice: without these facts an incomplete recovery would go unnoticed
-    if isinstance(found, Unread):
-        found = read_files(context, place)
-    match found:
+    if isinstance(files, Unread):
+        files = read_files(context, place)
+    match files:
         case Known(FileFacts() as facts):
             control = {
                 "system_id": facts.control.system_id,
@@ -188,7 +196,9 @@ def _catalog(context: EngineContext, member: str, place: Place, state: State) ->
 
 
 def _image(context: EngineContext, place: Place) -> str:
-    """The container's image; "" if the API does not return it: then a restore uses the cluster's image."""
+    """Return the image of the container at `place`; "" if unknown, so that a restore uses the cluster's
+    image.
+    """
     with contextlib.suppress(HastewardError):
         body = context.kubernetes.get(PODS, place.pod.namespace, place.pod.name)
         wanted = {place.pod.container, CONTAINER}
@@ -198,13 +208,15 @@ def _image(context: EngineContext, place: Place) -> str:
     return ""
 
 
-def _note(catalog: dict[str, Any], time: int) -> bytes:
-    """A tar member without the end of the archive, so that the following members belong to the same tar."""
-    text = json.dumps(catalog, indent=1, sort_keys=True).encode() + b"\n"
-    info = tarfile.TarInfo(NOTE)
-    info.size, info.mode, info.mtime = len(text), 0o600, time
-    whole = io.BytesIO()
-    whole.write(info.tobuf(tarfile.USTAR_FORMAT))
-    whole.write(text)
-    whole.write(bytes(-len(text) % tarfile.BLOCKSIZE))
-    return whole.getvalue()
+def _note_entry(catalog: dict[str, Any], time: int) -> bytes:
+    """Return the catalog as a JSON file in tar format, to be the first entry of a capture.
+
+    It has no end-of-archive marker, so that the files that follow belong to the same tar.
+    """
+    content = json.dumps(catalog, indent=1, sort_keys=True).encode() + b"\n"
+    header = tarfile.TarInfo(NOTE)
+    header.size = len(content)
+    header.mode = 0o600
+    header.mtime = time
+    padding = bytes(-len(content) % tarfile.BLOCKSIZE)
+    return header.tobuf(tarfile.USTAR_FORMAT) + content + padding

@@ -56,26 +56,34 @@ def capture_member(context: EngineContext, cluster: ClusterRef, captures: Captur
     )
     if not context.approve(Plan(f"capture the files of {cluster.namespace}/{member}", steps)):
         return
-    with _place(context, cluster, member) as place:
+    with _file_access(context, cluster, member) as place:
         save_pgdata(context, cluster, captures, member=member, ordinal=instance, place=place)
 
 
 @contextlib.contextmanager
-def _place(context: EngineContext, cluster: ClusterRef, member: str) -> Iterator[Place]:
+def _file_access(context: EngineContext, cluster: ClusterRef, member: str) -> Iterator[Place]:
+    """Yield where the member's files can be read: its own container if that runs, else a new helper pod."""
     body = cluster_body(context, cluster)
     pods = member_pods(context, cluster)
     if member in pods and parse_pod(pods[member]).container is ContainerState.RUNNING:
         yield Place(pod_of(cluster, member), "")
         return
-    with helper_pod(context, cluster.namespace, _helper(context, cluster, member, body, pods)) as pod:
+    with helper_pod(context, cluster.namespace, _capture_helper(context, cluster, member, body, pods)) as pod:
         yield Place(pod, DATA_DIRECTORY)
 
 
-def _helper(
+def _capture_helper(
     context: EngineContext, cluster: ClusterRef, member: str, body: Json, pods: dict[str, Json]
 ) -> Helper:
+    """Describe a helper pod that mounts all of the member's volumes, including tablespaces, for a capture."""
     facts = helper_facts(body, pods.get(member), pods)
     helper = facts.on_volumes(cluster, member, f"hasteward-capture-{member}-{context.run.id}")
-    names = [str(mapping(row).get("name")) for row in mapping(body.get("spec")).get("tablespaces") or ()]
-    spaces = [Mount(claim_of_tablespace(member, name), f"{TABLESPACE_MOUNT}/{name}") for name in names]
-    return replace(helper, mounts=(*helper.mounts, *spaces), seconds=_DEADLINE_SECONDS, idle=_IDLE_SECONDS)
+    tablespaces = [
+        str(mapping(row).get("name")) for row in mapping(body.get("spec")).get("tablespaces") or ()
+    ]
+    tablespace_mounts = [
+        Mount(claim_of_tablespace(member, name), f"{TABLESPACE_MOUNT}/{name}") for name in tablespaces
+    ]
+    return replace(
+        helper, mounts=(*helper.mounts, *tablespace_mounts), seconds=_DEADLINE_SECONDS, idle=_IDLE_SECONDS
+    )

@@ -42,8 +42,10 @@ def save_wal(
     algorithm: Algorithm,
     last: str = "",
 ) -> str:
-    """Save the segments in `directory` that are not archived, up to `last`. Returns the id of the proven
-    snapshot. Without `last`, no server may write there.
+    """Save the unarchived WAL segments in `directory`, and return the id of the verified snapshot.
+
+    `last` is the last segment to save. Without it the current segment is included, so no server may be
+    writing.
     """
 
     def produce(sink: DumpSink) -> DumpProof:

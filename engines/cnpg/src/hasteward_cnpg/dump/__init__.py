@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from hasteward import ClusterRef, DumpOptions, DumpProof, DumpSink, EngineContext
+from hasteward import ClusterRef, DumpOptions, DumpProof, DumpSink, EngineContext, Known
 from hasteward_cnpg.analyse import Analysis, analyse
 from hasteward_cnpg.collect import collect
 from hasteward_cnpg.collect.login import login_of
@@ -24,9 +24,11 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     analysis = analyse(evidence)
     choice = choose(context, cluster, evidence, analysis, options.instance)
     login = login_of(pod_of(cluster, choice.member))
-    found = read_globals(context, login)
+    server_globals = read_globals(context, login)
     release = Release(choice.server.version, choice.server.version_number)
-    databases = select(context, login, release.major, found, options.selection, expected=options.expected)
+    databases = select(
+        context, login, release.major, server_globals, options.selection, expected=options.expected
+    )
     unlogged: list[str] = []
     if choice.server.in_recovery:
         unlogged = unlogged_tables(context, login, databases.names, databases.excludes)
@@ -49,14 +51,14 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     if databases.incomplete:
         options.flag_incomplete(databases.incomplete)
     source = source_of(cluster, analysis, choice)
-    writer, catalog = write(context, source, sink, found, databases, unlogged=unlogged)
+    writer, catalog = write(context, source, sink, server_globals, databases, unlogged=unlogged)
     return DumpProof(
         choice.member, choice.server.version, writer.sections, catalog | _position(evidence, choice)
     )
 
 
 def source_of(cluster: ClusterRef, analysis: Analysis, choice: Choice) -> Source:
-    """The chosen member as the source of a dump."""
+    """Describe the chosen member as the source of a dump: its login, version, role and memory limit."""
     return Source(
         login_of(pod_of(cluster, choice.member)),
         Release(choice.server.version, choice.server.version_number),
@@ -68,7 +70,9 @@ def source_of(cluster: ClusterRef, analysis: Analysis, choice: Choice) -> Source
 
 
 def _position(evidence: Evidence, choice: Choice) -> dict[str, Any]:
-    """``primary`` (a name), ``timeline`` (a number) and ``lsn`` (text), as read before the dump."""
-    primary = getattr(getattr(evidence.cluster, "value", None), "current_primary", "")
+    """Return the primary's name and the dumped member's timeline and LSN before the dump, for the
+    manifest.
+    """
+    primary = evidence.cluster.value.current_primary if isinstance(evidence.cluster, Known) else ""
     position = choice.server.replayed if choice.server.in_recovery else choice.server.current
     return {"primary": primary, "timeline": choice.server.timeline, "lsn": str(position)}

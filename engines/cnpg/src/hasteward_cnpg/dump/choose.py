@@ -45,14 +45,20 @@ class Choice:
 def choose(
     context: EngineContext, cluster: ClusterRef, evidence: Evidence, analysis: Analysis, instance: int | None
 ) -> Choice:
-    """The requested member, else a replica that is up to date and has enough memory, else the primary."""
+    """Choose the member to dump: number `instance` if given, else a suitable replica, else the primary.
+
+    A suitable replica is healthy, replays without delay, and has enough free memory for pg_dump. Raise
+    Refused if two members accept writes and it is unknown which of them has the right data.
+    """
     if instance is not None:
-        return _asked_for(context, cluster, evidence, f"{cluster.name}-{instance}")
+        return _choose_requested(context, cluster, evidence, f"{cluster.name}-{instance}")
     triage = f"hasteward triage {cluster.flags}"
-    split = next((q for q in analysis.questions if q.kind is Uncertainty.TWO_PRIMARIES), None)
-    if split is not None and analysis.authority is not Authority.PROVABLE:
+    split_brain = next(
+        (question for question in analysis.questions if question.kind is Uncertainty.TWO_PRIMARIES), None
+    )
+    if split_brain is not None and analysis.authority is not Authority.PROVABLE:
         raise Refused(
-            f"{split.text}; it is unknown which of them has the right data",
+            f"{split_brain.text}; it is unknown which of them has the right data",
             hint=f"{triage}   (then choose one with -i)",
             code="dump.two_primaries",
         )
@@ -65,10 +71,10 @@ def choose(
             skipped.append(f"{assessment.member} is {assessment.health}")
             continue
         # on a quiet cluster, hours of commits take less WAL than counts as lag
-        if held := _held_back(server):
-            skipped.append(f"{assessment.member} {held}")
+        if replay_hold := _describe_replay_hold(server):
+            skipped.append(f"{assessment.member} {replay_hold}")
             continue
-        free = _memory(context, cluster, assessment.member)
+        free = _read_free_memory(context, cluster, assessment.member)
         if isinstance(free, Known) and free.value < LEAST_MEMORY:
             skipped.append(f"{assessment.member} has only {human(free.value)} of memory free")
             continue
@@ -76,8 +82,8 @@ def choose(
             _DESIGNATED if assessment.member == analysis.designated else "a replica that streams without lag"
         )
         return _choice(assessment.member, why, free, server)
-    named = analysis.primary or analysis.designated
-    primary = server_of(evidence.member(named))
+    primary_name = analysis.primary or analysis.designated
+    primary = server_of(evidence.member(primary_name))
     if primary is None:
         raise RunFailed(
             f"no member of {cluster.namespace}/{cluster.name} can be dumped: {analysis.reason}",
@@ -85,36 +91,42 @@ def choose(
             code="dump.no_member",
         )
     because = f" ({'; '.join(skipped)})" if skipped else ""
-    free = _memory(context, cluster, named)
+    free = _read_free_memory(context, cluster, primary_name)
     role = "the primary" if analysis.primary else _DESIGNATED
-    return _choice(named, f"{role}: no suitable replica{because}", free, primary)
+    return _choice(primary_name, f"{role}: no suitable replica{because}", free, primary)
 
 
 def staleness(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis, choice: Choice, now: datetime
 ) -> Iterator[Gap]:
-    """Why the chosen member may have old data although it is not lagging."""
-    server, triage = choice.server, f"hasteward triage {cluster.flags}"
-    last = f" (last replayed transaction {server.last_replay})" if server.last_replay else ""
-    if held := _held_back(server):
-        yield stale("pause" if server.replay_paused else "delay", f"{choice.member} {held}{last}", triage)
+    """Yield a gap for each reason why the chosen member may have old data although it does not lag.
+
+    Its replay may be paused or delayed, or it may belong to a replica cluster that has lost its source.
+    """
+    server = choice.server
+    triage = f"hasteward triage {cluster.flags}"
+    last_replay = f" (last replayed transaction {server.last_replay})" if server.last_replay else ""
+    if replay_hold := _describe_replay_hold(server):
+        why = f"{choice.member} {replay_hold}{last_replay}"
+        yield stale("pause" if server.replay_paused else "delay", why, triage)
     designated = server_of(evidence.member(analysis.designated))
     if designated is None or (designated.receiver is not None and designated.receiver.status == "streaming"):
         return
-    archived = isinstance(evidence.cluster, Known) and evidence.cluster.value.source_archives
-    if not archived or _idle_seconds(designated, now) > ARCHIVE_SECONDS:
-        why = f"the designated primary {analysis.designated} does not stream from its source{last}"
+    has_archive = isinstance(evidence.cluster, Known) and evidence.cluster.value.source_archives
+    if not has_archive or _idle_seconds(designated, now) > ARCHIVE_SECONDS:
+        why = f"the designated primary {analysis.designated} does not stream from its source{last_replay}"
         yield stale("source", why, triage)
 
 
 def _idle_seconds(server: ServerFacts, now: datetime) -> float:
-    """For how long it has replayed no transaction, at least."""
+    """Return the seconds since the standby's last replayed transaction, or its uptime if it replayed none."""
     if server.last_replay:
         return (now - datetime.fromisoformat(server.last_replay)).total_seconds()
     return server.uptime or 0
 
 
-def _held_back(server: ServerFacts) -> str:
+def _describe_replay_hold(server: ServerFacts) -> str:
+    """Describe how the standby's WAL replay is paused or delayed; "" if it is neither."""
     if server.replay_paused:
         return "has paused its replay"
     return f"delays its replay by {server.replay_delay}" if server.replay_delay else ""
@@ -123,7 +135,10 @@ def _held_back(server: ServerFacts) -> str:
 def primary_instead(
     context: EngineContext, cluster: ClusterRef, evidence: Evidence, analysis: Analysis, because: str
 ) -> Choice:
-    """The primary, because a replica lacks some data. Raises RunFailed if it cannot be read."""
+    """Choose the primary in place of a replica that lacks some data; `because` says what it lacks.
+
+    Raise RunFailed if the primary cannot be read.
+    """
     server = server_of(evidence.member(analysis.primary))
     if server is None:
         raise RunFailed(
@@ -131,22 +146,23 @@ def primary_instead(
             hint=f"hasteward triage {cluster.flags}",
             code="dump.no_primary",
         )
-    free = _memory(context, cluster, analysis.primary)
+    free = _read_free_memory(context, cluster, analysis.primary)
     return _choice(analysis.primary, f"the primary: {because}", free, server)
 
 
-def _asked_for(context: EngineContext, cluster: ClusterRef, evidence: Evidence, name: str) -> Choice:
+def _choose_requested(context: EngineContext, cluster: ClusterRef, evidence: Evidence, name: str) -> Choice:
+    """Choose the member that was requested with ``-i``. It must exist, and its server must answer."""
     member = evidence.member(name)
     if member is None:
-        known = ", ".join(m.name for m in evidence.members) or "none"
+        existing = ", ".join(other.name for other in evidence.members) or "none"
         raise InvalidInput(
             f"{cluster.namespace}/{cluster.name} has no member {name}",
-            hint=f"give the number of an existing member: {known}",
+            hint=f"give the number of an existing member: {existing}",
             code="member.unknown",
         )
     match member.server:
         case Known(server):
-            return _choice(name, "requested with -i", _memory(context, cluster, name), server)
+            return _choice(name, "requested with -i", _read_free_memory(context, cluster, name), server)
         case Absent(reason) | Unread(reason):
             raise RunFailed(
                 f"{name} cannot be dumped: {reason}",
@@ -155,10 +171,11 @@ def _asked_for(context: EngineContext, cluster: ClusterRef, evidence: Evidence, 
             )
 
 
-def _memory(context: EngineContext, cluster: ClusterRef, member: str) -> Reading[int]:
+def _read_free_memory(context: EngineContext, cluster: ClusterRef, member: str) -> Reading[int]:
     return free_memory(short(context), pod_of(cluster, member), member)
 
 
 def _choice(member: str, why: str, free: Reading[int], server: ServerFacts) -> Choice:
+    """Return the choice of `member`, with a memory limit for pg_dump if its `free` memory is known."""
     limit = producer_limit(free.value) if isinstance(free, Known) else 0
     return Choice(member, why, limit, server)

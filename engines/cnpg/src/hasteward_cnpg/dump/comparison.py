@@ -16,9 +16,12 @@ from hasteward_sql.postgresql.comparison.compare import compare_snapshots, compa
 def compare_rows(
     context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: CompareOptions
 ) -> RowComparison:
-    """Compare with the primary if it can be read, and otherwise with the member that a backup would use."""
+    """Compare the rows of a snapshot with a second snapshot (`options.against`) or with the live cluster.
+
+    Live rows come from the primary if it can be read, and otherwise from the member that a backup would use.
+    """
     if options.against is not None:
-        # kubectl exec finds the primary behind this service, so nobody has to be asked now.
+        # kubectl exec finds the primary behind this service, so the cluster need not be read now.
         service = login_of(pod_of(cluster, f"service/{cluster.name}-rw"))
         return compare_snapshots(context, service, source, options)
     evidence = collect(context, cluster)

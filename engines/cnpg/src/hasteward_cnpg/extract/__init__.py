@@ -54,7 +54,7 @@ from hasteward_sql.postgresql.dump.selection import report_closed
 from hasteward_sql.postgresql.facts.release import Release
 
 #: the section with the tar; the note before it repeats the catalog
-_FILES = "files:pgdata"
+_FILES_SECTION = "files:pgdata"
 _START_SECONDS = 24 * 3600
 #: $1 data directory, $2 run directory, $3 tablespaces, $4 1 for a standby, $5 seconds, then the settings
 START = (
@@ -87,12 +87,12 @@ SELECT json_build_object('number', current_setting('server_version_num')::int,
 
 def extract(context: EngineContext, cluster: ClusterRef, source: RestoreSource, sink: DumpSink) -> DumpProof:
     """Show the plan, recover the files in a scratch server, and write its dump to `sink`."""
-    found = _captured(source)
-    facts = _helper_facts(context, cluster, found)
+    files = _read_capture_manifest(source)
+    facts = _helper_facts(context, cluster, files)
     name = f"hasteward-{cluster.name}-scratch-{context.run.id[-8:]}"
-    plan = extract_plan(cluster, found, source.snapshot_id, facts.image, name)
+    plan = extract_plan(cluster, files, source.snapshot_id, facts.image, name)
     if not context.approve(plan):
-        return DumpProof(found.member, source.manifest.server_version, (), planned_only=True)
+        return DumpProof(files.member, source.manifest.server_version, (), planned_only=True)
     helper = Helper(
         name=name,
         image=facts.image,
@@ -100,40 +100,45 @@ def extract(context: EngineContext, cluster: ClusterRef, source: RestoreSource, 
         user=facts.user,
         group=facts.group,
         account=facts.account,
-        scratch=(Scratch(ROOM, space_for(found)),),
+        scratch=(Scratch(ROOM, space_for(files)),),
         pull_secrets=facts.pull_secrets,
         tolerations=facts.tolerations,
         provisions=facts.provisions,
     )
-    with capture_pod(context, cluster, source, helper=helper, section=_FILES, folder=DATA) as pod:
-        _start(context, pod, found)
-        return _dump(context, pod, source, sink, found)
+    with capture_pod(context, cluster, source, helper=helper, section=_FILES_SECTION, folder=DATA) as pod:
+        _start_scratch_server(context, pod, files)
+        return _dump_scratch_server(context, pod, source, sink, files)
 
 
-def _captured(source: RestoreSource) -> Captured:
+def _read_capture_manifest(source: RestoreSource) -> Captured:
+    """Return what the manifest says about the captured files. Raise Unproven if it is invalid or has no
+    tar.
+    """
     try:
-        found = captured(source.manifest)
+        files = captured(source.manifest)
     except (ValueError, KeyError, TypeError) as error:
         raise Unproven(
             f"the manifest of capture {source.snapshot_id[:8]} is invalid: {error}",
-            hint=_raw(source),
+            hint=_raw_export_hint(source),
             code="extract.manifest",
         ) from error
-    if source.manifest.section(_FILES) is None:
+    if source.manifest.section(_FILES_SECTION) is None:
         raise Unproven(f"capture {source.snapshot_id[:8]} has no {CAPTURE_FILE}", code="extract.manifest")
-    return found
+    return files
 
 
-def _raw(source: RestoreSource) -> str:
-    ordinal = source.manifest.path.rpartition("/")[2].partition("-")[0]
+def _raw_export_hint(source: RestoreSource) -> str:
+    """Return a hint with the command that exports the captured files as they are, without recovering them."""
+    file_name = source.manifest.path.rpartition("/")[2]
+    ordinal, _, _ = file_name.partition("-")
     return (
         f"the files themselves: hasteward export -i {ordinal} --snapshot {source.snapshot_id[:8]} --raw"
         " -o FILE.tar"
     )
 
 
-def _helper_facts(context: EngineContext, cluster: ClusterRef, found: Captured) -> HelperFacts:
-    """The user and image for the pod: the captured member's own image, if known."""
+def _helper_facts(context: EngineContext, cluster: ClusterRef, files: Captured) -> HelperFacts:
+    """Return the user and image for the scratch pod, preferring the image that the captured member had."""
     body = cluster_body(context, cluster)
     pods = member_pods(context, cluster)
     try:
@@ -144,58 +149,65 @@ def _helper_facts(context: EngineContext, cluster: ClusterRef, found: Captured) 
             hint="set spec.imageName of the Cluster, or start one member",
             code="extract.no_image",
         ) from error
-    return replace(facts, image=found.image or facts.image)
+    return replace(facts, image=files.image or facts.image)
 
 
-def _start(context: EngineContext, pod: PodRef, found: Captured) -> None:
-    context.reporter.emit(PhaseStarted("extract", f"recovering the files of {found.member} in {pod.name}"))
-    numbers = [str(int(found.follows)), str(_START_SECONDS)]
-    argv = ["env", "LC_ALL=C", "sh", "-c", START, "sh", DATA, RUN, SPACES, *numbers, *settings(found)]
+def _start_scratch_server(context: EngineContext, pod: PodRef, files: Captured) -> None:
+    """Start PostgreSQL on the unpacked files in the scratch pod, and wait until it has recovered them."""
+    context.reporter.emit(PhaseStarted("extract", f"recovering the files of {files.member} in {pod.name}"))
+    standby_flag = str(int(files.follows))
+    script_args = [DATA, RUN, SPACES, standby_flag, str(_START_SECONDS), *settings(files)]
+    argv = ["env", "LC_ALL=C", "sh", "-c", START, "sh", *script_args]
     answer = capture(context, pod, argv)
     if answer.exit_status != 0:
         raise RunFailed(
-            f"the captured files of {found.member} cannot be recovered:"
+            f"the captured files of {files.member} cannot be recovered:"
             f" {one_line(answer.stderr) or 'no message'}",
-            hint=f"hasteward export -i {found.member.rpartition('-')[2]} --raw -o FILE.tar   (exports the"
+            hint=f"hasteward export -i {files.member.rpartition('-')[2]} --raw -o FILE.tar   (exports the"
             " files themselves)",
             code="extract.not_recovered",
         )
 
 
-def _dump(
-    context: EngineContext, pod: PodRef, source: RestoreSource, sink: DumpSink, found: Captured
+def _dump_scratch_server(
+    context: EngineContext, pod: PodRef, source: RestoreSource, sink: DumpSink, files: Captured
 ) -> DumpProof:
+    """Dump the scratch server that has recovered the captured files.
+
+    Raise Unproven if its recovery stopped before the end of the member's WAL: the dump would lack commits.
+    """
     login = Login(pod, SUPERUSER, host=RUN)
     server: dict[str, Any] = query(context, login, POSITION_SQL)
-    why = recovered(server["lsn"], found)
-    if why:
+    shortfall = recovered(server["lsn"], files)
+    if shortfall:
         raise Unproven(
-            f"the scratch server lacks data of {found.member}: {why}",
-            hint=_raw(source),
+            f"the scratch server lacks data of {files.member}: {shortfall}",
+            hint=_raw_export_hint(source),
             code="extract.short",
         )
-    context.reporter.emit(StepDone("extract", f"the files of {found.member} recovered to {server['lsn']}"))
+    context.reporter.emit(StepDone("extract", f"the files of {files.member} recovered to {server['lsn']}"))
     if server["prepared"]:
-        text = f"the dump lacks {server['prepared']} prepared transactions of {found.member}"
+        text = f"the dump lacks {server['prepared']} prepared transactions of {files.member}"
         context.reporter.emit(Warned("extract.prepared", text))
-    shared = _as_on_the_member(read_globals(context, login), found)
-    choice = choose_databases(shared)
-    report_closed(context, shared, choice)
+    server_globals = _with_original_tablespaces(read_globals(context, login), files)
+    choice = choose_databases(server_globals)
+    report_closed(context, server_globals, choice)
     release = Release(str(server["text"]), int(server["number"]))
     scratch = Source(login, release, in_recovery=False)
-    writer, catalog = write(context, scratch, sink, shared, choice)
+    writer, catalog = write(context, scratch, sink, server_globals, choice)
     position = {
         "primary": "",
-        "timeline": found.timeline,
-        "lsn": None if found.end is None else str(found.end),
+        "timeline": files.timeline,
+        "lsn": None if files.end is None else str(files.end),
         "extracted_from": source.snapshot_id,
     }
-    return DumpProof(found.member, release.text, writer.sections, catalog | position)
+    return DumpProof(files.member, release.text, writer.sections, catalog | position)
 
 
-def _as_on_the_member(shared: Globals, found: Captured) -> Globals:
-    spaces = tuple(
-        {**row, "location": original_location(str(row["location"]), found.tablespaces)}
-        for row in shared.tablespaces
+def _with_original_tablespaces(server_globals: Globals, files: Captured) -> Globals:
+    """Replace the scratch server's tablespace locations with the locations on the captured member."""
+    tablespaces = tuple(
+        {**row, "location": original_location(str(row["location"]), files.tablespaces)}
+        for row in server_globals.tablespaces
     )
-    return replace(shared, tablespaces=spaces)
+    return replace(server_globals, tablespaces=tablespaces)

@@ -48,7 +48,9 @@ _REPORT_SECONDS = 60.0
 
 
 def native(context: EngineContext, cluster: ClusterRef) -> NativeOutcome:
-    """Create a Backup with the declared method and wait for its end."""
+    """Create a Backup object with a method that the Cluster declares, and wait until the operator completes
+    it.
+    """
     body = cluster_body(context, cluster)
     facts = parse_cluster(body)
     if facts.hibernated:
@@ -58,7 +60,7 @@ def native(context: EngineContext, cluster: ClusterRef) -> NativeOutcome:
             code="native.hibernated",
         )
     methods = declared(body)
-    method = _chosen(context, cluster, methods)
+    method = _choose_method(context, cluster, methods)
     if method.method is Method.OBJECT_STORE and facts.archive_error:
         raise Refused(
             f"WAL archiving of cluster {cluster.namespace}/{cluster.name} fails ({facts.archive_error}), so a"
@@ -68,34 +70,37 @@ def native(context: EngineContext, cluster: ClusterRef) -> NativeOutcome:
         )
     _check_not_blocked(context, cluster)
     name = backup_name(cluster, context.run.job)
-    others = [one for one in methods if one != method]
-    if not context.approve(native_plan(cluster, name, method, others)):
+    other_methods = [other for other in methods if other != method]
+    if not context.approve(native_plan(cluster, name, method, other_methods)):
         return NativeOutcome(name, method.method.value, planned_only=True)
-    _create(context, cluster, backup_body(cluster, name, method, context.run.id))
+    _create_backup(context, cluster, backup_body(cluster, name, method, context.run.id))
     context.reporter.emit(StepDone("native", f"Backup {name} is created ({method})"))
     try:
-        state = _Watch(context, cluster, name).until_completed()
+        state = _BackupWatcher(context, cluster, name).until_completed()
     except KeyboardInterrupt:
-        text = f"Backup {name} continues in the background: {_look(cluster, name)}"
+        text = f"Backup {name} continues in the background: {_show_backup_command(cluster, name)}"
         context.reporter.emit(Warned("native.goes_on", text))
         raise
-    member, details = state.member, dict(state.details)
+    details = dict(state.details)
     archive = archive_of(body)
     if archive and archive.store and method.plugin == BARMAN_PLUGIN:
         # the plugin's Backups do not say where they are
         details.setdefault("serverName", archive.server)
-    return NativeOutcome(name, method.method.value, member, state.started, state.stopped, details)
+    return NativeOutcome(name, method.method.value, state.member, state.started, state.stopped, details)
 
 
 def _check_not_blocked(context: EngineContext, cluster: ClusterRef) -> None:
-    """Raises RunFailed if a Backup is stuck. If the Backups cannot be listed, ours is tried."""
+    """Raise RunFailed if a stuck Backup blocks all later ones. If Backups cannot be listed, assume none
+    does.
+    """
     listed = attempt("the Backups", lambda: context.kubernetes.list(BACKUPS, cluster.namespace))
     names = stuck_backups(cluster, listed.value) if isinstance(listed, Known) else []
     if names:
-        raise _stuck(cluster, names)
+        raise _stuck_error(cluster, names)
 
 
-def _stuck(cluster: ClusterRef, names: Sequence[str]) -> RunFailed:
+def _stuck_error(cluster: ClusterRef, names: Sequence[str]) -> RunFailed:
+    """Return the error for Backups that are stuck in walArchivingFailing, with the command to delete them."""
     delete = f"kubectl delete backups.postgresql.cnpg.io {' '.join(names)} -n {cluster.namespace}"
     return RunFailed(
         f"Backup {', '.join(names)} is in walArchivingFailing: it has saved nothing and never starts, even"
@@ -105,16 +110,19 @@ def _stuck(cluster: ClusterRef, names: Sequence[str]) -> RunFailed:
     )
 
 
-def _chosen(context: EngineContext, cluster: ClusterRef, methods: Sequence[Declared]) -> Declared:
-    wish = str(context.options.get("native_method") or "")
-    found = [one for one in methods if not wish or one.method.value == wish]
-    if found:
-        return found[0]
+def _choose_method(context: EngineContext, cluster: ClusterRef, methods: Sequence[Declared]) -> Declared:
+    """Return the declared backup method that ``--native-method`` asks for, or the first if it is not
+    given.
+    """
+    requested = str(context.options.get("native_method") or "")
+    matching = [candidate for candidate in methods if not requested or candidate.method.value == requested]
+    if matching:
+        return matching[0]
     where = f"cluster {cluster.namespace}/{cluster.name}"
     if methods:
-        has = ", ".join(str(one) for one in methods)
+        available = ", ".join(str(candidate) for candidate in methods)
         raise Refused(
-            f"{where} does not declare backup method {wish}, only {has}",
+            f"{where} does not declare backup method {requested}, only {available}",
             hint="omit --native-method",
             code="native.not_declared",
         )
@@ -125,67 +133,73 @@ def _chosen(context: EngineContext, cluster: ClusterRef, methods: Sequence[Decla
     )
 
 
-def _create(context: EngineContext, cluster: ClusterRef, body: Json) -> None:
-    """Create it once. If the answer was lost, check whether the object exists."""
+def _create_backup(context: EngineContext, cluster: ClusterRef, body: Json) -> None:
+    """Create the Backup object, without a retry. If the answer was lost, check whether it was created."""
     name = str(body["metadata"]["name"])
     try:
         context.kubernetes.create(BACKUPS, cluster.namespace, body)
     except HastewardError as error:
         if not error.retryable:
             raise
-        if not _is_ours(context, cluster, body):
+        if not _was_created(context, cluster, body):
             raise type(error)(
                 f"{error.message}: it is unknown whether Backup {name} was created",
-                hint=_look(cluster, name),
+                hint=_show_backup_command(cluster, name),
                 code=error.code,
             ) from error
 
 
-def _is_ours(context: EngineContext, cluster: ClusterRef, body: Json) -> bool:
+def _was_created(context: EngineContext, cluster: ClusterRef, body: Json) -> bool:
+    """Return whether the Backup exists with all annotations of `body`, which shows that this run made it."""
     metadata = body["metadata"]
     try:
-        found = context.kubernetes.get(BACKUPS, cluster.namespace, str(metadata["name"]))
+        existing = context.kubernetes.get(BACKUPS, cluster.namespace, str(metadata["name"]))
     except HastewardError:
         return False
-    given = mapping(mapping(found.get("metadata")).get("annotations"))
-    return bool(given.items() >= metadata["annotations"].items())
+    existing_annotations = mapping(mapping(existing.get("metadata")).get("annotations"))
+    return all(item in existing_annotations.items() for item in metadata["annotations"].items())
 
 
-def _look(cluster: ClusterRef, name: str) -> str:
+def _show_backup_command(cluster: ClusterRef, name: str) -> str:
     return f"kubectl get backups.postgresql.cnpg.io {name} -n {cluster.namespace} -o yaml"
 
 
-class _Watch:
+class _BackupWatcher:
     """Polls the Backup until it ends, and tolerates a temporary outage of the API server."""
 
     def __init__(self, context: EngineContext, cluster: ClusterRef, name: str) -> None:
         self._context = context
         self._cluster = cluster
         self._name = name
-        self._status = ""
+        self._reported_status = ""
         now = context.clock.monotonic()
-        self._begun = self._told = self._answered = now
+        self._started_at = now
+        self._reported_at = now
+        self._answered_at = now
 
     def until_completed(self) -> BackupState:
-        """The state after success. Raises RunFailed with the operator's message otherwise."""
+        """Poll until the Backup is completed, and return its state. Raise RunFailed if it fails or is
+        stuck.
+        """
         while True:
             state = self._read()
             if state is not None:
-                self._tell(state)
+                self._report_progress(state)
                 match state.phase:
                     case Phase.COMPLETED:
                         return state
                     case Phase.FAILED:
-                        self._failed(state)
+                        self._raise_failure(state)
                     case Phase.STUCK:
-                        raise _stuck(self._cluster, [self._name])
+                        raise _stuck_error(self._cluster, [self._name])
                     case Phase.WAITING:
-                        self._expect_begin(state)
+                        self._check_start_timeout(state)
                     case Phase.WORKING:
                         pass
             self._context.clock.sleep(_POLL_SECONDS)
 
     def _read(self) -> BackupState | None:
+        """Return the Backup's state, or None during an outage of the API server that is still tolerated."""
         now = self._context.clock.monotonic()
         try:
             body = self._context.kubernetes.get(BACKUPS, self._cluster.namespace, self._name)
@@ -196,29 +210,34 @@ class _Watch:
                 code="native.gone",
             ) from error
         except HastewardError as error:
-            if error.retryable and now - self._answered < self._context.tuning.stall_seconds:
+            if error.retryable and now - self._answered_at < self._context.tuning.stall_seconds:
                 return None
             raise type(error)(
                 f"{error.message}; Backup {self._name} continues in the background",
-                hint=_look(self._cluster, self._name),
+                hint=_show_backup_command(self._cluster, self._name),
                 code=error.code,
             ) from error
-        self._answered = now
+        self._answered_at = now
         return parse_backup(body)
 
-    def _tell(self, state: BackupState) -> None:
+    def _report_progress(self, state: BackupState) -> None:
+        """Report the Backup's status when it changes, and otherwise once a minute."""
         now = self._context.clock.monotonic()
-        if state.status == self._status and now - self._told < _REPORT_SECONDS:
+        if state.status == self._reported_status and now - self._reported_at < _REPORT_SECONDS:
             return
-        self._status, self._told = state.status, now
+        self._reported_status = state.status
+        self._reported_at = now
         where = f" on {state.member}" if state.member else ""
-        since = f", {now - self._begun:.0f} s so far" if now > self._begun else ""
+        since = f", {now - self._started_at:.0f} s so far" if now > self._started_at else ""
         self._context.reporter.emit(
             PhaseStarted("native", f"Backup {self._name} is {state.status}{where}{since}")
         )
 
-    def _expect_begin(self, state: BackupState) -> None:
-        waited = self._context.clock.monotonic() - self._begun
+    def _check_start_timeout(self, state: BackupState) -> None:
+        """Raise RunFailed if the Backup has been waiting for the operator for ``--heal-timeout`` or
+        longer.
+        """
+        waited = self._context.clock.monotonic() - self._started_at
         if waited < self._context.tuning.heal_seconds:
             return
         _check_not_blocked(self._context, self._cluster)
@@ -227,16 +246,17 @@ class _Watch:
             f"the operator has not started Backup {self._name} within {waited:.0f} s: it is"
             f" {state.status}{why};"
             " it is kept and will start when possible",
-            hint=f"--heal-timeout waits longer; {_look(self._cluster, self._name)}",
+            hint=f"--heal-timeout waits longer; {_show_backup_command(self._cluster, self._name)}",
             code="native.not_begun",
         )
 
-    def _failed(self, state: BackupState) -> NoReturn:
+    def _raise_failure(self, state: BackupState) -> NoReturn:
+        """Raise RunFailed with the operator's reason for the failure of the Backup."""
         where = f" on {state.member}" if state.member else ""
         again = "run the same command again after fixing the cause"
         why = state.error or f"the operator reports only {state.status!r}"
         raise RunFailed(
             f"Backup {self._name}{where} failed: {why}",
-            hint=f"{again}; {_look(self._cluster, self._name)}",
+            hint=f"{again}; {_show_backup_command(self._cluster, self._name)}",
             code="native.failed",
         )

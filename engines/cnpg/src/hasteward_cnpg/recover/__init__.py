@@ -7,6 +7,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
+from typing import NamedTuple
 
 from hasteward import (
     ApiConflict,
@@ -58,18 +59,25 @@ from hasteward_sql.postgresql.recovery.recovered import (
 )
 from hasteward_sql.postgresql.restore.target import Destination
 
-_SYSTEM = "SELECT to_json(system_identifier::text) FROM pg_control_system()"
-_INVALID = "SELECT to_json(array(SELECT datname FROM pg_database WHERE datconnlimit = -2))"
+_SYSTEM_ID_SQL = "SELECT to_json(system_identifier::text) FROM pg_control_system()"
+_INVALID_DATABASES_SQL = "SELECT to_json(array(SELECT datname FROM pg_database WHERE datconnlimit = -2))"
 
 
 def recover(context: EngineContext, cluster: ClusterRef, options: RecoveryOptions) -> PlannedRecovery:
-    """Pass the gates, and ask the API server whether it would admit the scratch Cluster."""
+    """Check that a point-in-time recovery is possible, and return its plan with the function that starts it.
+
+    Nothing is created yet: the API server is only asked whether it would admit the scratch Cluster.
+    """
     if options.target.before:
         raise InvalidInput("PostgreSQL has no ids for --before", hint="--at TIME", code="engine.unsupported")
     source = cluster_body(context, cluster)
     archive = require_archive(cluster, source)
-    require_role(context, cluster.namespace, "list", "create", "delete", *(["patch"] if options.keep else []))
-    primary, live = _primary(context, cluster, options), None
+    verbs = ["list", "create", "delete"]
+    if options.keep:
+        verbs.append("patch")
+    require_role(context, cluster.namespace, *verbs)
+    primary = _source_primary(context, cluster, options)
+    live = None
     if primary:
         live = read_wal_state(context, primary.login)
         live.require_past(options.target.time)
@@ -79,44 +87,67 @@ def recover(context: EngineContext, cluster: ClusterRef, options: RecoveryOption
     backup = choose_backup(backups, options.target.time)
     members = list(member_pods(context, cluster).values())
     spec = scratch_spec(source, members, archive, options.scratch)
-    recovery = _Recovery(
-        context, cluster, options, source, spec, backup, primary.login if primary else None, live
-    )
+    login = primary.login if primary else None
+    recovery = _Recovery(context, cluster, options, source, spec, backup, primary=login, live=live)
     recovery.require_admitted()
     plan = Plan(f"recover {cluster.namespace}/{cluster.name}", ())
     if primary:
         plan = with_restore(context, primary, plan, options)
     notes = check_quotas(context, cluster, spec, members)
     if not primary:
-        notes.append("no primary is proven: only archived WAL counts; unlogged tables will be empty")
-        if archive_error := parse_cluster(source).archive_error:
-            notes.append(f"archiving has failed ({archive_error}), and the last reachable time is unknown")
+        notes += _notes_without_primary(source)
     elif live and live.failing:
         # checked last, because it may wait for the archiver
-        place, hint = primary.login.place, f"hasteward triage {cluster.flags}"
-        reach = read_reach(context, live, place=place, directory=DATA_DIRECTORY, stops_at="COMMIT|ABORT")
-        if reach.excludes(options.target.time):
-            require_archiver(context, primary.login, reach, earliest=backups[0].earliest, hint=hint)
-            recovery = replace(recovery, live=replace(live, failing=False))
-        else:
-            notes.append(f"archiving fails, and {reach}")
-            recovery = replace(recovery, is_archived=reach.is_exact)
+        recovery, archiver_notes = _check_failing_archiver(recovery, primary.login, live, oldest=backups[0])
+        notes += archiver_notes
     notes += plugin_notes(source, members, archive)
-    libraries = mapping(source["spec"].get("postgresql")).get(PRELOAD) or ()
-    if omitted := [name for name in libraries if name not in spec["postgresql"][PRELOAD]]:
-        notes.append(f"the scratch Cluster does not preload {', '.join(omitted)}, so that no job runs")
+    notes += _preload_notes(source, spec)
     plan = replace(plan, steps=recovery.steps(archive), notes=(*notes, *plan.notes))
     return PlannedRecovery(plan, recovery.start)
 
 
+def _notes_without_primary(source: Json) -> list[str]:
+    """Return the plan's notes on the limits of recovering the Cluster `source` from its archive alone."""
+    notes = ["no primary is proven: only archived WAL counts; unlogged tables will be empty"]
+    if archive_error := parse_cluster(source).archive_error:
+        notes.append(f"archiving has failed ({archive_error}), and the last reachable time is unknown")
+    return notes
+
+
+def _check_failing_archiver(
+    recovery: _Recovery, primary: Login, live: WalState, *, oldest: BaseBackup
+) -> tuple[_Recovery, list[str]]:
+    """Check how far the archive reaches while archiving fails. Return the updated recovery, and notes.
+
+    If the archive ends before the target time, the recovery is only possible if the archiver works again.
+    """
+    context = recovery.context
+    reach = read_reach(context, live, place=primary.place, directory=DATA_DIRECTORY, stops_at="COMMIT|ABORT")
+    if reach.excludes(recovery.options.target.time):
+        hint = f"hasteward triage {recovery.cluster.flags}"
+        require_archiver(context, primary, reach, earliest=oldest.earliest, hint=hint)
+        return replace(recovery, live=replace(live, failing=False)), []
+    return replace(recovery, is_archived=reach.is_exact), [f"archiving fails, and {reach}"]
+
+
+def _preload_notes(source: Json, spec: Json) -> list[str]:
+    """Return a note on the libraries that the Cluster `source` preloads but the scratch `spec` leaves out."""
+    libraries = mapping(source["spec"].get("postgresql")).get(PRELOAD) or ()
+    omitted = [name for name in libraries if name not in spec["postgresql"][PRELOAD]]
+    if not omitted:
+        return []
+    return [f"the scratch Cluster does not preload {', '.join(omitted)}, so that no job runs"]
+
+
 def plugin_notes(source: Json, members: Sequence[Json], archive: Archive) -> list[str]:
-    """Return reasons to doubt that the plugin can recover. None refuses, because a status can be outdated."""
+    """Return notes for the plan with reasons to doubt that the Barman Cloud plugin can do the recovery.
+
+    They are notes and not refusals, because the status that they rest on can be outdated.
+    """
     if not archive.store:
         return []
     notes = []
-    if archive.store_body and not mapping(archive.windows.get(archive.server)).get(
-        "firstRecoverabilityPoint"
-    ):
+    if archive.store_body and not _reports_base_backup(archive):
         notes.append(
             f"ObjectStore {archive.store} reports no base backup of server {archive.server}; if the Backup"
             " went to another archive, the recovery fails"
@@ -129,13 +160,25 @@ def plugin_notes(source: Json, members: Sequence[Json], archive: Archive) -> lis
     return notes
 
 
-def _primary(context: EngineContext, cluster: ClusterRef, options: RecoveryOptions) -> Destination | None:
-    """A server that is only kept needs none."""
+def _reports_base_backup(archive: Archive) -> bool:
+    """Return whether the status of the archive's ObjectStore shows a base backup of its server."""
+    server_window = mapping(archive.windows.get(archive.server))
+    return bool(server_window.get("firstRecoverabilityPoint"))
+
+
+def _source_primary(
+    context: EngineContext, cluster: ClusterRef, options: RecoveryOptions
+) -> Destination | None:
+    """Return the verified primary of the source cluster, or None if it has none and the recovery needs none.
+
+    A primary is needed to restore into, and to recover up to the present. A recovery to a given time that
+    only keeps the scratch server works from the archive alone.
+    """
     if restore := options.restore:
         check_related_objects(context, cluster, () if restore.only_adds else restore.databases)
-        return verified_primary(context, cluster, force=restore.force)[0]
+        return verified_primary(context, cluster, force=restore.force).destination
     try:
-        return verified_primary(context, cluster, force=True)[0]
+        return verified_primary(context, cluster, force=True).destination
     except Refused as error:
         if options.target.time:
             return None
@@ -146,20 +189,35 @@ def _primary(context: EngineContext, cluster: ClusterRef, options: RecoveryOptio
         ) from error
 
 
+class _ReplayedCluster(NamedTuple):
+    """A scratch Cluster that has finished its recovery."""
+
+    cluster: ClusterRef
+    member: str
+    #: the time of the last replayed commit, if the log of the recovery has shown it
+    logged_commit: datetime | None
+
+
 @dataclass(frozen=True, slots=True)
 class _Recovery:
+    """A planned point-in-time recovery of `cluster` in a scratch Cluster."""
+
     context: EngineContext
     cluster: ClusterRef
     options: RecoveryOptions
+    #: the Cluster object whose archive is replayed
     source: Json
+    #: the spec of the scratch Cluster
     spec: Json
     backup: BaseBackup
+    #: the source's primary and the state of its WAL; both None if no primary is proven
     primary: Login | None
     live: WalState | None
-    #: the WAL has shown that the archive reaches the moment
+    #: whether the primary's WAL has shown that the archive reaches the target time
     is_archived: bool = False
 
     def steps(self, archive: Archive) -> tuple[Step, ...]:
+        """Return the steps of the recovery as the plan shows them."""
         base = f"base backup {self.backup.name}" if self.backup.name else "the nearest base backup"
         steps = (
             Step("create a scratch Cluster of one instance, with a member's volumes", Reversal.REVERSIBLE),
@@ -171,14 +229,22 @@ class _Recovery:
 
     @property
     def _needs_archiver(self) -> bool:
-        """An archiver that has failed only after the moment does not matter."""
+        """Whether the primary must archive its newest WAL before the recovery.
+
+        It need not if the archive is known to reach the target time, or if archiving has failed only after
+        that time.
+        """
         if self.is_archived:
             return False
-        time, live = self.options.target.time, self.live
-        return not (time and live and live.failing and time < (live.archived or live.now))
+        target_time = self.options.target.time
+        if not target_time or not self.live or not self.live.failing:
+            return True
+        archived_until = self.live.archived or self.live.now
+        return target_time >= archived_until
 
     def require_admitted(self) -> None:
-        body = self._body(_until(self.options.target.time or self.context.clock.now()))
+        """Raise Untried if the API server rejects a dry run of creating the scratch Cluster."""
+        body = self._manifest(_time_target(self.options.target.time or self.context.clock.now()))
         try:
             with contextlib.suppress(ApiConflict):  # left by a killed pod of the same Job
                 self.context.kubernetes.try_create(CLUSTERS, self.cluster.namespace, body)
@@ -191,39 +257,55 @@ class _Recovery:
 
     @contextlib.contextmanager
     def start(self) -> Iterator[RecoveredPostgres]:
-        with self._recovered(_until(self._archived_moment()), suffixes=("", "a")) as server:
-            if not (self.options.target.time and self._invalid(server)):
+        """Recover to the target time in a scratch Cluster, and yield its server.
+
+        If the replay has run into a DROP DATABASE, the recovery is repeated up to the commit before it.
+        """
+        with self._recover_and_verify(
+            _time_target(self._prepare_target_time()), suffixes=("", "a")
+        ) as server:
+            if not (self.options.target.time and self._half_dropped_databases(server)):
                 yield server
                 return
         # Replay went on up to the next commit, and DROP DATABASE destroys before it commits.
         text = "a DROP DATABASE follows that moment; recovering again, to the commit before it"
         self.context.reporter.emit(Warned("recovery.again", text))
         position = server.last_commit.position
-        target: Json = (
-            {"targetLSN": position} if parse_lsn(position) > self.backup.stop else {"targetImmediate": True}
-        )
-        with self._recovered(target, suffixes=("b", "c")) as server:
-            for name in self._invalid(server):
+        is_after_backup = parse_lsn(position) > self.backup.stop
+        target: Json = {"targetLSN": position} if is_after_backup else {"targetImmediate": True}
+        with self._recover_and_verify(target, suffixes=("b", "c")) as server:
+            for name in self._half_dropped_databases(server):
                 text = f"at that moment database {name} was being dropped"
                 self.context.reporter.emit(Warned("recovery.incomplete", text))
             yield server
 
-    def _archived_moment(self) -> datetime:
-        """The target, with a later commit in the archive."""
+    def _prepare_target_time(self) -> datetime:
+        """Return the time to recover to, after having the primary archive a later commit if that is needed.
+
+        A recovery only stops at a time when it finds a later commit. Without a target time, the present is
+        used.
+        """
         time = self.options.target.time
         if self.primary and self._needs_archiver:
-            marked = archive_now(self.context, self.primary, f"hasteward triage {self.cluster.flags}")
-            return time or marked
-        assert time  # noqa: S101  seen by _primary
+            present = archive_now(self.context, self.primary, f"hasteward triage {self.cluster.flags}")
+            return time or present
+        assert time  # noqa: S101  _source_primary requires a primary if there is no target time
         return time
 
     @property
     def _timeline(self) -> int:
+        """The timeline to recover along: the primary's, or else the newest that the Cluster or backup
+        names.
+        """
         if self.live:
             return self.live.history.timeline
         return max(int(self.source["status"].get("timelineID", 1)), self.backup.timeline)
 
-    def _body(self, target: Json, suffix: str = "", *, pinned: bool = True) -> Json:
+    def _manifest(self, target: Json, suffix: str = "", *, pinned: bool = True) -> Json:
+        """Return the manifest of a scratch Cluster that recovers to `target`; `suffix` is added to its name.
+
+        If `pinned`, the recovery follows the source's timeline by number, otherwise the archive's latest.
+        """
         # given a timeline alone, the operator would only look at the backups that were made on it
         if self.backup.name:
             timeline = str(self._timeline) if pinned else "latest"
@@ -233,36 +315,48 @@ class _Recovery:
         return scratch_body(self.source, self.spec, target, name=name, run=run.id, job=run.job)
 
     @contextlib.contextmanager
-    def _replayed(
-        self, target: Json, suffixes: tuple[str, str]
-    ) -> Iterator[tuple[ClusterRef, str, datetime | None]]:
-        """The scratch Cluster, with the result of `await_recovery`. Each attempt has a suffix of its own."""
-        context, timeline = self.context, self.backup.timeline
-        with scratch_cluster(context, self.cluster, self._body(target, suffixes[0])) as scratch:
+    def _replay(self, target: Json, suffixes: tuple[str, str]) -> Iterator[_ReplayedCluster]:
+        """Create a scratch Cluster, and yield it once it has replayed the archive up to `target`.
+
+        If the archive lacks the history file of the backup's timeline, a second scratch Cluster follows the
+        latest timeline instead. `suffixes` give the two attempts different names.
+        """
+        context = self.context
+        timeline = self.backup.timeline
+        first_suffix, retry_suffix = suffixes
+        with scratch_cluster(context, self.cluster, self._manifest(target, first_suffix)) as scratch:
             try:
-                ready = await_recovery(context, scratch)
+                member, logged_commit = await_recovery(context, scratch)
             except Refused as error:
                 if f"timeline {timeline} does not exist" not in error.message:
                     raise
             else:
-                yield scratch, *ready
+                yield _ReplayedCluster(scratch, member, logged_commit)
                 return
         # An archive that was begun after a failover lacks that file. Only a timeline by number needs it.
         text = f"the archive has no {timeline:08X}.history; recovering again, along its latest timeline"
         context.reporter.emit(Warned("recovery.again", text))
-        with scratch_cluster(context, self.cluster, self._body(target, suffixes[1], pinned=False)) as scratch:
-            yield scratch, *await_recovery(context, scratch)
+        retry_body = self._manifest(target, retry_suffix, pinned=False)
+        with scratch_cluster(context, self.cluster, retry_body) as scratch:
+            member, logged_commit = await_recovery(context, scratch)
+            yield _ReplayedCluster(scratch, member, logged_commit)
 
     @contextlib.contextmanager
-    def _recovered(self, target: Json, suffixes: tuple[str, str]) -> Iterator[RecoveredPostgres]:
+    def _recover_and_verify(self, target: Json, suffixes: tuple[str, str]) -> Iterator[RecoveredPostgres]:
+        """Recover to `target` in a scratch Cluster, verify the result, and yield the server.
+
+        Raise Refused unless the server is isolated, has the source's system identifier, is on the source's
+        history, and has no commit after the requested time.
+        """
         context = self.context
-        system = (
-            query(context, self.primary, _SYSTEM) if self.primary else self.source["status"].get("systemID")
-        )
-        with self._replayed(target, suffixes) as (scratch, member, logged):
+        if self.primary:
+            system = query(context, self.primary, _SYSTEM_ID_SQL)
+        else:
+            system = self.source["status"].get("systemID")
+        with self._replay(target, suffixes) as (scratch, member, logged):
             login = login_of(pod_of(scratch, member))
             require_isolation(context, login)
-            if system and system != query(context, login, _SYSTEM):
+            if system and system != query(context, login, _SYSTEM_ID_SQL):
                 raise Refused(
                     f"the base backup is of another cluster: its system identifier is not {system}",
                     hint="give each Cluster a serverName of its own",
@@ -271,20 +365,27 @@ class _Recovery:
             history = self.live.history if self.live else archived_history(context, login, self._timeline)
             reached = require_on_history(context, login, history)
             commit = last_commit(context, login, reached, self.backup, logged)
-            if (time := self.options.target.time) and commit.time > time:
+            target_time = self.options.target.time
+            if target_time and commit.time > target_time:
                 raise Refused(
                     f"the replay went past that moment, to a commit of {in_utc(commit.time)}",
                     hint="--scratch-setting wal_keep_size=8GB   # to find the commit before it",
                     code="recovery.not_reached",
                 )
             roll_back_prepared(context, login)
-            kept, restores = partial(keep, context, scratch, member), self.options.saves
-            yield RecoveredPostgres(context, connect(context, login), commit, kept, for_restore=restores)
+            keep_server = partial(keep, context, scratch, member)
+            server = connect(context, login)
+            yield RecoveredPostgres(context, server, commit, keep_server, for_restore=self.options.saves)
 
-    def _invalid(self, recovered: RecoveredPostgres) -> list[str]:
-        names = query(self.context, recovered.server.login, _INVALID)
+    def _half_dropped_databases(self, recovered: RecoveredPostgres) -> list[str]:
+        """Return the wanted databases that an unfinished DROP DATABASE has left invalid on the server.
+
+        If the server is kept, all databases are wanted; otherwise only the selected databases.
+        """
+        names = query(self.context, recovered.server.login, _INVALID_DATABASES_SQL)
         return [name for name in names if self.options.keep or self.options.selection.holds(name)]
 
 
-def _until(time: datetime) -> Json:
+def _time_target(time: datetime) -> Json:
+    """Return the recovery target for a Cluster's spec that stops the replay at `time`."""
     return {"targetTime": time.isoformat(" ", "microseconds")}

@@ -1,4 +1,7 @@
-"""What a scratch Cluster has reached. Its server was restarted since, so only its files can tell."""
+"""Finds out how far a scratch Cluster has recovered, and checks that it is isolated.
+
+Its server has been restarted since the recovery, so only its files show that.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +42,9 @@ SELECT to_json(array(SELECT lower(name) FROM pg_file_settings WHERE sourcefile L
 
 
 def archived_history(context: EngineContext, login: Login, timeline: int) -> WalHistory:
-    """The history of the source's `timeline`, as the scratch server has fetched it."""
+    """Return the history of the source's `timeline`, as the scratch server has fetched it from the
+    archive.
+    """
     text, size = query(context, login, _HISTORY.format(timeline))
     return WalHistory(timeline, text or "", size)
 
@@ -47,18 +52,25 @@ def archived_history(context: EngineContext, login: Login, timeline: int) -> Wal
 def last_commit(
     context: EngineContext, login: Login, reached: WalHistory, backup: BaseBackup, logged: datetime | None
 ) -> LastCommit:
-    """The last one that was replayed. The `logged` time serves if much WAL without a commit followed it."""
-    end, size = reached.forks[-1][1], reached.segment_size
-    segment = WalHistory(1, "", size).segment((end - 1) // size)
-    argv = ["sh", "-c", _LAST_COMMIT, "sh", DATA_DIRECTORY, format_lsn(end), segment]
-    printed = capture(context, login.place, argv).stdout.decode(errors="replace")
-    if found := _COMMIT.search(printed):
-        return LastCommit(datetime.fromisoformat(f"{found[2]}Z"), format_lsn(parse_lsn(found[1])))
-    if printed.strip() == "whole":
+    """Return the last commit that the scratch server has replayed, by searching its WAL with pg_waldump.
+
+    The script prints a line like ``lsn: 0/0301A2B8, ... desc: COMMIT 2026-03-01 12:00:00.5 UTC``, and
+    ``whole`` if it has searched all WAL since the base backup. If that has no commit, the backup's time
+    counts. If the commit's WAL is gone, the time that the recovery has `logged` is used.
+    """
+    replay_end = reached.forks[-1][1]
+    segment_size = reached.segment_size
+    last_segment = WalHistory(1, "", segment_size).segment((replay_end - 1) // segment_size)
+    argv = ["sh", "-c", _LAST_COMMIT, "sh", DATA_DIRECTORY, format_lsn(replay_end), last_segment]
+    output = capture(context, login.place, argv).stdout.decode(errors="replace")
+    if commit := _COMMIT.search(output):
+        lsn, timestamp = commit.groups()
+        return LastCommit(datetime.fromisoformat(f"{timestamp}Z"), format_lsn(parse_lsn(lsn)))
+    if output.strip() == "whole":
         time = backup.ended if backup.name else datetime.fromisoformat(query(context, login, _BACKUP_TIME))
-        return LastCommit(time, format_lsn(backup.stop or end))
+        return LastCommit(time, format_lsn(backup.stop or replay_end))
     if logged:
-        return LastCommit(logged, format_lsn(end))
+        return LastCommit(logged, format_lsn(replay_end))
     raise Untried(
         f"the last commit is neither in the WAL that {login} has kept, nor in the log of its recovery",
         hint="--scratch-setting wal_keep_size=8GB",
@@ -67,7 +79,11 @@ def last_commit(
 
 
 def require_isolation(context: EngineContext, login: Login) -> None:
-    """What ALTER SYSTEM has set is in the base backup, and overrides the spec of the scratch Cluster."""
+    """Raise Refused if ALTER SYSTEM has set a parameter that a scratch Cluster needs for its isolation.
+
+    Such a setting is in the base backup and overrides the scratch Cluster's spec, so the copy could run
+    background jobs or change the archive.
+    """
     for name in query(context, login, _ALTERED):
         if name in {*NO_WORKERS, PRELOAD, "archive_mode", "archive_cleanup_command", "recovery_end_command"}:
             raise Refused(

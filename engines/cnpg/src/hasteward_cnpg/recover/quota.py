@@ -1,4 +1,4 @@
-"""Whether the namespace's quotas have room for what the operator creates for a scratch Cluster."""
+"""Checks that the namespace's quotas have room for what the operator creates for a scratch Cluster."""
 
 from __future__ import annotations
 
@@ -15,13 +15,19 @@ from hasteward_cnpg.resources import CONTAINER
 def check_quotas(
     context: EngineContext, cluster: ClusterRef, spec: Json, members: Sequence[Json]
 ) -> list[str]:
-    """Return notes for the plan. Raises Untried if the scratch Cluster with this `spec` cannot fit.
+    """Check that a scratch Cluster with this `spec` fits the namespace's quotas, and return notes for the
+    plan.
 
-    `members` are the pods of the source.
+    Raise Untried if it cannot fit. A shortage that will pass is only a note. `members` are the pods of the
+    source cluster.
     """
     try:
         quotas = small_quotas(
-            context, cluster.namespace, pod=_pod(spec, members), claims=_claims(spec), counts=_counts(members)
+            context,
+            cluster.namespace,
+            pod=_expected_pod(spec, members),
+            claims=_expected_claims(spec),
+            counts=_expected_object_counts(members),
         )
     except HastewardError as error:
         return [f"the namespace's quotas are not checked: {error.message}"]
@@ -40,8 +46,11 @@ def check_quotas(
     )
 
 
-def _pod(spec: Json, members: Sequence[Json]) -> Json:
-    """The instance's containers. A member shows the plugin's sidecar, and the defaults of a LimitRange."""
+def _expected_pod(spec: Json, members: Sequence[Json]) -> Json:
+    """Return a pod spec with the resources that the scratch instance will count against the quotas.
+
+    A pod of the source cluster shows what `spec` does not: the plugin's sidecar, and a LimitRange's defaults.
+    """
     member = mapping(members[0].get("spec")) if members else {}
     containers = [*member.get("containers", ()), *member.get("initContainers", ())]
     resources = {container["name"]: container.get("resources") for container in containers}
@@ -49,7 +58,10 @@ def _pod(spec: Json, members: Sequence[Json]) -> Json:
     return {"containers": [{"resources": server}, {"resources": resources.get(SIDECAR)}]}
 
 
-def _claims(spec: Json) -> list[Json]:
+def _expected_claims(spec: Json) -> list[Json]:
+    """Return the storage class and size of each PVC that the operator creates for a Cluster with this
+    spec.
+    """
     volumes = [spec[key] for key in ("storage", "walStorage") if key in spec]
     volumes += [tablespace["storage"] for tablespace in spec["tablespaces"]]
     claims = []
@@ -62,8 +74,12 @@ def _claims(spec: Json) -> list[Json]:
     return claims
 
 
-def _counts(members: Sequence[Json]) -> dict[str, int]:
-    """The Services are -rw, -ro and -r; the Secrets hold the CA and two certificates."""
+def _expected_object_counts(members: Sequence[Json]) -> dict[str, int]:
+    """Return how many other objects the operator creates for a Cluster, by their resource name in a quota.
+
+    The Services are -rw, -ro and -r. The Secrets hold the CA and two certificates. Before version 1.31, the
+    recovery runs in a Job.
+    """
     counts = {"services": 3, "secrets": 3}
     version = operator_version(members)
     if version and version < (1, 31):

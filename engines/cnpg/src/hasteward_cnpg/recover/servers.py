@@ -51,7 +51,7 @@ from hasteward_cnpg.resources import (
 
 
 def require_role(context: EngineContext, namespace: str, *verbs: str) -> None:
-    """Refuses unless the caller may do all of `verbs` with Clusters."""
+    """Raise PermissionDenied unless the caller may do all of `verbs` with Clusters in the namespace."""
     if missing := [verb for verb in verbs if not context.kubernetes.may(verb, CLUSTERS, namespace)]:
         raise PermissionDenied(
             f"this needs the role hasteward-recover in {namespace}, to {', '.join(missing)} Clusters",
@@ -64,24 +64,35 @@ def require_role(context: EngineContext, namespace: str, *verbs: str) -> None:
 
 @contextlib.contextmanager
 def scratch_cluster(context: EngineContext, cluster: ClusterRef, body: Json) -> Iterator[ClusterRef]:
-    """Create it, after those of dead runs have freed their share of a quota. It ends unless it is kept."""
-    for data in scratch_clusters(context, cluster):
-        if data.kind is KeptKind.LEFTOVER:
-            with _or_warn(context, data.name), temporary_lease(context, replace(cluster, name=data.name)):
-                _remove_unless_kept(context, cluster, data.name)
+    """Create a scratch Cluster from `body`, yield it, and remove it afterwards unless it was marked as kept.
+
+    Scratch Clusters left by dead runs are removed first, to free their share of a quota. The Lease keeps
+    other runs from removing a scratch Cluster that is in use.
+    """
+    for other in scratch_clusters(context, cluster):
+        if other.kind is KeptKind.LEFTOVER:
+            with (
+                _warn_if_not_removed(context, other.name),
+                temporary_lease(context, replace(cluster, name=other.name)),
+            ):
+                _remove_unless_kept(context, cluster, other.name)
     scratch = replace(cluster, name=name_of(body))
     with temporary_lease(context, scratch):
         try:
             context.kubernetes.create(CLUSTERS, cluster.namespace, body)
             yield scratch
         finally:
-            with _or_warn(context, scratch.name):
+            with _warn_if_not_removed(context, scratch.name):
                 _remove_unless_kept(context, cluster, scratch.name)
 
 
 @contextlib.contextmanager
-def _or_warn(context: EngineContext, name: str) -> Iterator[None]:
-    """A removal that fails must neither stop a recovery nor hide its result."""
+def _warn_if_not_removed(context: EngineContext, name: str) -> Iterator[None]:
+    """Turn a failure to remove the scratch Cluster `name` into a warning.
+
+    Such a failure must neither stop a recovery nor hide its result. A held Lease is not reported, because it
+    means that a live run uses the Cluster.
+    """
     try:
         yield
     except HastewardError as error:
@@ -90,15 +101,16 @@ def _or_warn(context: EngineContext, name: str) -> Iterator[None]:
 
 
 def _remove_unless_kept(context: EngineContext, cluster: ClusterRef, name: str) -> None:
-    if any(
-        data.name == name and data.kind is KeptKind.LEFTOVER for data in scratch_clusters(context, cluster)
-    ):
+    """Remove the scratch Cluster `name` of `cluster`, if it exists and is not marked as kept."""
+    servers = scratch_clusters(context, cluster)
+    if any(server.name == name and server.kind is KeptKind.LEFTOVER for server in servers):
         _remove(context, cluster.namespace, name)
 
 
 def _remove(context: EngineContext, namespace: str, name: str) -> None:
-    """The Cluster owns its claims, and they go after its pods."""
-    api, deadline = context.kubernetes, context.clock.monotonic() + context.tuning.delete_seconds
+    """Delete a scratch Cluster, and wait until its PVCs are gone, which Kubernetes removes after its pods."""
+    api = context.kubernetes
+    deadline = context.clock.monotonic() + context.tuning.delete_seconds
     with contextlib.suppress(ApiNotFound):
         api.delete(CLUSTERS, namespace, name)
     while claims := api.list(PERSISTENT_VOLUME_CLAIMS, namespace, labels=all_pods_selector(name)):
@@ -113,35 +125,30 @@ def _remove(context: EngineContext, namespace: str, name: str) -> None:
 
 
 def await_recovery(context: EngineContext, scratch: ClusterRef) -> tuple[str, datetime | None]:
-    """The ready instance, and the last commit if it was seen in the log of the recovery.
+    """Wait until the scratch Cluster is ready. Return its instance, and the last commit's time if it was
+    logged.
 
-    A recovery that runs has no time limit: it is silent while it downloads a base backup.
+    Raise Untried if no recovery has been running for ``--stall-timeout``. A running recovery has no time
+    limit, because it is silent while it downloads a base backup.
     """
-    api, clock, namespace = context.kubernetes, context.clock, scratch.namespace
-    commit, reported, active = None, "", clock.monotonic()
+    clock = context.clock
+    namespace = scratch.namespace
+    commit = None
+    reported_state = ""
+    last_active = clock.monotonic()
     while True:
-        try:
-            phase = parse_cluster(api.get(CLUSTERS, namespace, scratch.name)).phase
-            pods = api.list(PODS, namespace, labels=all_pods_selector(scratch.name))
-            state = (
-                ", ".join(map(state_of, pods))
-                or f"it has no pod ({phase or 'the operator has not begun, or a quota is used up'})"
-            )
-        except HastewardError as error:
-            if not error.retryable:
-                raise
-            pods, state = [], error.message
+        pods, state = _read_progress(context, scratch)
         for pod in pods:
             if container := recovery_container(pod):
                 commit = logged_commit(_checked_log(context, pod, container)) or commit
                 if container.is_running:
-                    active = clock.monotonic()
+                    last_active = clock.monotonic()
             if parse_pod(pod).ready:
                 return name_of(pod), commit
-        if state != reported:
+        if state != reported_state:
             context.reporter.emit(PhaseStarted("recover", f"waiting for the scratch Cluster: {state}"))
-            reported = state
-        if clock.monotonic() - active > context.tuning.stall_seconds:
+            reported_state = state
+        if clock.monotonic() - last_active > context.tuning.stall_seconds:
             raise Untried(
                 f"Cluster {scratch.name} made no progress for {context.tuning.stall_seconds:.0f} s: {state}",
                 hint=f"kubectl get resourcequota,events -n {namespace}   # --stall-timeout waits longer",
@@ -150,20 +157,40 @@ def await_recovery(context: EngineContext, scratch: ClusterRef) -> tuple[str, da
         clock.sleep(1)
 
 
+def _read_progress(context: EngineContext, scratch: ClusterRef) -> tuple[Sequence[Json], str]:
+    """Return the scratch Cluster's pods and a description of their state.
+
+    During a temporary failure of the API server there are no pods, and the description is the error.
+    """
+    api = context.kubernetes
+    try:
+        phase = parse_cluster(api.get(CLUSTERS, scratch.namespace, scratch.name)).phase
+        pods = api.list(PODS, scratch.namespace, labels=all_pods_selector(scratch.name))
+    except HastewardError as error:
+        if not error.retryable:
+            raise
+        return [], error.message
+    state = ", ".join(state_of(pod) for pod in pods)
+    if not state:
+        state = f"it has no pod ({phase or 'the operator has not begun, or a quota is used up'})"
+    return pods, state
+
+
 def _checked_log(context: EngineContext, pod: Json, container: RecoveryContainer) -> str:
     """Return the log of the recovery's latest attempt. Raises the error of a recovery that cannot succeed."""
-    log = _log(context, pod, container.name)
-    evidence, sidecar_log = log, ""
+    log = _read_log(context, pod, container.name)
+    evidence = log
+    sidecar_log = ""
     if container.failures:
-        sidecar_log = _log(context, pod, SIDECAR)
+        sidecar_log = _read_log(context, pod, SIDECAR)
         if container.is_running:
-            evidence = f"{log}\n{_log(context, pod, container.name, previous=True)}"
+            evidence = f"{log}\n{_read_log(context, pod, container.name, previous=True)}"
     if failure := failure_of(pod, evidence, sidecar_log):
         raise failure
     return log
 
 
-def _log(context: EngineContext, pod: Json, name: str, *, previous: bool = False) -> str:
+def _read_log(context: EngineContext, pod: Json, name: str, *, previous: bool = False) -> str:
     """Return the end of a container's log; "" if it cannot be read, or the pod has no such container."""
     container = PodRef(pod["metadata"]["namespace"], name_of(pod), name)
     log = attempt("the log", lambda: context.kubernetes.log(container, previous=previous, lines=200))
@@ -171,7 +198,9 @@ def _log(context: EngineContext, pod: Json, name: str, *, previous: bool = False
 
 
 def keep(context: EngineContext, scratch: ClusterRef, member: str) -> KeptServer:
-    """From now on only `discard` removes it."""
+    """Label the scratch Cluster as kept, so that only `discard` removes it, and return how to connect to
+    it.
+    """
     namespace = scratch.namespace
     context.kubernetes.patch(
         CLUSTERS, namespace, scratch.name, {"metadata": {"labels": {LABEL_KEPT: "true"}}}
@@ -186,11 +215,15 @@ def scratch_clusters(context: EngineContext, cluster: ClusterRef) -> tuple[KeptD
         bodies = context.kubernetes.list(CLUSTERS, cluster.namespace, labels=selector)
     except ApiForbidden:  # a role that may restore, but not recover
         return ()
-    return tuple(filter(None, map(as_kept, bodies)))
+    servers = (as_kept(body) for body in bodies)
+    return tuple(server for server in servers if server)
 
 
 def list_kept(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
-    """Scratch Clusters, also of a source that is down or gone, and what restores have left on the primary."""
+    """List the cluster's scratch Clusters, and the data that restores have left on its primary.
+
+    If the cluster is down or gone, its scratch Clusters are still listed, with a warning.
+    """
     servers = scratch_clusters(context, cluster)
     try:
         return (*servers, *restore.list_kept(context, cluster))
@@ -202,7 +235,10 @@ def list_kept(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ..
 
 
 def discard(context: EngineContext, cluster: ClusterRef, chosen: Sequence[KeptData]) -> None:
-    """Refuses a scratch Cluster whose run is alive."""
+    """Delete the chosen scratch Clusters, and drop the other chosen data on the primary.
+
+    A scratch Cluster whose run is still alive is refused, because that run holds its Lease.
+    """
     servers = [data for data in scratch_clusters(context, cluster) if data in chosen]
     if servers:
         require_role(context, cluster.namespace, "delete")

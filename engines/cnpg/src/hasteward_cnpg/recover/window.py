@@ -35,7 +35,7 @@ from hasteward_sql.postgresql.recovery.live import WalState, read_wal_state
 
 
 def require_archive(cluster: ClusterRef, body: Json) -> Archive:
-    """Raises Refused if there is none."""
+    """Return the WAL archive that the Cluster object `body` declares. Raise Refused if it has none."""
     if archive := archive_of(body):
         return archive
     raise Refused(
@@ -69,19 +69,28 @@ def usable_backups(
     live: WalState | None,
     archive: Archive | None = None,
 ) -> list[BaseBackup]:
-    """Return the base backups, oldest first and at least one. `archive` is read unless it is given."""
+    """Return the base backups from which the cluster can be recovered, oldest first; Refused if there is
+    none.
+
+    Backups of other servers, backups before the first recoverability point, and backups off the history of
+    the `live` primary are left out. If that point is known, the permission to list Backups is not needed.
+    `archive` is read unless it is given.
+    """
     archive = archive or with_store(context, cluster, require_archive(cluster, body))
+    forbidden = None
     try:
-        objects, forbidden = context.kubernetes.list(BACKUPS, cluster.namespace), None
+        backup_objects = context.kubernetes.list(BACKUPS, cluster.namespace)
     except ApiForbidden as error:
-        objects, forbidden = [], error
-    first = first_point(body, archive, objects)
+        backup_objects = []
+        forbidden = error
+    first_recoverable = first_point(body, archive, backup_objects)
     if archive.store_body:
-        first = mapping(archive.windows.get(archive.server)).get("firstRecoverabilityPoint")
-    if forbidden and not first:
+        first_recoverable = mapping(archive.windows.get(archive.server)).get("firstRecoverabilityPoint")
+    if forbidden and not first_recoverable:
         raise forbidden
-    backups = without_other_servers(base_backups(body, archive, objects), archive)
-    if usable := since_first(live.history.usable(backups) if live else backups, first):
+    backups = without_other_servers(base_backups(body, archive, backup_objects), archive)
+    on_history = live.history.usable(backups) if live else backups
+    if usable := since_first(on_history, first_recoverable):
         return usable
     raise Refused(
         f"{archive} has no completed base backup that leads to the present data",
@@ -91,9 +100,14 @@ def usable_backups(
 
 
 def window(context: EngineContext, cluster: ClusterRef) -> RecoveryWindow:
-    """Up to now while the archiver works, because a recovery has it save the newest WAL."""
+    """Return the period to which the cluster can be recovered: from its oldest usable base backup until now.
+
+    The period reaches the present because a recovery first has the primary archive its newest WAL. So it is
+    an error if archiving fails or no primary answers.
+    """
     body = cluster_body(context, cluster)
-    archive, primary = require_archive(cluster, body), pod_of(cluster, parse_cluster(body).current_primary)
+    archive = require_archive(cluster, body)
+    primary = pod_of(cluster, parse_cluster(body).current_primary)
     state = attempt("the primary", lambda: read_wal_state(short(context), login_of(primary)))
     live = state.value if isinstance(state, Known) else None
     backups = usable_backups(context, cluster, body, live)

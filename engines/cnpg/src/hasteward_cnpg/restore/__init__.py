@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
 from hasteward import (
     ClusterRef,
@@ -30,10 +31,21 @@ from hasteward_sql.postgresql.restore import restore as restore_into
 from hasteward_sql.postgresql.restore.target import Destination, Texts, UnchangedCheck
 
 
+class VerifiedPrimary(NamedTuple):
+    """A primary that has passed the checks for a restore."""
+
+    destination: Destination
+    evidence: Evidence
+    #: notes for the plan about the checks that ``--force`` has overridden
+    notes: list[str]
+
+
 def restore(
     context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: RestoreOptions
 ) -> RestoreOutcome:
-    """Check, show the plan, load, compare and swap."""
+    """Restore a snapshot on the verified primary: show the plan, load beside the live data, compare and
+    swap.
+    """
     destination, evidence, notes = verified_primary(context, cluster, force=options.force)
     return restore_into(
         context,
@@ -46,7 +58,9 @@ def restore(
 
 
 def undo_restore(context: EngineContext, cluster: ClusterRef, run: str) -> PutBack:
-    """Run the same checks, then swap back."""
+    """Swap back the data that the restore `run` has replaced, after the same cluster checks as for a
+    restore.
+    """
     destination, _, notes = verified_primary(context, cluster, force=False)
 
     def notes_for(names: Sequence[str]) -> list[str]:
@@ -56,24 +70,28 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, run: str) -> PutBa
 
 
 def list_kept(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
-    """What restores have left on the primary."""
-    return kept.list_kept(context, verified_primary(context, cluster, force=True)[0])
+    """List the databases and tables that restores have left on the primary."""
+    return kept.list_kept(context, verified_primary(context, cluster, force=True).destination)
 
 
 def kept_in_use(context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> dict[str, str]:
     """Ask the primary which kept data was written to."""
-    return kept.in_use(context, verified_primary(context, cluster, force=True)[0], chosen)
+    return kept.in_use(context, verified_primary(context, cluster, force=True).destination, chosen)
 
 
 def discard(context: EngineContext, cluster: ClusterRef, chosen: Sequence[KeptData]) -> None:
-    """Remove it, also while a replica is down: kept data may be what has filled its volume."""
-    kept.discard(context, verified_primary(context, cluster, force=True)[0], chosen)
+    """Drop the chosen kept data on the primary.
+
+    This also works while a replica is down, because kept data may be what has filled the replica's volume.
+    """
+    kept.discard(context, verified_primary(context, cluster, force=True).destination, chosen)
 
 
-def verified_primary(
-    context: EngineContext, cluster: ClusterRef, *, force: bool
-) -> tuple[Destination, Evidence, list[str]]:
-    """The verified primary, on which databases can be swapped; and notes for the plan."""
+def verified_primary(context: EngineContext, cluster: ClusterRef, *, force: bool) -> VerifiedPrimary:
+    """Read the cluster, and return its primary as the destination of a restore.
+
+    Raise Refused unless the primary provably has the latest data. `force` ignores members that are down.
+    """
     evidence = collect(context, cluster)
     member, server, notes = check_cluster(cluster, evidence, analyse(evidence), force=force)
     release = Release(server.version, server.version_number)
@@ -86,10 +104,11 @@ def verified_primary(
         texts=_texts(cluster, member),
         check_unchanged=_unchanged_check(cluster, member, server),
     )
-    return destination, evidence, notes
+    return VerifiedPrimary(destination, evidence, notes)
 
 
 def _texts(cluster: ClusterRef, member: str) -> Texts:
+    """Return the CloudNativePG wording for the messages and hints of the shared PostgreSQL restore."""
     return Texts(
         place=f"{cluster.namespace}/{cluster.name} on its primary {member}",
         where=member,
@@ -105,7 +124,11 @@ def _texts(cluster: ClusterRef, member: str) -> Texts:
 
 
 def _unchanged_check(cluster: ClusterRef, member: str, before: ServerFacts) -> UnchangedCheck:
-    """Repeats the checks right before the swap. Raises RunFailed if the cluster has changed."""
+    """Return the check that runs right before a restore swaps the databases.
+
+    It raises RunFailed if `member` is no longer the same primary as `before` the load, or if a member is
+    fenced.
+    """
 
     def check(context: EngineContext) -> None:
         facts = read_cluster(context, cluster)

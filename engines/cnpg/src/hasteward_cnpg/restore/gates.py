@@ -1,6 +1,4 @@
-"""Checks of the cluster before a restore. Each refusal names its evidence and the next command; nothing is
-changed.
-"""
+"""Read-only checks of the cluster before a restore. Each refusal names its evidence and the next command."""
 
 from __future__ import annotations
 
@@ -19,9 +17,12 @@ from hasteward_sql.postgresql.restore.target import Item
 def check_cluster(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis, *, force: bool
 ) -> tuple[str, ServerFacts, list[str]]:
-    """The primary to restore to, its server, and notes for the plan about checks that were overridden."""
+    """Raise Refused unless the cluster has a primary that is safe to restore to.
+
+    Return the primary's name, its server's facts, and notes for the plan about checks that `force` overrode.
+    """
     if isinstance(evidence.cluster, Known):
-        _check_switches(cluster, evidence.cluster.value)
+        _check_normal_operation(cluster, evidence.cluster.value)
     notes = _check_authority(cluster, analysis, force=force)
     member = evidence.member(analysis.primary)
     if member is None or not isinstance(member.server, Known):
@@ -33,7 +34,10 @@ def check_cluster(
     return member.name, member.server.value, notes
 
 
-def _check_switches(cluster: ClusterRef, facts: ClusterFacts) -> None:
+def _check_normal_operation(cluster: ClusterRef, facts: ClusterFacts) -> None:
+    """Refuse a restore while a member is fenced, the cluster is hibernated, or a switchover is in
+    progress.
+    """
     describe = f"kubectl describe clusters.postgresql.cnpg.io {cluster.name} -n {cluster.namespace}"
     if facts.fenced or facts.fence_note:
         names = ", ".join(sorted(facts.fenced))
@@ -57,6 +61,10 @@ def _check_switches(cluster: ClusterRef, facts: ClusterFacts) -> None:
 
 
 def _check_authority(cluster: ClusterRef, analysis: Analysis, *, force: bool) -> list[str]:
+    """Refuse a restore unless the primary provably has the latest data.
+
+    `force` only overrides doubts about members that are down. Return a note for each overridden doubt.
+    """
     if not analysis.questions:
         return []
     down_only = all(question.kind is Uncertainty.MEMBER_DOWN for question in analysis.questions)
@@ -77,23 +85,26 @@ def check_space(
     items: Sequence[Item],
     wal_growth: int,
 ) -> list[str]:
-    """Both copies and the WAL of the load must fit on every running member: a full volume stops its server.
+    """Raise Refused unless the restored data and its WAL fit beside the live data on every running member.
 
-    Archiving or a replication slot may retain more WAL, so the plan has a note if a separate WAL volume has
-    less free space than the data needs.
+    A full volume would stop that member's server. Archiving or a replication slot may retain more WAL than
+    estimated, so a note for the plan is returned for each WAL volume with less free space than the data
+    needs.
     """
     data_needed, wal_needed = space_needed(items, wal_growth)
     notes = []
     running = [member for member in evidence.members if isinstance(member.server, Known)]
-    found = volumes_each(short(context), [pod_of(cluster, member.name) for member in running], DATA_DIRECTORY)
-    for member, volumes in zip(running, found, strict=True):
+    pods = [pod_of(cluster, member.name) for member in running]
+    readings = volumes_each(short(context), pods, DATA_DIRECTORY)
+    for member, volumes in zip(running, readings, strict=True):
         if isinstance(volumes, Exception):
-            raise _unread(cluster, member.name, volumes) from volumes
+            raise _space_unread_error(cluster, member.name, volumes) from volumes
         data, wal = volumes
-        shared = wal.device == data.device
-        _enough(member.name, data.free, data_needed + (wal_needed if shared else 0), "data")
-        if not shared:
-            _enough(member.name, wal.free, wal_needed, "WAL")
+        if wal.device == data.device:
+            _require_free_space(member.name, data.free, data_needed + wal_needed, "data")
+        else:
+            _require_free_space(member.name, data.free, data_needed, "data")
+            _require_free_space(member.name, wal.free, wal_needed, "WAL")
             if wal.free < data_needed:
                 notes.append(
                     f"the WAL volume of {member.name} has {human(wal.free)} free; watch it during the restore"
@@ -101,7 +112,7 @@ def check_space(
     return notes
 
 
-def _unread(cluster: ClusterRef, member: str, error: Exception) -> Refused:
+def _space_unread_error(cluster: ClusterRef, member: str, error: Exception) -> Refused:
     return Refused(
         f"the free space of {member} could not be read ({error})",
         hint=f"kubectl describe pod {member} -n {cluster.namespace}",
@@ -109,11 +120,12 @@ def _unread(cluster: ClusterRef, member: str, error: Exception) -> Refused:
     )
 
 
-def _enough(member: str, free: int, need: int, what: str) -> None:
+def _require_free_space(member: str, free: int, need: int, volume: str) -> None:
+    """Refuse the restore if the member's "data" or "WAL" volume has fewer bytes free than it needs."""
     if free < need:
-        field = "storage" if what == "data" else "walStorage"
+        field = "storage" if volume == "data" else "walStorage"
         raise Refused(
-            f"{member} has {human(free)} free on its {what} volume; the restore needs {human(need)}"
+            f"{member} has {human(free)} free on its {volume} volume; the restore needs {human(need)}"
             " beside the live data",
             hint=f"enlarge spec.{field}.size of the Cluster, or restore fewer databases",
             code="restore.space",
