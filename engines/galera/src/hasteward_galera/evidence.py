@@ -12,7 +12,7 @@ from hasteward import Absent, Known, Provisions, Reading
 
 #: why the files of a stopped member were not read by a plain triage
 BY_HELPER: Final = "--deep reads them through a helper pod"
-#: why they could not be read, or do not count: the kubelet may start its server at any time
+#: why a member's files were not read, or do not count: the kubelet may start its server at any time
 BY_STOP: Final = "they can only be read while its server is kept stopped"
 #: a container that is down after this many restarts will not recover by itself
 CRASHES: Final = 3
@@ -57,7 +57,7 @@ class View:
     names: frozenset[str] = frozenset()
 
     def meets(self, other: View) -> bool:
-        """Whether one process was in both."""
+        """Tell whether at least one server process was in both views, which puts them on one branch."""
         return bool(self.nodes & other.nodes)
 
 
@@ -80,7 +80,7 @@ class LastStop:
 
 @dataclass(frozen=True, slots=True)
 class Hint:
-    """A position recorded by someone else. Shown, but never used for a decision."""
+    """A position that was recorded by another program. It is shown, but never used for a decision."""
 
     source: str
     position: Position
@@ -107,7 +107,7 @@ class OperatorState:
 
 @dataclass(frozen=True, slots=True, order=True)
 class Gtid:
-    """A transaction. `number` counts in its `domain`, whichever `server` has written it."""
+    """A global transaction ID. All servers share one sequence of `number` within a `domain`."""
 
     domain: int
     server: int
@@ -119,10 +119,11 @@ class Gtid:
 
 @dataclass(frozen=True, slots=True)
 class Channel:
-    """``SHOW SLAVE STATUS``. `io` and `sql` say whether its threads run, in the server's words.
+    """A replica's connection to its source, from ``SHOW SLAVE STATUS``.
 
-    `behind` is the lag in seconds, None if the server does not know it; it includes the configured `delay`.
-    `uses_slave_pos` is set by MASTER_USE_GTID=slave_pos, and by MASTER_DEMOTE_TO_SLAVE.
+    `io` and `sql` are the states of the two replication threads, such as "Yes" or "No". `behind` is the lag
+    in seconds, None if the server does not know it; it includes the configured `delay`. `uses_slave_pos` is
+    set by MASTER_USE_GTID=slave_pos, and by MASTER_DEMOTE_TO_SLAVE.
     """
 
     host: str
@@ -145,8 +146,10 @@ class BinlogStart:
 
 @dataclass(frozen=True, slots=True)
 class ReplicationFacts:
-    """A server without Galera, with its ``gtid_current_pos``, ``gtid_binlog_state`` (`logged`) and
-    ``gtid_slave_pos`` (`applied`). `channel` is None if it is no replica.
+    """The replication state of a server without Galera.
+
+    `position` is ``gtid_current_pos``, `logged` is ``gtid_binlog_state`` and `applied` is ``gtid_slave_pos``.
+    `channel` is None if the server is not a replica.
     """
 
     server_id: int
@@ -159,10 +162,11 @@ class ReplicationFacts:
 
 @dataclass(frozen=True, slots=True)
 class ReplicaSettings:
-    """What the MariaDB object says of its asynchronous replicas.
+    """The settings and status of asynchronous replicas in the MariaDB object.
 
-    With `recovery`, the operator rebuilds them by the PhysicalBackup `template`. `errors` are the last that
-    it has seen on each. `keeps_binlogs` is set if a change of the primary leaves their binary logs alone.
+    With `recovery`, the operator rebuilds failed replicas from the PhysicalBackup `template`.
+    `errors` are the error numbers that the operator last saw on each replica.
+    `keeps_binlogs` is set if a change of the primary leaves the replicas' binary logs alone.
     `slave_pos_means_demoted` is not set if an operator before 26.10 gives all replicas slave_pos.
     """
 
@@ -227,7 +231,7 @@ class ClusterFacts:
 
     @property
     def idle(self) -> bool:
-        """Whether the operator has confirmed a suspension, which it does when its pass has ended."""
+        """Whether the operator has confirmed a suspension, which it does after its reconciliation pass."""
         return "Ready" in self.conditions and self.conditions["Ready"].reason == "Suspended"
 
     @property
@@ -257,7 +261,7 @@ class SetFacts:
 class PodFacts:
     """A member's pod as the API describes it; `reason` is that of the containerStatus.
 
-    `out_of_memory` is set if its last server was killed for that.
+    `out_of_memory` is set if its last server was OOMKilled.
     """
 
     phase: str
@@ -292,16 +296,16 @@ class RecoveryJob:
 
     @property
     def fails(self) -> bool:
-        """Whether it has failed more than once. The operator waits for it all the same."""
+        """Whether the Job has failed more than once. The operator keeps waiting for it regardless."""
         return self.pod.restarts > 1
 
 
 @dataclass(frozen=True, slots=True)
 class ClaimFacts:
-    """A member's volume claim. `users` are other pods that mount it, among them that of `job`.
+    """A member's PVC. `users` are the other pods that mount it, including the pod of `job`.
 
-    `requested` and `capacity` are quantities, "" if missing; `resizing` is set while Kubernetes works on the
-    difference. `grows` is whether its storage class allows that, None if unknown.
+    `requested` and `capacity` are Kubernetes quantities, "" if missing. `resizing` is set while Kubernetes
+    expands the volume. `grows` is whether the storage class allows expansion, None if unknown.
     """
 
     phase: str
@@ -347,12 +351,12 @@ class ServerFacts:
 
     @property
     def synced(self) -> bool:
-        """Whether it accepts writes and is up to date, by Galera's status and not by the kubelet's."""
+        """Whether the server accepts writes and is up to date, according to Galera (not the kubelet)."""
         return self.primary and self.ready and self.connected and self.state == "Synced"
 
     @property
     def serves(self) -> bool:
-        """Whether it is Synced and makes progress."""
+        """Whether the server is Synced and keeps applying write-sets."""
         return self.synced and not self.stalled
 
 
@@ -404,23 +408,28 @@ class Volume:
 
     @property
     def used(self) -> int:
-        """What the data takes at most: a local volume shares its file system with the whole node."""
+        """The size of the data in bytes or, if it was not measured, all used space as an upper bound.
+
+        The two can differ, because a local volume shares its file system with the whole node.
+        """
         return self.size - self.free if self.data is None else self.data
 
 
 @dataclass(frozen=True, slots=True)
 class MemberEvidence:
-    """One member. `files` and `recovered` are only read if its server does not run, or hangs at its start.
+    """Everything that was read about one member.
 
-    `recovered` is Absent if a server was started on a copy of the files, and could not open them. `cause` is
-    the line of its log that says why it does not run. `view_only` is set if our role allows no query at all,
-    `found_nobody` if its last server ended because there was no Primary component to join.
-    `refused_bytes` is the size of a file that it had no room for. `too_small` is set if it ran out of space,
-    and the data of the others would not fit on its volume either.
-
+    `files` and `recovered` are only read if the server does not run, or hangs at its start.
+    `recovered` is Absent if a server was started on a copy of the files and could not open them.
     `stale_bootstrap` is set if a leftover ``1-bootstrap.cnf`` makes every start bootstrap a cluster: the file
-    was found, or the stopped server has refused to bootstrap. `disk_full` is set if its log ends with that
-    error, `transfer_failed` if its last server ended during a state transfer.
+    was found, or the stopped server has refused to bootstrap.
+    `disk_full` is set if the server's log ends with a disk-full error.
+    `transfer_failed` is set if the last server exited during a state transfer.
+    `cause` is the log line that says why the server does not run.
+    `view_only` is set if our role allows no query at all.
+    `found_nobody` is set if the last server exited because there was no Primary component to join.
+    `refused_bytes` is the size of a file that the server had no space for.
+    `too_small` is set if the member ran out of space, and the data of the others would not fit either.
     """
 
     name: str
@@ -456,7 +465,7 @@ class MemberEvidence:
 
     @property
     def job(self) -> RecoveryJob | None:
-        """The operator's recovery Job on its volume."""
+        """The operator's recovery Job on the member's volume; None if none is known."""
         return self.claim.value.job if isinstance(self.claim, Known) else None
 
     @property
@@ -466,13 +475,13 @@ class MemberEvidence:
 
     @property
     def damaged(self) -> bool:
-        """Whether it has files that a server could not open."""
+        """Whether the member has data files that a server failed to open."""
         return isinstance(self.files, Known) and isinstance(self.recovered, Absent)
 
 
 @dataclass(frozen=True, slots=True)
 class Evidence:
-    """All evidence for triage. `inventory` is Known if pods and claims were listed."""
+    """All evidence for triage. `inventory` is Known if the pods and PVCs could be listed."""
 
     cluster: ClusterFacts
     stateful_set: Reading[SetFacts]
@@ -488,7 +497,7 @@ class Evidence:
         return in_template or any(member.gated for member in self.members)
 
     def member(self, name: str) -> MemberEvidence | None:
-        """The member called `name`."""
+        """Return the member called `name`, or None if there is no such member."""
         return next((member for member in self.members if member.name == name), None)
 
 
@@ -504,7 +513,7 @@ class ReplicationMember:
 
     @property
     def channel(self) -> Channel | None:
-        """Its connection to a source, if it has answered and has one."""
+        """The member's connection to its source; None if it did not answer or is not a replica."""
         return self.server.value.channel if isinstance(self.server, Known) else None
 
 
@@ -514,11 +523,13 @@ class ReplicationEvidence:
 
     cluster: ClusterFacts
     members: tuple[ReplicationMember, ...]
-    #: of the primary; None if the comparison of GTIDs does not depend on it
+    #: where the primary's binary logs begin; None if the comparison of GTIDs does not depend on it
     binlog_start: Reading[BinlogStart] | None = None
 
     @property
     def primary(self) -> ReplicationFacts | None:
         """The server that the operator names as the primary, if it has answered."""
-        servers = (one.server for one in self.members if one.name == self.cluster.primary)
-        return next((server.value for server in servers if isinstance(server, Known)), None)
+        for member in self.members:
+            if member.name == self.cluster.primary and isinstance(member.server, Known):
+                return member.server.value
+        return None

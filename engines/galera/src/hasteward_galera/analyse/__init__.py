@@ -79,7 +79,7 @@ __all__ = [
 
 @dataclass(frozen=True, slots=True)
 class Analysis:
-    """The verdict, and the assessment of every member. `outage` is set if no server is Primary.
+    """The authority decision, and the assessment of every member. `outage` is set if no server is Primary.
 
     `hazard` says why the operator's recovery, which has begun or is about to, may lose data.
     """
@@ -93,40 +93,49 @@ class Analysis:
 
     @property
     def authority(self) -> Authority:
-        """The verdict of triage."""
+        """The outcome of comparing the members: provable, diverged or undeterminable."""
         return self.verdict.authority
 
     @property
     def well(self) -> bool:
         """Whether all members are healthy and the data is proven. The operator may still report a problem."""
-        healthy = all(one.health is Health.HEALTHY for one in self.assessments)
+        healthy = all(assessment.health is Health.HEALTHY for assessment in self.assessments)
         return healthy and self.authority is Authority.PROVABLE
 
     def assessment(self, member: str) -> Assessment | None:
-        """The assessment of one member."""
-        return next((found for found in self.assessments if found.member == member), None)
+        """Return the assessment of the named member, or None if there is no such member."""
+        return next((assessment for assessment in self.assessments if assessment.member == member), None)
 
 
 def analyse(evidence: Evidence) -> Analysis:
-    """Assess every member, and judge the cluster."""
-    verdict = judge(evidence)
-    conflict, outage = find_conflict(evidence, verdict), outage_of(evidence, verdict)
-    assessments = tuple(assess(member, evidence, verdict, conflict, outage) for member in evidence.members)
-    hazard = hazard_of(evidence, verdict, down=outage is not None)
-    recovering = "" if hazard else _recovering(evidence, outage)
-    found = Analysis(verdict, assessments, outage, hazard, recovering)
-    why = threat(evidence) if found.well else ""
-    if not why:
-        return found
-    first = evidence.cluster.primary if found.assessment(evidence.cluster.primary) else assessments[0].member
-    relieved = tuple(
-        replace(one, remediation=Remediation.RELIEF, reason=why) if one.member == first else one
-        for one in assessments
-    )
-    return Analysis(verdict, relieved, outage)
+    """Decide who has the latest data, and assess every member and the operator's recovery.
+
+    A healthy cluster may still be threatened by its operator or by its next restart. Repairs are planned
+    per member, so the primary (or else the first member) then gets the remediation RELIEF.
+    """
+    decision = judge(evidence)
+    conflict = find_conflict(evidence, decision)
+    outage = outage_of(evidence, decision)
+    assessments = tuple(assess(member, evidence, decision, conflict, outage) for member in evidence.members)
+    hazard = hazard_of(evidence, decision, down=outage is not None)
+    recovering = "" if hazard else _describe_recovery(evidence, outage)
+    analysis = Analysis(decision, assessments, outage, hazard, recovering)
+    threat_reason = threat(evidence) if analysis.well else ""
+    if not threat_reason:
+        return analysis
+    primary = evidence.cluster.primary
+    target = primary if analysis.assessment(primary) else assessments[0].member
+    with_relief = []
+    for assessment in assessments:
+        if assessment.member == target:
+            with_relief.append(replace(assessment, remediation=Remediation.RELIEF, reason=threat_reason))
+        else:
+            with_relief.append(assessment)
+    return Analysis(decision, tuple(with_relief), outage)
 
 
-def _recovering(evidence: Evidence, outage: Outage | None) -> str:
+def _describe_recovery(evidence: Evidence, outage: Outage | None) -> str:
+    """Describe the operator's recovery if one is under way and needs no help; otherwise return ""."""
     work = work_of(evidence)
     if work is Work.RECOVERING:
         return work.value

@@ -16,18 +16,19 @@ from hasteward_galera.analyse.verdict import Verdict
 from hasteward_galera.evidence import ClusterFacts, Evidence, Position
 from hasteward_galera.facts.formatting import listed
 
-#: compared with this, data counts as contained only if a common process has carried it to the chosen member
+#: A reference that contains nothing. In a comparison with it, a member's data counts as contained only if a
+#: common server process has carried that data to the chosen member.
 _NO_DATA = Reference("", -1, None, running=False, replicas=0)
 
 
 @dataclass(frozen=True, slots=True)
 class Choice:
-    """Bootstrap from `member`, which is at `position`; None if its data never had one.
+    """The decision to bootstrap from `member`. Its `position` is None if its data never had one.
 
     Joining would overwrite the data of the members in `captures`, so they are captured first. `contested` are
-    those of them that may have transactions which `member` lacks; the others only have the remains of an
-    incomplete state transfer. All other members are proven to have nothing else, and can join with their own
-    data.
+    the captured members that may have transactions which `member` lacks; the rest only have the remains of an
+    incomplete state transfer. All other members provably have no data of their own, and can join with their
+    existing files.
     """
 
     member: str
@@ -52,61 +53,67 @@ class NoChoice:
 def choose(
     evidence: Evidence, verdict: Verdict, *, force: bool = False, wanted: str = ""
 ) -> Choice | NoChoice:
-    """The most advanced member, or the `wanted` one.
+    """Choose the member to bootstrap from: the `wanted` member, or by default the most advanced.
 
-    With `force`, other members may have commits of their own; those are captured.
+    Return NoChoice if a Primary component runs or if the bootstrap could lose data. With `force`, other
+    members may have commits of their own; these members are then listed to be captured.
     """
     if verdict.components:
-        running = " and ".join(str(one) for one in verdict.components)
+        running = " and ".join(str(component) for component in verdict.components)
         return NoChoice(f"a Primary component runs: {running}")
-    if verdict.authority is Authority.UNDETERMINABLE and not (verdict.illegible and wanted and force):
+    user_overrides = verdict.illegible and wanted and force
+    if verdict.authority is Authority.UNDETERMINABLE and not user_overrides:
         return NoChoice(verdict.reason)
     if not wanted and any(question.kind is Uncertainty.OTHER_HISTORY for question in verdict.questions):
         return NoChoice(f"a person must decide which history to keep: {verdict.reason}")
-    name = wanted or _first(evidence, verdict)
-    held = _usable(evidence, verdict, name)
-    if isinstance(held, NoChoice):
-        return held
-    at = held.position
+    name = wanted or _best_candidate(evidence, verdict)
+    data = _usable_data(evidence, verdict, name)
+    if isinstance(data, NoChoice):
+        return data
     standings = compare_all(verdict.holdings, _NO_DATA, {name: Standing.IN})
-    captures = tuple(one for one, standing in standings.items() if not standing.holds_nothing_else)
-    contested = tuple(one for one in captures if standings[one] is not Standing.UNFINISHED)
-    where = at or "without a position"
-    reason = f"{name} is the most advanced ({where})" if not wanted else f"{name} was requested ({where})"
+    captures = tuple(other for other, standing in standings.items() if not standing.holds_nothing_else)
+    contested = tuple(other for other in captures if standings[other] is not Standing.UNFINISHED)
+    where = data.position or "without a position"
+    reason = f"{name} was requested ({where})" if wanted else f"{name} is the most advanced ({where})"
     if contested and not force:
         return NoChoice(f"{reason}, but {listed(contested)} may have data that it lacks")
-    return Choice(name, at, captures, reason, contested)
+    return Choice(member=name, position=data.position, captures=captures, reason=reason, contested=contested)
 
 
-def _usable(evidence: Evidence, verdict: Verdict, name: str) -> Holding | NoChoice:
-    """The data of a member, if a server can be started on it.
+def _usable_data(evidence: Evidence, decision: Verdict, name: str) -> Holding | NoChoice:
+    """Return the named member's data if a server can be started on it, otherwise NoChoice.
 
-    If no server could open the files of any member, the reason may be ours: a helper pod has no keys.
+    Files that failed to open rule the member out only if another member has usable data. If no member's files
+    could be opened, the fault may be ours: a helper pod has no encryption keys.
     """
-    member, held = evidence.member(name), verdict.holdings.get(name)
+    member = evidence.member(name)
+    data = decision.holdings.get(name)
     if member is not None and isinstance(member.recovered, Absent) and member.damaged:
-        others = (one for one in evidence.members if not one.damaged)
-        if any(_has_data(verdict.holdings[one.name]) or one.name in verdict.illegible for one in others):
+        others = (other for other in evidence.members if not other.damaged)
+        if any(
+            _has_data(decision.holdings[other.name]) or other.name in decision.illegible for other in others
+        ):
             return NoChoice(f"no server can start on the files of {name}: {member.recovered.proof}")
-    if isinstance(held, Known) and _has_data(held):
-        return held.value
-    if name in verdict.illegible:
+    if isinstance(data, Known) and _has_data(data):
+        return data.value
+    if name in decision.illegible:
         return Holding(Kind.UNJOINED)
     return NoChoice(f"{name} has no usable data of a Galera cluster")
 
 
-def _has_data(held: Reading[Holding]) -> bool:
-    return isinstance(held, Known) and held.value.kind in {Kind.DATA, Kind.UNJOINED}
+def _has_data(data: Reading[Holding]) -> bool:
+    """Tell whether a member is known to have complete data, with or without a Galera history."""
+    return isinstance(data, Known) and data.value.kind in {Kind.DATA, Kind.UNJOINED}
 
 
-def _first(evidence: Evidence, verdict: Verdict) -> str:
-    """The most advanced member. Of those with the same data, one whose volume has space left."""
-    leader = next(one for one, standing in verdict.standings.items() if standing is Standing.IN)
-    equals = [*_operator_favourites(evidence, verdict), leader, *verdict.newest]
-    return next((name for name in equals if not is_full(evidence.member(name))), leader)
+def _best_candidate(evidence: Evidence, decision: Verdict) -> str:
+    """Return the most advanced member. Among members with equal data, prefer one with free space."""
+    leader = next(member for member, standing in decision.standings.items() if standing is Standing.IN)
+    candidates = [*_operator_favourites(evidence, decision), leader, *decision.newest]
+    return next((name for name in candidates if not is_full(evidence.member(name))), leader)
 
 
-def _operator_favourites(evidence: Evidence, verdict: Verdict) -> list[str]:
+def _operator_favourites(evidence: Evidence, decision: Verdict) -> list[str]:
     """Return the newest members in the order in which a running recovery of the operator prefers them.
 
     If we start the member that it has chosen, we need not wait until it gives up.
@@ -115,7 +122,7 @@ def _operator_favourites(evidence: Evidence, verdict: Verdict) -> list[str]:
     if not facts.latched or not facts.state or facts.idle:
         return []
     highest_ordinal_first = [member.name for member in reversed(evidence.members)]
-    return [name for name in (facts.chosen_pod, *highest_ordinal_first) if name in verdict.newest]
+    return [name for name in (facts.chosen_pod, *highest_ordinal_first) if name in decision.newest]
 
 
 def operator_agrees(facts: ClusterFacts, member: str, position: Position | None) -> bool:
@@ -130,59 +137,61 @@ def operator_agrees(facts: ClusterFacts, member: str, position: Position | None)
 
 
 def confirm(evidence: Evidence, verdict: Verdict, target: Target) -> Choice | NoChoice:
-    """The start from the target, or why the cluster must not be started from it.
+    """Check that the cluster may be bootstrapped from the target, and return NoChoice if not.
 
-    The target must have the data of all others. If a person has chosen it, what it may lack must be captured
-    instead; a member whose data is contained in the most advanced one needs no capture if that one gets one.
+    The target must have the data of all other members. If the user has chosen it (PROMOTE), any data that it
+    may lack must be captured instead. A member whose data is contained in the most advanced member needs no
+    capture of its own if the most advanced member is captured.
     """
-    chosen = target.remediation is Remediation.PROMOTE
-    start = choose(evidence, verdict, force=chosen, wanted=target.member)
+    chosen_by_user = target.remediation is Remediation.PROMOTE
+    start = choose(evidence, verdict, force=chosen_by_user, wanted=target.member)
     if isinstance(start, NoChoice):
         return start
-    if not chosen and target.member not in verdict.newest:
+    if not chosen_by_user and target.member not in verdict.newest:
         return NoChoice(f"{target.member} does not have the latest data")
     standings = verdict.standings
-    leaders = [one for one, standing in standings.items() if standing is Standing.IN]
-    lost = [
-        one
-        for one in start.captures
-        if one not in target.captures
-        and not (standings[one] is Standing.CONTAINED and set(leaders) <= set(target.captures))
-    ]
+    leaders = [name for name, standing in standings.items() if standing is Standing.IN]
+    leaders_are_captured = set(leaders) <= set(target.captures)
+    lost = []
+    for name in start.captures:
+        is_saved_with_leaders = standings[name] is Standing.CONTAINED and leaders_are_captured
+        if name not in target.captures and not is_saved_with_leaders:
+            lost.append(name)
     if lost:
         return NoChoice(f"{listed(lost)} may have data that it lacks and that would not be captured")
     return start
 
 
 def objection(evidence: Evidence, verdict: Verdict, target: Target) -> str:
-    """The reason why `confirm` refuses; "" if it does not."""
+    """Return why the cluster must not be bootstrapped from the target, or "" if it may be."""
     start = confirm(evidence, verdict, target)
     return start.reason if isinstance(start, NoChoice) else ""
 
 
 def confirm_chosen(evidence: Evidence, verdict: Verdict, target: Target) -> Choice | NoChoice:
-    """The start from a member that a person chose while servers accepted writes, now that all are stopped.
+    """Confirm, now that all servers are stopped, a member that the user chose while they accepted writes.
 
-    All that served are captured, and all others receive its data, so only its own position matters.
+    Every member that served is captured, and all other members receive the target's data. So only the
+    target's own files have to be readable.
     """
-    member, held = evidence.member(target.member), verdict.holdings.get(target.member)
+    member = evidence.member(target.member)
+    data = verdict.holdings.get(target.member)
     if member is None or not isinstance(member.files, Known) or isinstance(member.recovered, Unread):
         return NoChoice(f"its files could not be read: {verdict.reason}")
-    others = tuple(one.name for one in evidence.members if one is not member)
-    return Choice(
-        member.name, held.value.position if isinstance(held, Known) else None, others, target.reason
-    )
+    others = tuple(other.name for other in evidence.members if other is not member)
+    position = data.value.position if isinstance(data, Known) else None
+    return Choice(member=member.name, position=position, captures=others, reason=target.reason)
 
 
 def positions(verdict: Verdict, start: Choice) -> dict[str, Position]:
-    """The members that can join with their own data, and `start.member`, with their positions.
+    """Return the positions of the bootstrap member and of the members that can join with their own data.
 
-    The others receive all data, also if Galera would accept their position: after a split, both sides count
-    on from the same number.
+    Captured members are left out, so that they receive a full transfer even if Galera would accept their
+    position: after a split, both sides count on from the same seqno.
     """
-    found = {}
-    for name, held in verdict.holdings.items():
-        at = held.value.position if isinstance(held, Known) else None
-        if at is not None and name not in start.captures:
-            found[name] = at
-    return found
+    by_member = {}
+    for name, data in verdict.holdings.items():
+        position = data.value.position if isinstance(data, Known) else None
+        if position is not None and name not in start.captures:
+            by_member[name] = position
+    return by_member

@@ -34,7 +34,10 @@ class IdleEvents:
 
 
 def find_idle_events(servers: Mapping[str, ServerEvents], primary: str, *, galera: bool) -> IdleEvents:
-    """Judge the events of all members. Without `galera`, only the primary may run events."""
+    """Find the scheduled events that do not run, and choose the member that should run them.
+
+    Without `galera`, only the primary may run events.
+    """
     writers = list(servers) if galera else [primary]
     capable = [name for name in writers if servers[name].scheduler != "DISABLED"]
     # the events of a cluster that replicates from another cluster run at the source
@@ -53,6 +56,10 @@ def find_idle_events(servers: Mapping[str, ServerEvents], primary: str, *, galer
 def _fault_of(
     key: tuple[str, str], servers: Mapping[str, ServerEvents], writers: list[str]
 ) -> EventFault | None:
+    """Return why the event `key` (schema, name) runs on none of the `writers`.
+
+    Return None if it runs, is disabled on purpose, or is just being created or dropped.
+    """
     statuses = {name: server.events[key].status for name, server in servers.items() if key in server.events}
     being_created_or_dropped = len(statuses) < len(servers)
     if being_created_or_dropped or "DISABLED" in statuses.values():

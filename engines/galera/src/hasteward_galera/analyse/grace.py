@@ -1,6 +1,4 @@
-"""Tells whether mariadb-operator is at work on a cluster, so that members are not ready for a good reason.
-Pure.
-"""
+"""Recognises work of mariadb-operator during which members are expected not to be ready. Pure."""
 
 from __future__ import annotations
 
@@ -12,7 +10,7 @@ from hasteward_galera.evidence import CRASHES, ClusterFacts, Evidence, MemberEvi
 
 _NOT_RESTARTED = "error restarting Pods"
 #: messages of a recovery that will fail again
-_FAILED = (
+_FAILURE_MESSAGES = (
     "recovery status not completed",
     "bootstrap source not found",
     "error getting state",
@@ -21,8 +19,10 @@ _FAILED = (
 )
 #: after this time the operator gives up a bootstrap, and stops all members again
 _BOOTSTRAP_SECONDS = 10 * 60
-#: reasons of a container that pass by themselves
-_PASSING = frozenset({"", "ContainerCreating", "PodInitializing", "Completed", "Error", "CrashLoopBackOff"})
+#: container status reasons that can resolve without intervention
+_TRANSIENT_REASONS = frozenset(
+    {"", "ContainerCreating", "PodInitializing", "Completed", "Error", "CrashLoopBackOff"}
+)
 
 
 class Work(StrEnum):
@@ -34,12 +34,16 @@ class Work(StrEnum):
 
 
 def work_of(evidence: Evidence) -> Work | None:
-    """None if the operator does nothing, or if a member is in a state that its work does not end."""
+    """Return what the operator is doing with the cluster: creating, recovering or updating it.
+
+    Return None if it does nothing, or if a member has a problem that this work will not resolve.
+    """
     facts = evidence.cluster
     if facts.suspended:
         return None
     if facts.latched:
-        # it restarts every member that is not Synced; failures before the bootstrap stay in its message
+        # The operator restarts every member that is not Synced. Its message still shows failures from
+        # before the bootstrap, so only a failed restart counts here.
         fresh = facts.bootstrap_seconds < _BOOTSTRAP_SECONDS and _NOT_RESTARTED not in failed_recovery(facts)
         goes_well = fresh and components(evidence) and not stranded_member(evidence)
         return Work.RECOVERING if goes_well else None
@@ -47,9 +51,9 @@ def work_of(evidence: Evidence) -> Work | None:
         return None
     if facts.creating:
         return Work.CREATING
-    unready = [one for one in evidence.members[: facts.replicas] if not _is_ready(one)]
-    pending = "Updated" in facts.conditions and facts.conditions["Updated"].status == "False"
-    one_by_one = len(unready) == 1 or (pending and not unready)
+    unready = [member for member in evidence.members[: facts.replicas] if not _is_ready(member)]
+    update_is_pending = "Updated" in facts.conditions and facts.conditions["Updated"].status == "False"
+    one_by_one = len(unready) == 1 or (update_is_pending and not unready)
     return Work.UPDATING if facts.updating and one_by_one else None
 
 
@@ -58,19 +62,22 @@ def stranded_member(evidence: Evidence) -> str:
 
     With its bootstrap file it cannot rejoin, and the operator's next pass would make it a second cluster.
     """
-    first, serving = evidence.member(evidence.cluster.chosen_pod), components(evidence)
-    if first is None or not first.stale_bootstrap or not serving:
+    bootstrapped = evidence.member(evidence.cluster.chosen_pod)
+    serving = components(evidence)
+    if bootstrapped is None or not bootstrapped.stale_bootstrap or not serving:
         return ""
-    return "" if any(first.name in component.names for component in serving) else first.name
+    return "" if any(bootstrapped.name in component.names for component in serving) else bootstrapped.name
 
 
 def failed_recovery(facts: ClusterFacts) -> str:
-    """The operator's message if its recovery has failed and will fail again; "" otherwise. Missing positions
-    alone are normal at the start of a recovery.
+    """Return the operator's message if its recovery has failed and will fail again, otherwise "".
+
+    Missing positions alone are no failure: they are normal at the start of a recovery.
     """
     ready = facts.conditions.get("Ready")
-    failed = ready is not None and any(text in ready.message for text in _FAILED)
-    return ready.message if ready is not None and failed else ""
+    if ready is not None and any(text in ready.message for text in _FAILURE_MESSAGES):
+        return ready.message
+    return ""
 
 
 def _is_ready(member: MemberEvidence) -> bool:
@@ -78,7 +85,8 @@ def _is_ready(member: MemberEvidence) -> bool:
 
 
 def _is_stuck(member: MemberEvidence) -> bool:
+    """Tell whether an unready pod keeps crashing, has no node, or has an error that will not pass."""
     if not isinstance(member.pod, Known) or member.pod.value.ready or member.pod.value.terminating:
         return False
     pod = member.pod.value
-    return pod.restarts >= CRASHES or not pod.scheduled or pod.reason not in _PASSING
+    return pod.restarts >= CRASHES or not pod.scheduled or pod.reason not in _TRANSIENT_REASONS

@@ -23,20 +23,24 @@ class Comparison:
 def compare(
     server: ReplicationFacts, primary: ReplicationFacts, *, older: bool, start: BinlogStart | None = None
 ) -> Comparison:
-    """The primary must have been read last. `older` is set if the server's GTIDs may date from before the
-    primary was promoted. The `start` of the primary's binary logs overrules that, where it can tell.
+    """Find the server's GTIDs that the primary lacks (errant), or can no longer vouch for (unknown).
+
+    The primary must have been read last. `older` is set if the server's GTIDs may date from before the
+    primary was promoted. `start`, the beginning of the primary's binary logs, overrules `older` where it is
+    conclusive.
     """
-    errant, unknown = [], []
+    errant = []
+    unknown = []
     for gtid in sorted({*server.logged, *server.applied}):
-        applied = [one for one in primary.applied if one.domain == gtid.domain]
-        known = applied + [one for one in primary.logged if one.domain == gtid.domain]
-        same = [one.number for one in known if one.server == gtid.server]
-        if any(number >= gtid.number for number in same):
+        applied = [other for other in primary.applied if other.domain == gtid.domain]
+        on_primary = applied + [other for other in primary.logged if other.domain == gtid.domain]
+        same_origin = [other.number for other in on_primary if other.server == gtid.server]
+        if any(number >= gtid.number for number in same_origin):
             continue
-        replicated_past = any(one.number > gtid.number for one in applied)
-        ahead = bool(known) and all(one.number <= gtid.number for one in known)
+        replicated_past = any(other.number > gtid.number for other in applied)
+        ahead = bool(on_primary) and all(other.number <= gtid.number for other in on_primary)
         may_predate = _predates_promotion(gtid, primary, start or BinlogStart(), default=older)
-        if replicated_past or (may_predate and not (applied or same or ahead)):
+        if replicated_past or (may_predate and not (applied or same_origin or ahead)):
             unknown.append(gtid)
         else:
             errant.append(gtid)
@@ -44,7 +48,10 @@ def compare(
 
 
 def _predates_promotion(gtid: Gtid, primary: ReplicationFacts, start: BinlogStart, *, default: bool) -> bool:
-    """In its first term, the primary has given every number from `start` on to a transaction of its own."""
+    """Tell whether `gtid` dates from before the primary's promotion; `default` if its logs cannot tell.
+
+    In its first term, the primary has given every number from `start` on to a transaction of its own.
+    """
     for oldest in start.gtids:
         if (oldest.domain, oldest.server) != (gtid.domain, primary.server_id):
             continue
@@ -56,9 +63,13 @@ def _predates_promotion(gtid: Gtid, primary: ReplicationFacts, start: BinlogStar
 
 
 def has_more(server: ReplicationFacts, primary: ReplicationFacts) -> bool:
-    """Whether it is ahead. Two servers that accept writes can reach one number by different transactions."""
-    return any(
-        gtid not in primary.position
-        and all(gtid.number >= one.number for one in primary.position if one.domain == gtid.domain)
-        for gtid in server.position
-    )
+    """Tell whether the server's position is ahead of the primary's in any replication domain.
+
+    An equal number with another server ID counts as ahead: two servers that both accept writes can reach
+    the same number with different transactions.
+    """
+    for gtid in server.position:
+        primary_numbers = [other.number for other in primary.position if other.domain == gtid.domain]
+        if gtid not in primary.position and all(gtid.number >= number for number in primary_numbers):
+            return True
+    return False

@@ -15,61 +15,75 @@ from hasteward_galera.evidence import ClusterFacts, Evidence, MemberEvidence, Op
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.resources import ZERO
 
-_HISTORIES = "it would compare the seqnos of different histories"
+_DIFFERENT_HISTORIES = "it would compare the seqnos of different histories"
 
 
-def hazard_of(evidence: Evidence, verdict: Verdict, *, down: bool) -> str:
-    """Why the operator must be kept from going on; "" if it may. `down` is set if no server is Primary."""
+def hazard_of(evidence: Evidence, decision: Verdict, *, down: bool) -> str:
+    """Return why the operator's running or imminent recovery may lose data, or "" if it may go on.
+
+    `down` is set if no server is Primary.
+    """
     facts = evidence.cluster
-    if (
-        facts.creating
-        or not facts.replicas
-        or is_shut(evidence)
-        or (facts.suspended and not _goes_on(evidence))
-    ):
+    if facts.creating or not facts.replicas or is_shut(evidence):
+        return ""
+    if facts.suspended and not _recovery_continues(evidence):
         return ""
     if facts.latched:
         # once the chosen member serves, the others keep their data until they join it
         stranded = stranded_member(evidence)
         at_stake = facts.bootstrap_pod and not all(
-            standing.holds_nothing_else for name, standing in verdict.standings.items() if name != stranded
+            standing.holds_nothing_else for name, standing in decision.standings.items() if name != stranded
         )
-        return wrong_start(evidence, verdict) if down or at_stake else ""
+        return wrong_start(evidence, decision) if down or at_stake else ""
     if not down or not facts.recovery_enabled or unasked(evidence):
         return ""
+    return wrong_start(evidence, decision) or _unread_flag_hazard(evidence)
+
+
+def _unread_flag_hazard(evidence: Evidence) -> str:
+    """Return a warning if the operator may follow a `safe_to_bootstrap` that was not read, otherwise ""."""
     unread = unread_flags(evidence)
-    unchecked = f"it follows safe_to_bootstrap without a check, and that of {listed(unread)} was not read"
-    return wrong_start(evidence, verdict) or (unchecked if unread else "")
+    if not unread:
+        return ""
+    return f"it follows safe_to_bootstrap without a check, and that of {listed(unread)} was not read"
 
 
-def wrong_start(evidence: Evidence, verdict: Verdict) -> str:
-    """Why the member that the operator would start from may lack data; "" if no reason is known."""
+def wrong_start(evidence: Evidence, decision: Verdict) -> str:
+    """Return why the member that the operator would bootstrap may lack data; "" if no reason is known."""
     facts = evidence.cluster
-    newest = () if verdict.components else verdict.newest
+    newest = () if decision.components else decision.newest
     if facts.forced_pod:
         unchecked = f"it would start from {facts.forced_pod} without a check (forceClusterBootstrapInPod)"
         return "" if facts.forced_pod in newest else unchecked
-    if verdict.authority is Authority.DIVERGED:
-        return _HISTORIES
+    if decision.authority is Authority.DIVERGED:
+        return _DIFFERENT_HISTORIES
     flagged = flagged_member(evidence)
     if flagged is not None:
-        return _wrong_flag(evidence, flagged, newest)
-    if not newest and len({row.uuid for row in _noted(facts).values()}) > 1:
-        return _HISTORIES
-    return _wrong_seqno(evidence, verdict, newest)
+        return _flag_choice_hazard(evidence, flagged, newest)
+    if not newest and len({row.uuid for row in _operator_positions(facts).values()}) > 1:
+        return _DIFFERENT_HISTORIES
+    return _seqno_choice_hazard(evidence, decision, newest)
 
 
-def _wrong_seqno(evidence: Evidence, verdict: Verdict, newest: tuple[str, ...]) -> str:
+def _seqno_choice_hazard(evidence: Evidence, decision: Verdict, newest: tuple[str, ...]) -> str:
+    """Return why the member that the operator chose by seqno may lack data; "" if no reason is known.
+
+    `newest` are the members that are proven to have the latest data, if any.
+    """
     facts = evidence.cluster
     if _choice_is_behind(facts, newest):
         return f"it would start from {facts.chosen_pod}, which lacks data"
     chosen = evidence.member(facts.chosen_pod)
-    if chosen is not None and not newest and not verdict.components and may_lack_data(evidence, chosen):
+    if chosen is not None and not newest and not decision.components and may_lack_data(evidence, chosen):
         return f"it would start from {chosen.name}, which may lack data"
     return ""
 
 
-def _wrong_flag(evidence: Evidence, flagged: MemberEvidence, newest: tuple[str, ...]) -> str:
+def _flag_choice_hazard(evidence: Evidence, flagged: MemberEvidence, newest: tuple[str, ...]) -> str:
+    """Return why the member with `safe_to_bootstrap` may lack data; "" if it provably has all data.
+
+    `newest` are the members that are proven to have the latest data, if any.
+    """
     choice = f"it would start from {flagged.name}, which has safe_to_bootstrap"
     if newest:
         return "" if flagged.name in newest else f"{choice} but lacks data"
@@ -77,21 +91,26 @@ def _wrong_flag(evidence: Evidence, flagged: MemberEvidence, newest: tuple[str, 
 
 
 def unread_flags(evidence: Evidence) -> list[str]:
-    """The stopped members whose `safe_to_bootstrap` neither we nor the operator's recovery have read."""
+    """Return the stopped members whose `safe_to_bootstrap` neither we nor the operator have read."""
     facts = evidence.cluster
     if facts.latched and not reads_states(evidence):
         return []
-    return [
-        member.name
-        for member in evidence.members[: facts.replicas]
-        if isinstance(member.files, Unread) and server_of(member) is None and not member.only_waits
-        if not (facts.latched and member.name in facts.state)
-    ]
+    names = []
+    for member in evidence.members[: facts.replicas]:
+        unread_by_us = (
+            isinstance(member.files, Unread) and server_of(member) is None and not member.only_waits
+        )
+        read_by_operator = facts.latched and member.name in facts.state
+        if unread_by_us and not read_by_operator:
+            names.append(member.name)
+    return names
 
 
 def reads_states(evidence: Evidence) -> bool:
-    """Whether the recovery is still at its first step. The operator reports an error there only after five
-    minutes, and then tries for another five, during which it cannot be suspended.
+    """Tell whether the operator's recovery is still at its first step, reading each ``grastate.dat``.
+
+    The operator reports an error in this step only after five minutes. It then tries for another five, during
+    which it cannot be suspended.
     """
     facts = evidence.cluster
     begins = len(facts.state) < facts.replicas and not (facts.recovered or facts.bootstrap_pod)
@@ -99,12 +118,15 @@ def reads_states(evidence: Evidence) -> bool:
 
 
 def is_shut(evidence: Evidence) -> bool:
-    """Whether all members are stopped behind our scheduling gate."""
+    """Tell whether all members are stopped, and our scheduling gate keeps them from starting."""
     return evidence.gated and all(isinstance(member.pod, Absent) for member in evidence.members)
 
 
 def can_halt(evidence: Evidence) -> bool:
-    """Whether the volumes are known to survive a scale-down to 0, which keeps a recovery from any server."""
+    """Tell whether the operator's recovery can be halted safely, by scaling the StatefulSet to 0.
+
+    That is safe only if the PVCs are known to survive a scale-down.
+    """
     return isinstance(evidence.stateful_set, Known) and not evidence.stateful_set.value.deletes_claims
 
 
@@ -112,22 +134,29 @@ def _is_scaled_up(evidence: Evidence) -> bool:
     return isinstance(evidence.stateful_set, Known) and evidence.stateful_set.value.replicas > 0
 
 
-def _goes_on(evidence: Evidence) -> bool:
-    """Whether a recovery that began before the suspension starts servers."""
+def _recovery_continues(evidence: Evidence) -> bool:
+    """Tell whether a recovery that began before the MariaDB was suspended is still starting servers."""
     facts = evidence.cluster
     return bool(facts.chosen_pod) and not facts.idle and _is_scaled_up(evidence)
 
 
-def _noted(facts: ClusterFacts) -> dict[str, OperatorState]:
-    """The positions that this recovery has found. Those of the last one stay until the next begins."""
+def _operator_positions(facts: ClusterFacts) -> dict[str, OperatorState]:
+    """Return the valid positions that the operator's current recovery has recorded, by member.
+
+    The status keeps the positions of a finished recovery until the next begins; these are ignored.
+    """
     rows = (*facts.state.items(), *facts.recovered.items()) if facts.latched else ()
     return {name: row for name, row in rows if row.uuid != ZERO and row.seqno >= 0}
 
 
 def _choice_is_behind(facts: ClusterFacts, newest: tuple[str, ...]) -> bool:
-    """26.10 passes over a member with a zero UUID in grastate.dat, even if its Job has found the most."""
+    """Tell whether the operator has chosen to bootstrap a member that is behind another member.
+
+    Operator 26.10 skips a member with a zero UUID in grastate.dat, even if its Job recovered the highest
+    seqno. Without proven `newest` members, the operator's own positions are compared.
+    """
     if newest:
         return facts.chosen_pod not in {"", *newest}
-    noted = _noted(facts)
+    noted = _operator_positions(facts)
     chosen = noted.get(facts.chosen_pod)
     return chosen is not None and any(row.seqno > chosen.seqno for row in noted.values())

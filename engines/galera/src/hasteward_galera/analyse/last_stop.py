@@ -28,18 +28,18 @@ class Proof(StrEnum):
 
 
 def flagged_member(evidence: Evidence) -> MemberEvidence | None:
-    """Return the member that the operator has taken, or will take, for its `safe_to_bootstrap`."""
+    """Return the member that the operator bootstraps, or will, because it has `safe_to_bootstrap`."""
     facts = evidence.cluster
     for member in evidence.members:
         if facts.chosen_pod not in {"", member.name}:
             continue
-        if _has_flag(member, facts) or member.name == evidence.proven_last:
+        if _has_bootstrap_flag(member, facts) or member.name == evidence.proven_last:
             return member
     return None
 
 
 def stopped_last(evidence: Evidence, candidate: MemberEvidence) -> Proof:
-    """Compare the candidate with every member that would lose its data by joining it."""
+    """Try to prove that the candidate stopped after every member that would lose its data by joining it."""
     proofs = {outlived(evidence, candidate, member) for member in members_at_stake(evidence, candidate)}
     if Proof.REFUTED in proofs:
         return Proof.REFUTED
@@ -60,11 +60,12 @@ def members_at_stake(evidence: Evidence, first: MemberEvidence) -> list[MemberEv
 
 
 def outlived(evidence: Evidence, candidate: MemberEvidence, other: MemberEvidence) -> Proof:
-    """Tell whether the candidate has all that the other member had when that stopped."""
-    candidate_stop, other_stop = stop_of(evidence, candidate), stop_of(evidence, other)
+    """Try to prove that the candidate has all the data that `other` had when `other` stopped."""
+    candidate_stop = stop_of(evidence, candidate)
+    other_stop = stop_of(evidence, other)
     if candidate_stop is None or other_stop is None:
         return Proof.MISSING
-    if candidate_stop.uuid != other_stop.uuid or _has_flag(other, evidence.cluster):
+    if candidate_stop.uuid != other_stop.uuid or _has_bootstrap_flag(other, evidence.cluster):
         return Proof.REFUTED
     if other_stop.position is None:
         return Proof.MISSING
@@ -78,7 +79,7 @@ def outlived(evidence: Evidence, candidate: MemberEvidence, other: MemberEvidenc
 
 
 def may_lack_data(evidence: Evidence, chosen: MemberEvidence) -> bool:
-    """Tell whether the stop of another member speaks against the one that was chosen for its seqno."""
+    """Tell whether another member went on without `chosen`, which the operator picked for its seqno."""
     chosen_stop = stop_of(evidence, chosen)
     if chosen_stop is None:
         return False
@@ -107,24 +108,29 @@ def former_history(evidence: Evidence, member: MemberEvidence) -> str:
     A member that is bootstrapped with seqno -1 keeps its data, but counts from 0 under a new UUID.
     """
     facts = evidence.cluster
-    first, noted = evidence.member(facts.chosen_pod), facts.state.get(facts.chosen_pod)
+    first = evidence.member(facts.chosen_pod)
+    noted = facts.state.get(facts.chosen_pod)
     if first is None or noted is None or noted.uuid == ZERO or _is_empty(first):
         return ""
-    new_history = _history(first)
-    if new_history in {"", noted.uuid} or _history(member) != new_history:
+    new_history = _history_uuid(first)
+    if new_history in {"", noted.uuid} or _history_uuid(member) != new_history:
         return ""
     return noted.uuid
 
 
 def stop_of(evidence: Evidence, member: MemberEvidence) -> LastStop | None:
-    """Return where the member stopped before this recovery, by the best source that knows its position."""
+    """Return where the member stopped before the current recovery, or None if that is unknown.
+
+    The sources are, best first: its server or files, its log, and the operator's status. If the best source
+    has no position, the position is taken from the next source with the same history.
+    """
     facts = evidence.cluster
     is_chosen = member.name == facts.chosen_pod
     has_gone_on = is_chosen and (_is_in_component(evidence, member) or former_history(evidence, member))
     stops = []
-    held = holding(member)
-    if isinstance(held, Known) and not has_gone_on:
-        stops.append(LastStop(held.value.uuid or ZERO, held.value.position, view=held.value.view))
+    data = holding(member)
+    if isinstance(data, Known) and not has_gone_on:
+        stops.append(LastStop(data.value.uuid or ZERO, data.value.position, view=data.value.view))
     # A member that has joined since has more data than its log says. That is no harm in the chosen member.
     if member.last_stop is not None and (is_chosen or not member.last_stop.joined):
         stops.append(member.last_stop)
@@ -139,7 +145,10 @@ def stop_of(evidence: Evidence, member: MemberEvidence) -> LastStop | None:
 
 
 def _noted_stops(facts: ClusterFacts, name: str) -> list[LastStop]:
-    """Return what the current recovery has found. The notes of the last recovery stay until the next."""
+    """Return the positions that the operator's current recovery has recorded for the named member.
+
+    The status keeps the positions of a finished recovery until the next begins; these are ignored.
+    """
     stops = []
     for notes in (facts.recovered, facts.state):
         if facts.latched and name in notes:
@@ -149,7 +158,8 @@ def _noted_stops(facts: ClusterFacts, name: str) -> list[LastStop]:
     return stops
 
 
-def _has_flag(member: MemberEvidence, facts: ClusterFacts) -> bool:
+def _has_bootstrap_flag(member: MemberEvidence, facts: ClusterFacts) -> bool:
+    """Tell whether the member had `safe_to_bootstrap`, by the operator's status, its files or its log."""
     noted = facts.state.get(member.name) if facts.latched else None
     # The operator itself sets the flag in the file of the member that it has chosen.
     if noted is not None and (noted.safe or facts.chosen_pod):
@@ -173,9 +183,10 @@ def _went_on_without(name: str, stop: LastStop, other_stop: LastStop) -> bool:
 
 
 def _missed_a_view(evidence: Evidence, stop: LastStop) -> bool:
-    """Tell whether a member counted past the forming of a component that it has no record of.
+    """Tell whether another member saw a new component form between this stop's last view and its seqno.
 
-    Then it ran beside that component, or it was killed and its view is outdated.
+    The member that stopped has no record of that component. So either it ran beside the component in a split,
+    or it was killed and its view is outdated.
     """
     if stop.view_since is None or stop.position is None:
         return False
@@ -198,6 +209,7 @@ def _were_together(name: str, stop: LastStop, other_stop: LastStop) -> bool:
 
 
 def _was_shut_down(member: MemberEvidence) -> bool:
+    """Tell whether a member whose last view is known was shut down cleanly, rather than killed."""
     if isinstance(member.files, Known):
         return member.files.value.view is None  # a clean shutdown removes gvwstate.dat
     return server_of(member) is None  # then the view is from `last_stop`, which has none after a crash
@@ -215,19 +227,25 @@ def _is_in_component(evidence: Evidence, member: MemberEvidence) -> bool:
 
 
 def _has_followed(evidence: Evidence, member: MemberEvidence) -> bool:
-    """Tell whether a transfer from the bootstrapped member has begun. It first erases the member's UUID."""
+    """Tell whether the member has joined the bootstrapped member, or has begun a state transfer from it.
+
+    A transfer first erases the member's UUID, so a UUID that has changed counts too.
+    """
     if _is_in_component(evidence, member) or member.transfer_failed:
         return True
-    stop, noted = stop_of(evidence, member), evidence.cluster.state.get(member.name)
+    stop = stop_of(evidence, member)
+    noted = evidence.cluster.state.get(member.name)
     return stop is not None and noted is not None and noted.uuid not in {ZERO, stop.uuid}
 
 
-def _history(member: MemberEvidence) -> str:
-    held = holding(member)
-    return held.value.uuid if isinstance(held, Known) else ""
+def _history_uuid(member: MemberEvidence) -> str:
+    """Return the UUID of the member's Galera history, or "" if it is unknown."""
+    data = holding(member)
+    return data.value.uuid if isinstance(data, Known) else ""
 
 
 def _is_empty(member: MemberEvidence) -> bool:
+    """Tell whether the member is known to have no user schema."""
     if isinstance(member.files, Known):
         return not member.files.value.schemas
     server = server_of(member)

@@ -19,7 +19,7 @@ from hasteward_galera.analyse.last_stop import former_history, member_ahead_of
 from hasteward_galera.analyse.outage import Outage
 from hasteward_galera.analyse.remedy import remedy_of
 from hasteward_galera.analyse.space import hangs
-from hasteward_galera.analyse.standing import Kind, Standing
+from hasteward_galera.analyse.standing import Holding, Kind, Standing
 from hasteward_galera.analyse.verdict import Verdict
 from hasteward_galera.evidence import BY_HELPER, BY_STOP, Evidence, MemberEvidence, PodFacts, ServerFacts
 from hasteward_galera.facts.formatting import counted, human, listed
@@ -37,74 +37,81 @@ _APART = {
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """Health and its evidence."""
+    """A member's health, with the evidence for it and the evidence that is `missing`."""
 
     health: Health
     evidence: tuple[str, ...] = ()
     missing: tuple[str, ...] = ()
 
 
-def find_conflict(evidence: Evidence, verdict: Verdict) -> str:
-    """Why another component may accept writes with another history; "" if none does."""
-    if len({component.uuid for component in verdict.components}) > 1:
+def find_conflict(evidence: Evidence, decision: Verdict) -> str:
+    """Return why a second cluster with another history may be accepting writes, or "" if none can be."""
+    if len({component.uuid for component in decision.components}) > 1:
         return "another Primary component accepts writes too, and it is unknown which has the right data"
     silent = [
         member.name
         for member in evidence.members
-        if verdict.standings[member.name] is Standing.UNKNOWN and member.name in unasked(evidence)
+        if decision.standings[member.name] is Standing.UNKNOWN and member.name in unasked(evidence)
     ]
-    if silent and verdict.components:
+    if silent and decision.components:
         return f"{listed(silent)} did not answer and may accept writes with another history"
     return ""
 
 
 def assess(
-    member: MemberEvidence, evidence: Evidence, verdict: Verdict, conflict: str, outage: Outage | None
+    member: MemberEvidence, evidence: Evidence, decision: Verdict, conflict: str, outage: Outage | None
 ) -> Assessment:
-    """The assessment of one member; `conflict` is the result of `find_conflict`."""
-    standing = verdict.standings[member.name]
-    state = _state(member, standing, conflict)
-    remedy = remedy_of(member, evidence, verdict, state.health, outage)
+    """Assess one member: its health, the evidence, and the repair that it needs.
+
+    `conflict` is the result of `find_conflict`. `outage` is set if no server is Primary.
+    """
+    standing = decision.standings[member.name]
+    state = _member_health(member, standing, conflict)
+    remedy = remedy_of(member, evidence, decision, state.health, outage)
     cause = cause_of(member) if state.health is not Health.HEALTHY else ""
     condition = (*state.evidence, cause) if cause else state.evidence
-    former = former_history(evidence, member)
-    position = _position_evidence(member, verdict, former)
+    former_uuid = former_history(evidence, member)
+    position = _position_evidence(member, decision, former_uuid)
     # in an outage the position matters most, and the short report shows only the first facts
     facts = (*condition, *position) if outage is None else (*position, *condition)
     missing = state.missing
     if outage is not None and missing and _is_unread_for_outage(member):
         missing = ("its files",) if position else ("its position",)
+    is_blank = (
+        standing is Standing.EMPTY and not isinstance(member.files, Known) and server_of(member) is None
+    )
     return Assessment(
         member=member.name,
-        role=_role(member, verdict),
+        role=_role(member, decision),
         health=state.health,
         evidence=(*_pod_evidence(member), *facts, *_disk_evidence(member)),
         missing=missing,
-        details=_details(member, verdict, standing),
+        details=_details(member, decision, standing),
         ordinal=member.ordinal,
         remediation=remedy.remediation,
         reason=f"{remedy.reason}; {cause}" if remedy.reason and cause else remedy.reason,
-        branch=_branch(member, verdict, standing, former),
+        branch=_data_at_risk(member, decision, standing, former_uuid),
         behind=member_ahead_of(evidence, member),
-        blank=standing is Standing.EMPTY
-        and not isinstance(member.files, Known)
-        and server_of(member) is None,
+        blank=is_blank,
     )
 
 
 def awaits_deep_read(member: MemberEvidence) -> bool:
-    """Whether the member's files are unread only because that takes a helper pod, or a stopped server."""
+    """Tell whether the member's files are unread only because that takes a helper pod or a stopped server."""
     reason = member.files.reason if isinstance(member.files, Unread) else ""
     return BY_HELPER in reason or BY_STOP in reason
 
 
 def _is_unread_for_outage(member: MemberEvidence) -> bool:
-    """Whether the member is unread for a reason that every outage has, and that the verdict gives."""
+    """Tell whether the member is unread for a reason that is normal in an outage.
+
+    The authority decision already states that reason, so it need not be repeated for each member.
+    """
     return cannot_accept_writes(member) if member.alive else awaits_deep_read(member)
 
 
 def cause_of(member: MemberEvidence) -> str:
-    """Why its server has ended or hangs, as far as its pod, its log or its files say it."""
+    """Return why the member's server has exited or hangs, by its pod, log or files; "" if unknown."""
     if isinstance(member.pod, Known) and member.pod.value.out_of_memory and not member.pod.value.ready:
         return "its server was killed at its memory limit (OOMKilled)"
     only_waited = member.found_nobody and not (member.disk_full or member.logs_damage)
@@ -115,20 +122,30 @@ def cause_of(member: MemberEvidence) -> str:
     return FOUND_NO_PRIMARY if only_waited else ""
 
 
-def _role(member: MemberEvidence, verdict: Verdict) -> str:
+def with_cause(text: str, member: MemberEvidence) -> str:
+    """Append to `text` why the member's server has exited or hangs, if that is known."""
+    cause = cause_of(member)
+    return f"{text}; {cause}" if cause else text
+
+
+def _role(member: MemberEvidence, decision: Verdict) -> str:
+    """Return the member's role as the triage report shows it, such as "synced" or "stopped"."""
     server = server_of(member)
     if server is not None and server.primary:
-        return "synced" if server.synced else server.state.lower() or "primary component"
+        if server.synced:
+            return "synced"
+        return server.state.lower() or "primary component"
     if server is not None:
         return "not primary"
     if serves_by_probe(member):
         return "synced"
-    if verdict.leader and member.name in verdict.newest:
+    if decision.leader and member.name in decision.newest:
         return "furthest"
     return _role_by_pod(member)
 
 
 def _role_by_pod(member: MemberEvidence) -> str:
+    """Derive the role of a member whose server did not answer from the state of its pod."""
     if not isinstance(member.pod, Known):
         return "unknown"
     if not member.pod.value.running:
@@ -141,82 +158,94 @@ def _role_by_pod(member: MemberEvidence) -> str:
 # --- health -----------------------------------------------------------------------------------------------
 
 
-def _state(member: MemberEvidence, standing: Standing, conflict: str) -> State:
+def _member_health(member: MemberEvidence, standing: Standing, conflict: str) -> State:
+    """Determine the member's health from its pod and, if the pod runs, from its server."""
     match member.pod:
         case Absent():
             return State(Health.DOWN)
         case Unread(why):
             return State(Health.UNDETERMINABLE, missing=(why,))
         case Known(pod) if not pod.alive or hangs(member):
-            return State(Health.DOWN, missing=_why_files(member, standing))
+            return State(Health.DOWN, missing=_why_files_unread(member, standing))
         case Known():
-            return _running_state(member, standing, conflict)
+            return _running_health(member, standing, conflict)
 
 
-def _running_state(member: MemberEvidence, standing: Standing, conflict: str) -> State:
+def _running_health(member: MemberEvidence, standing: Standing, conflict: str) -> State:
+    """Determine the health of a member whose container runs, whether or not its server answered."""
     match member.server:
         case Known(server):
-            return _server_state(server, standing, conflict)
+            return _server_health(server, standing, conflict)
         case Unread(why) if serves_by_probe(member):
             return State(Health.HEALTHY, ("Synced and Primary, by its readiness probe",), (why,))
         case Absent(why) | Unread(why):
             return State(Health.UNDETERMINABLE, missing=(why,))
 
 
-def _why_files(member: MemberEvidence, standing: Standing) -> tuple[str, ...]:
+def _why_files_unread(member: MemberEvidence, standing: Standing) -> tuple[str, ...]:
+    """Return why the member's files were not read, if that leaves its data unknown; otherwise ()."""
     if standing is not Standing.UNKNOWN:
         return ()
     return (member.files.reason,) if isinstance(member.files, Unread) else ()
 
 
-def _server_state(server: ServerFacts, standing: Standing, conflict: str) -> State:
-    words = (f"{server.state}, {'Primary' if server.primary else 'not Primary'}, component of {server.size}",)
-    if not server.primary:
-        return State(Health.NOT_STREAMING, words)
-    if standing in _APART:
-        return State(Health.NOT_STREAMING, (*words, _APART[standing]))
-    if conflict:
-        return State(Health.UNDETERMINABLE, words, (conflict,))
-    if not server.synced:
-        return State(Health.LAGGING, words)
-    if server.stalled or server.queue > LAG_SETS:
-        return State(Health.LAGGING, (*words, f"{server.queue} write-sets to apply"))
-    return State(Health.HEALTHY, words)
+def _server_health(server: ServerFacts, standing: Standing, conflict: str) -> State:
+    """Determine the health of a server that answered.
 
-
-def _branch(member: MemberEvidence, verdict: Verdict, standing: Standing, former: str) -> Branch | None:
-    """What would be lost with its data. Galera has no commit count, so any such data counts.
-
-    If the members have diverged, any side may be chosen, also instead of the reference.
+    `conflict` says why a second cluster may be accepting writes. While it is set, no server is healthy.
     """
-    open_ = verdict.authority is Authority.DIVERGED or (bool(verdict.illegible) and not verdict.newest)
-    if standing.holds_nothing_else and not (open_ and standing is Standing.IN):
+    facts = (f"{server.state}, {'Primary' if server.primary else 'not Primary'}, component of {server.size}",)
+    if not server.primary:
+        return State(Health.NOT_STREAMING, facts)
+    if standing in _APART:
+        return State(Health.NOT_STREAMING, (*facts, _APART[standing]))
+    if conflict:
+        return State(Health.UNDETERMINABLE, facts, (conflict,))
+    if not server.synced:
+        return State(Health.LAGGING, facts)
+    if server.stalled or server.queue > LAG_SETS:
+        return State(Health.LAGGING, (*facts, f"{server.queue} write-sets to apply"))
+    return State(Health.HEALTHY, facts)
+
+
+def _data_at_risk(
+    member: MemberEvidence, decision: Verdict, standing: Standing, former_uuid: str
+) -> Branch | None:
+    """Describe what overwriting the member would lose, or return None if it would lose nothing.
+
+    Galera has no commit count, so any data of its own counts. If the members have diverged, the user may
+    keep any side, so the members of the reference have something to lose too.
+    """
+    has_no_leader = bool(decision.illegible) and not decision.newest
+    any_side_may_win = decision.authority is Authority.DIVERGED or has_no_leader
+    if standing.holds_nothing_else and not (any_side_may_win and standing is Standing.IN):
         return None
-    held = verdict.holdings[member.name]
-    match held:
-        case Known(found) if found.kind is Kind.UNFINISHED:
-            return Branch("the remains of an incomplete state transfer", None)
-        case Known(found) if found.kind is Kind.UNJOINED:
-            return Branch("data without a history", None)
-        case Known(found):
-            at = str(found.position) if found.position is not None else f"{found.uuid[:8]}, position unknown"
-            if former:
-                return Branch(f"all its data of {former[:8]}, continued as {at}", None)
-            last = ""
-            if found.view is not None:
-                whom = (
-                    listed(found.view.names) if found.view.names else counted(len(found.view.nodes), "member")
-                )
-                last = f", last with {whom}"
-            return Branch(f"its data at {at}{last}", None)
-        case Absent() | Unread():
-            return Branch("its data, which could not be read", None)
+    data = decision.holdings[member.name]
+    if not isinstance(data, Known):
+        return Branch("its data, which could not be read", None)
+    return Branch(_describe_data(data.value, former_uuid), None)
 
 
-# --- words ------------------------------------------------------------------------------------------------
+def _describe_data(data: Holding, former_uuid: str) -> str:
+    """Describe a member's data for the user. `former_uuid` is set if a bootstrap has changed its UUID."""
+    if data.kind is Kind.UNFINISHED:
+        return "the remains of an incomplete state transfer"
+    if data.kind is Kind.UNJOINED:
+        return "data without a history"
+    position = str(data.position) if data.position is not None else f"{data.uuid[:8]}, position unknown"
+    if former_uuid:
+        return f"all its data of {former_uuid[:8]}, continued as {position}"
+    if data.view is None:
+        return f"its data at {position}"
+    peers = listed(data.view.names) if data.view.names else counted(len(data.view.nodes), "member")
+    return f"its data at {position}, last with {peers}"
+
+
+# --- evidence ---------------------------------------------------------------------------------------------
 
 
 def _process_state(member: MemberEvidence, pod: PodFacts) -> str:
+    """Describe in a few words what the member's server process is doing."""
     if not pod.running:
         return "not running"
     if pod.terminating:
@@ -227,6 +256,7 @@ def _process_state(member: MemberEvidence, pod: PodFacts) -> str:
 
 
 def _pod_evidence(member: MemberEvidence) -> tuple[str, ...]:
+    """Return the report's line about the member's pod, or () if the pod could not be read."""
     match member.pod:
         case Known(pod):
             phase = "Terminating" if pod.terminating else pod.phase
@@ -239,30 +269,35 @@ def _pod_evidence(member: MemberEvidence) -> tuple[str, ...]:
             return ()
 
 
-def _position_evidence(member: MemberEvidence, verdict: Verdict, former: str) -> tuple[str, ...]:
-    held = verdict.holdings[member.name]
-    words: tuple[str, ...] = ()
+def _position_evidence(member: MemberEvidence, decision: Verdict, former_uuid: str) -> tuple[str, ...]:
+    """Return the report's lines about the member's position, followed by any non-authoritative hints.
+
+    `former_uuid` is set if the operator's bootstrap has given the member a new UUID.
+    """
+    reading = decision.holdings[member.name]
+    lines: tuple[str, ...] = ()
     if member.last_stop is not None and member.only_waits and member.last_stop.position is not None:
-        words = (f"stopped at {member.last_stop.position} (from its log)",)
-    if isinstance(held, Known):
-        found = held.value
-        if found.position is not None and former:
-            words = (f"has all its data of {former[:8]}, continued as {found.position}",)
-        elif found.position is not None:
-            words = (f"at {found.position} ({found.provenance}, from {held.source})",)
-        elif found.kind is not Kind.DATA:
-            words = (f"its data: {found.kind} ({held.source})",)
-    # the operator keeps the positions of its last recovery for good; those that a server has passed are noise
+        lines = (f"stopped at {member.last_stop.position} (from its log)",)
+    if isinstance(reading, Known):
+        data = reading.value
+        if data.position is not None and former_uuid:
+            lines = (f"has all its data of {former_uuid[:8]}, continued as {data.position}",)
+        elif data.position is not None:
+            lines = (f"at {data.position} ({data.provenance}, from {reading.source})",)
+        elif data.kind is not Kind.DATA:
+            lines = (f"its data: {data.kind} ({reading.source})",)
+    # The operator never clears the positions of its last recovery. Hide them once the server is past them.
     server = server_of(member)
     hints = tuple(
         f"not authoritative: {hint.source} is {hint.position}"
         for hint in member.hints
         if server is None or hint.position.uuid != server.uuid or hint.position.seqno > server.seqno
     )
-    return (*words, *hints)
+    return (*lines, *hints)
 
 
 def _disk_evidence(member: MemberEvidence) -> tuple[str, ...]:
+    """Return the report's line about the member's free space, or () if it was not measured."""
     match member.volume:
         case Known(volume):
             return (f"{human(volume.free)} of {human(volume.size)} free on its volume",)
@@ -270,19 +305,22 @@ def _disk_evidence(member: MemberEvidence) -> tuple[str, ...]:
             return ()
 
 
-def _details(member: MemberEvidence, verdict: Verdict, standing: Standing) -> dict[str, Any]:
-    """JSON: bytes for the volume, Galera's own names for states; null if unknown."""
-    held, server = verdict.holdings[member.name], server_of(member)
-    at = held.value.position if isinstance(held, Known) else None
+def _details(member: MemberEvidence, decision: Verdict, standing: Standing) -> dict[str, Any]:
+    """Return the member's `details` for the JSON report.
+
+    Sizes are in bytes, states have Galera's own names, and unknown values are None.
+    """
+    data = decision.holdings[member.name]
+    server = server_of(member)
+    position = data.value.position if isinstance(data, Known) else None
+    provenance = data.value.provenance if isinstance(data, Known) else None
     volume = member.volume.value if isinstance(member.volume, Known) else None
     details: dict[str, Any] = {
         "running": member.pod.value.running if isinstance(member.pod, Known) else None,
         "standing": standing.value,
-        "uuid": at.uuid if at is not None else None,
-        "seqno": at.seqno if at is not None else None,
-        "provenance": held.value.provenance.value
-        if isinstance(held, Known) and held.value.provenance
-        else None,
+        "uuid": position.uuid if position is not None else None,
+        "seqno": position.seqno if position is not None else None,
+        "provenance": provenance.value if provenance else None,
         "volumeBytes": volume.size if volume else None,
         "volumeFreeBytes": volume.free if volume else None,
     }

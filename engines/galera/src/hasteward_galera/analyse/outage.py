@@ -1,7 +1,7 @@
-"""Judges a cluster without a Primary component: from which member it can be started, and whether
-mariadb-operator can be left to do so. Pure.
+"""Analyses a cluster without a Primary component. Pure.
 
-The operator's recovery waits for every member, whether its pod can run or not.
+It finds the member to bootstrap from, and decides whether mariadb-operator can be left to do that. The
+operator's recovery waits for every member, whether its pod can run or not.
 """
 
 from __future__ import annotations
@@ -22,11 +22,11 @@ from hasteward_galera.facts.formatting import listed
 
 #: Twice the time of a normal recovery. To take over a slow one does no harm: a suspension waits for its end.
 _PATIENCE_SECONDS = 6 * 60
-#: the member that it has chosen serves within a minute
+#: the member that the operator has chosen serves within a minute
 _START_SECONDS = 2 * 60
-#: its first step, reading grastate.dat through each agent, takes seconds
+#: the recovery's first step, reading grastate.dat through each agent, takes seconds
 _STATE_SECONDS = 2 * 60
-#: by default it begins within 40 seconds after the last pod was ready
+#: by default a recovery begins within 40 seconds after the last pod was ready
 _LATCH_SECONDS = 60
 #: Servers that start together sometimes exit with this error. Their next start works.
 _SAME_UUID = "A node with the same UUID already exists"
@@ -55,50 +55,53 @@ class Recovery:
 
 @dataclass(frozen=True, slots=True)
 class Outage:
-    """No server is Primary. `partitioned` is set if all run, but do not reach each other."""
+    """A cluster in which no server is Primary.
+
+    `partitioned` is set if all servers run, but cannot reach each other.
+    """
 
     start: Choice | NoChoice
     recovery: Recovery
     partitioned: bool
 
 
-def outage_of(evidence: Evidence, verdict: Verdict) -> Outage | None:
-    """The outage; None if any server is Primary."""
+def outage_of(evidence: Evidence, decision: Verdict) -> Outage | None:
+    """Describe the cluster's outage, or return None if any server is Primary."""
     servers = [server_of(member) for member in evidence.members]
-    if verdict.components or any(server is not None and server.primary for server in servers):
+    if decision.components or any(server is not None and server.primary for server in servers):
         return None
     if any(serves_by_probe(member) for member in evidence.members):
         return None
     apart = [server is not None and server.size < len(servers) for server in servers]
-    return Outage(choose(evidence, verdict), recovery_of(evidence, verdict), partitioned=all(apart))
+    return Outage(choose(evidence, decision), recovery_of(evidence, decision), partitioned=all(apart))
 
 
-def recovery_of(evidence: Evidence, verdict: Verdict) -> Recovery:
-    """How the operator's recovery of a cluster without a Primary component goes."""
+def recovery_of(evidence: Evidence, decision: Verdict) -> Recovery:
+    """Assess the operator's recovery of a cluster that has no Primary component."""
     facts = evidence.cluster
     if work_of(evidence) is Work.CREATING:
         return Recovery(Course.UNDER_WAY)
     if facts.suspended:
         return Recovery(Course.IDLE)
     if not facts.latched:
-        return Recovery(Course.UNDER_WAY if _begins_soon(evidence, verdict) else Course.IDLE)
-    return _course(evidence, verdict)
+        return Recovery(Course.UNDER_WAY if _begins_soon(evidence, decision) else Course.IDLE)
+    return _assess_running_recovery(evidence, decision)
 
 
-def _course(evidence: Evidence, verdict: Verdict) -> Recovery:
-    """Judge a recovery that has begun."""
-    if why := _stuck(evidence):
+def _assess_running_recovery(evidence: Evidence, decision: Verdict) -> Recovery:
+    """Classify a recovery that the operator has begun as stuck, unsafe, under way or unproven."""
+    if why := _why_stuck(evidence):
         return Recovery(Course.STUCK, why)
-    if why := _unsafe(evidence, verdict):
+    if why := _why_unsafe(evidence, decision):
         return Recovery(Course.UNSAFE, why)
     # Without a flag, the operator chooses only after it has recovered the position of every member.
-    if verdict.newest or evidence.cluster.chosen_pod or flagged_member(evidence) is not None:
+    if decision.newest or evidence.cluster.chosen_pod or flagged_member(evidence) is not None:
         return Recovery(Course.UNDER_WAY)
     return Recovery(Course.UNPROVEN, "nothing shows yet that it will find the right member")
 
 
 def threat(evidence: Evidence) -> str:
-    """What will stop or damage a cluster that serves: its operator, or its next restart; "" if nothing."""
+    """Return how the operator or the next restart would stop or damage a serving cluster; "" if not."""
     facts = evidence.cluster
     stale = [member.name for member in evidence.members if member.stale_bootstrap]
     if facts.creating or work_of(evidence) is Work.RECOVERING:
@@ -110,7 +113,7 @@ def threat(evidence: Evidence) -> str:
     return f"1-bootstrap.cnf is still on {listed(stale)}" if stale else ""
 
 
-def _begins_soon(evidence: Evidence, verdict: Verdict) -> bool:
+def _begins_soon(evidence: Evidence, decision: Verdict) -> bool:
     """Tell whether the operator has noticed the outage, and will recover from the right member."""
     facts = evidence.cluster
     ready = facts.conditions.get("Ready")
@@ -118,11 +121,11 @@ def _begins_soon(evidence: Evidence, verdict: Verdict) -> bool:
         return False
     if not facts.recovery_enabled or pending_members(evidence):
         return False
-    return flagged_member(evidence) is not None and not _unsafe(evidence, verdict)
+    return flagged_member(evidence) is not None and not _why_unsafe(evidence, decision)
 
 
 def pending_members(evidence: Evidence) -> list[str]:
-    """Return the members whose pods get no node."""
+    """Return the members whose pods are not scheduled on a node."""
     return [
         member.name
         for member in evidence.members
@@ -130,11 +133,12 @@ def pending_members(evidence: Evidence) -> list[str]:
     ]
 
 
-def _stuck(evidence: Evidence) -> str:
+def _why_stuck(evidence: Evidence) -> str:
+    """Return why the operator's recovery will not finish by itself, or "" if it still may."""
     facts = evidence.cluster
     if not facts.recovery_enabled:
         return "its recovery is disabled (spec.galera.recovery)"
-    if why := _failure(evidence):
+    if why := _failed_step(evidence):
         return why
     if pending := pending_members(evidence):
         return f"it waits for {listed(pending)}, whose pod cannot be scheduled"
@@ -144,8 +148,11 @@ def _stuck(evidence: Evidence) -> str:
     return f"it has been recovering for {seconds // 60:.0f} minutes" if seconds > _PATIENCE_SECONDS else ""
 
 
-def _failure(evidence: Evidence) -> str:
-    """The step of the recovery that has failed. The operator says so only five minutes later."""
+def _failed_step(evidence: Evidence) -> str:
+    """Describe the step of the operator's recovery that has failed, or return "" if none has.
+
+    Jobs and pods are examined too, because the operator reports a failure only five minutes later.
+    """
     facts = evidence.cluster
     if failing := [member.name for member in evidence.members if member.job and member.job.fails]:
         return f"it waits for the position of {listed(failing)}, which its Job fails to recover"
@@ -161,16 +168,19 @@ def _failure(evidence: Evidence) -> str:
 
 
 def _does_not_start(member: MemberEvidence) -> bool:
-    """Until the operator has replaced its pod, a server also ends because it finds no Primary component."""
-    stays = isinstance(member.pod, Known) and not member.pod.value.terminating
-    passes = member.found_nobody or _SAME_UUID in member.cause
-    return stays and server_of(member) is None and bool(member.cause) and not passes
+    """Tell whether the server of the bootstrap member has exited with an error that will recur.
+
+    Finding no Primary component does not count: that is normal until the operator has replaced the pod.
+    """
+    pod_stays = isinstance(member.pod, Known) and not member.pod.value.terminating
+    is_transient = member.found_nobody or _SAME_UUID in member.cause
+    return pod_stays and server_of(member) is None and bool(member.cause) and not is_transient
 
 
-def _unsafe(evidence: Evidence, verdict: Verdict) -> str:
-    """Why the recovery would lose data; "" if no reason is known."""
-    if verdict.illegible:
+def _why_unsafe(evidence: Evidence, decision: Verdict) -> str:
+    """Return why the operator's recovery would lose data, or "" if no reason is known."""
+    if decision.illegible:
         return (
-            f"it would wait for {listed(verdict.illegible)} for ever, or overwrite its files without a copy"
+            f"it would wait for {listed(decision.illegible)} for ever, or overwrite its files without a copy"
         )
-    return wrong_start(evidence, verdict)
+    return wrong_start(evidence, decision)

@@ -1,4 +1,4 @@
-"""What keeps the authority from being proven, in words. Pure."""
+"""Describes the open questions that prevent proving which member has the latest data. Pure."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ class Uncertainty(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class OpenQuestion:
-    """One open question; `text` describes it."""
+    """One obstacle to proving who has the latest data. `member` is "" if it concerns no single member."""
 
     kind: Uncertainty
     text: str
@@ -35,85 +35,105 @@ class OpenQuestion:
 
 
 def ask(
-    member: MemberEvidence, standing: Standing, held: Reading[Holding], whom: str, uuid: str
+    member: MemberEvidence,
+    standing: Standing,
+    reading: Reading[Holding],
+    reference_name: str,
+    reference_uuid: str,
 ) -> list[OpenQuestion]:
-    """What the standing of a member leaves open. `whom` is the reference, and `uuid` its history."""
+    """Return the open question about a member whose data is unknown or differs from the reference.
+
+    The reference is the component that it was compared with. Any other member raises no question.
+    """
     match standing:
         case Standing.UNKNOWN:
-            return [OpenQuestion(Uncertainty.UNREAD, why_unknown(member, held), member.name)]
+            return [OpenQuestion(Uncertainty.UNREAD, why_unknown(member, reading), member.name)]
         case Standing.OWN:
-            return [own(member, held, whom, uuid)]
+            return [own(member, reading, reference_name, reference_uuid)]
         case _:
             return []
 
 
-def why_unknown(member: MemberEvidence, held: Reading[Holding]) -> str:
-    """Why it is unknown what data a member has."""
-    match held:
+def why_unknown(member: MemberEvidence, reading: Reading[Holding]) -> str:
+    """Explain why a member's data cannot be compared with the data of the others."""
+    match reading:
         case Absent(why) | Unread(why):
             return f"the data of {member.name} could not be read ({why})"
-        case Known(found) if found.position is None:
+        case Known(data) if data.position is None:
             why = why_not(member.recovered)
             return f"{member.name} was not shut down cleanly, and its position was not recovered ({why})"
-        case Known(found) if isinstance(member.recovered, Absent):
+        case Known(data) if isinstance(member.recovered, Absent):
             why = f"no server starts on its files ({member.recovered.proof})"
-            return f"grastate.dat of {member.name} says {found.position}, but {why}"
-        case Known(found):
+            return f"grastate.dat of {member.name} says {data.position}, but {why}"
+        case Known(data):
             return (
-                f"{member.name} is at {found.position}, but its last component could not be read, and a seqno"
+                f"{member.name} is at {data.position}, but its last component could not be read, and a seqno"
                 " alone does not identify a branch"
             )
 
 
-def own(member: MemberEvidence, held: Reading[Holding], whom: str, uuid: str) -> OpenQuestion:
-    """The data that only this member has."""
-    match held:
-        case Known(found) if found.uuid != uuid:
-            text = f"{member.name} has another history ({found.position or found.uuid}) than {whom}"
+def own(
+    member: MemberEvidence, reading: Reading[Holding], reference_name: str, reference_uuid: str
+) -> OpenQuestion:
+    """Return the open question about a member that has, or may have, data that the reference lacks."""
+    match reading:
+        case Known(data) if data.uuid != reference_uuid:
+            text = f"{member.name} has another history ({data.position or data.uuid}) than {reference_name}"
             return OpenQuestion(Uncertainty.OTHER_HISTORY, text, member.name)
-        case Known(found):
-            if found.view is None:
-                text = f"{member.name} is at {found.position}, and has no record of its last component"
-                return OpenQuestion(Uncertainty.OWN_BRANCH, f"{text} that links it to {whom}", member.name)
-            last = listed(found.view.names or found.view.nodes)
+        case Known(data):
+            if data.view is None:
+                text = f"{member.name} is at {data.position}, and has no record of its last component"
+                return OpenQuestion(
+                    Uncertainty.OWN_BRANCH, f"{text} that links it to {reference_name}", member.name
+                )
+            peers = listed(data.view.names or data.view.nodes)
             text = (
-                f"{member.name} is at {found.position} and was last in a component with {last}, of which no"
+                f"{member.name} is at {data.position} and was last in a component with {peers}, of which no"
                 " process moved on"
             )
-            return OpenQuestion(Uncertainty.OWN_BRANCH, f"{text} to {whom}", member.name)
+            return OpenQuestion(Uncertainty.OWN_BRANCH, f"{text} to {reference_name}", member.name)
         case Absent() | Unread():
             return OpenQuestion(
                 Uncertainty.UNREAD, f"the data of {member.name} could not be read", member.name
             )
 
 
-def unread(member: MemberEvidence, held: Reading[Holding]) -> OpenQuestion:
-    """A member that was not read while no server is Primary, with the way to go on without it."""
-    text = why_unknown(member, held)
-    stopped = isinstance(member.pod, Absent) or (
-        isinstance(member.pod, Known) and _has_ended(member.pod.value)
-    )
-    untried = (BY_HELPER, BY_STOP)
-    tried = not (isinstance(member.files, Unread) and any(why in member.files.reason for why in untried))
-    unused = isinstance(member.claim, Known) and not member.claim.value.users
-    if stopped and tried and unused and not isinstance(member.files, Known):  # else they can be captured
+def unread(member: MemberEvidence, reading: Reading[Holding]) -> OpenQuestion:
+    """Return the open question about a member whose data could not be read during an outage.
+
+    It suggests deleting the PVC only after a real attempt to read the idle volume has failed. Files that
+    can be read can be captured instead.
+    """
+    text = why_unknown(member, reading)
+    pod = member.pod
+    is_stopped = isinstance(pod, Absent) or (isinstance(pod, Known) and _has_ended(pod.value))
+    reason = member.files.reason if isinstance(member.files, Unread) else ""
+    read_was_tried = BY_HELPER not in reason and BY_STOP not in reason
+    pvc_is_unused = isinstance(member.claim, Known) and not member.claim.value.users
+    if is_stopped and read_was_tried and pvc_is_unused and not isinstance(member.files, Known):
         text += f"; if its data is lost for good, delete claim {claim_of(member.name)} to go on without it"
     return OpenQuestion(Uncertainty.UNREAD, text, member.name)
 
 
 def _has_ended(pod: PodFacts) -> bool:
-    """A pod that is being deleted does not count: no attempt was made to read its volume."""
+    """Tell whether the pod's server has exited.
+
+    A pod that is being deleted does not count, because no attempt was made to read its volume.
+    """
     return not pod.running and not pod.terminating
 
 
 def without_position(holdings: Mapping[str, Reading[Holding]]) -> list[OpenQuestion]:
-    """No position tells the members apart. If some have data all the same, a person has to choose."""
+    """Return the open questions for a cluster in which no member has a position.
+
+    If some members have data nevertheless, the user has to choose between them.
+    """
     text = "has data without a position (zero UUID), which cannot be compared"
-    found = [
+    members_with_data = [
         name
-        for name, held in holdings.items()
-        if isinstance(held, Known) and held.value.kind is Kind.UNJOINED
+        for name, data in holdings.items()
+        if isinstance(data, Known) and data.value.kind is Kind.UNJOINED
     ]
-    if not found:
+    if not members_with_data:
         return [OpenQuestion(Uncertainty.NO_DATA, "no member has data of a Galera cluster")]
-    return [OpenQuestion(Uncertainty.OTHER_HISTORY, f"{name} {text}", name) for name in found]
+    return [OpenQuestion(Uncertainty.OTHER_HISTORY, f"{name} {text}", name) for name in members_with_data]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 
 from hasteward import Absent, Authority, Known
-from hasteward_galera.analyse.components import components, server_of, unasked
+from hasteward_galera.analyse.components import components, primary_servers, unasked
 from hasteward_galera.analyse.grace import Work, work_of
 from hasteward_galera.analyse.hazard import wrong_start
 from hasteward_galera.analyse.standing import Standing
@@ -16,61 +16,65 @@ from hasteward_galera.facts.formatting import listed
 
 @dataclass(frozen=True, slots=True)
 class Stake:
-    """Why they cannot. `members` would be overwritten by a cluster that serves; none if it is down."""
+    """The data that would be at risk if the stopped members were left to the operator.
+
+    `members` would be overwritten when they join the serving cluster. It is empty if the cluster is down.
+    """
 
     reason: str
     members: tuple[str, ...] = ()
 
 
 def is_down(evidence: Evidence) -> bool:
-    """Whether it is proven that no server accepts writes."""
-    servers = map(server_of, evidence.members)
-    return not unasked(evidence) and not any(server is not None and server.primary for server in servers)
+    """Tell whether it is proven that no server accepts writes."""
+    return not unasked(evidence) and not primary_servers(evidence)
 
 
 def kept_out(evidence: Evidence) -> list[MemberEvidence]:
-    """The members that get a pod as soon as nothing prevents it."""
+    """Return the members that have no pod now, and will get one as soon as the fence is removed."""
     return [
         member for member in evidence.members[: evidence.cluster.replicas] if isinstance(member.pod, Absent)
     ]
 
 
-def stake_of(evidence: Evidence, verdict: Verdict) -> Stake | None:
-    """None if no data would be lost that exists nowhere else."""
+def stake_of(evidence: Evidence, decision: Verdict) -> Stake | None:
+    """Return what removing the fence would put at risk, or None if no unique data would be lost."""
     if is_down(evidence):
-        why = _against_recovery(evidence, verdict)
-        return (
-            Stake(f"the operator's recovery may overwrite data that only one member has: {why}")
-            if why
-            else None
-        )
+        why = _why_recovery_is_unsafe(evidence, decision)
+        if not why:
+            return None
+        return Stake(f"the operator's recovery may overwrite data that only one member has: {why}")
     members = tuple(
-        member.name for member in kept_out(evidence) if _loses_by_joining(member, evidence, verdict)
+        member.name for member in kept_out(evidence) if _loses_by_joining(member, evidence, decision)
     )
     reason = f"joining would overwrite {listed(members)}, which may have data that the others lack"
     return Stake(reason, members) if members else None
 
 
-def _against_recovery(evidence: Evidence, verdict: Verdict) -> str:
-    if verdict.authority is not Authority.PROVABLE:
+def _why_recovery_is_unsafe(evidence: Evidence, decision: Verdict) -> str:
+    """Return why the operator must not recover the stopped cluster, or "" if that would lose no data."""
+    if decision.authority is not Authority.PROVABLE:
         return "no member is proven to have the data of all others"
-    apart = [name for name, standing in verdict.standings.items() if not _is_dispensable(standing)]
-    return f"that of {listed(apart)} cannot be compared" if apart else wrong_start(evidence, verdict)
+    apart = [name for name, standing in decision.standings.items() if not _is_dispensable(standing)]
+    return f"that of {listed(apart)} cannot be compared" if apart else wrong_start(evidence, decision)
 
 
 def _is_dispensable(standing: Standing) -> bool:
+    """Tell whether a member may be overwritten: it has no data of its own, or only half a transfer."""
     return standing.holds_nothing_else or standing is Standing.UNFINISHED
 
 
-def _loses_by_joining(member: MemberEvidence, evidence: Evidence, verdict: Verdict) -> bool:
-    standing = verdict.standings[member.name]
+def _loses_by_joining(member: MemberEvidence, evidence: Evidence, decision: Verdict) -> bool:
+    """Tell whether a stopped member may have data of its own, which joining the cluster would overwrite."""
+    standing = decision.standings[member.name]
     if _is_dispensable(standing) or (isinstance(member.files, Known) and not member.files.value.schemas):
         return False
-    # without a gate, it was compared with this cluster before its stop; a failed read does not refute that
-    return standing is not Standing.UNKNOWN or member.name in verdict.illegible or evidence.gated
+    # Without a gate, the member was compared with this cluster before it was stopped. A read that fails
+    # now does not refute that comparison.
+    return standing is not Standing.UNKNOWN or member.name in decision.illegible or evidence.gated
 
 
 def would_stop_all(evidence: Evidence) -> bool:
-    """Whether the operator, once resumed, would stop a cluster that serves in order to recover it."""
+    """Tell whether the operator, once resumed, would stop a cluster that serves in order to recover it."""
     resumed = replace(evidence, cluster=replace(evidence.cluster, suspended=False))
     return evidence.cluster.latched and bool(components(evidence)) and work_of(resumed) is not Work.RECOVERING

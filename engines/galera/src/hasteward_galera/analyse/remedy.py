@@ -1,4 +1,4 @@
-"""Chooses the least remediation that restores a member. Pure."""
+"""Chooses the least invasive remediation that restores a member. Pure."""
 
 from __future__ import annotations
 
@@ -24,37 +24,40 @@ from hasteward_galera.evidence import (
 from hasteward_galera.facts.formatting import counted
 
 #: a smaller component loses its majority if one server has to be killed
-_LEAST_SIZE = 3
+_MIN_COMPONENT_SIZE = 3
 
 
 @dataclass(frozen=True, slots=True)
 class Remedy:
-    """The least remediation that helps, and the reason."""
+    """The least invasive remediation that helps a member, and the reason for it."""
 
     remediation: Remediation
     reason: str = ""
 
 
 def remedy_of(
-    member: MemberEvidence, evidence: Evidence, verdict: Verdict, health: Health, outage: Outage | None
+    member: MemberEvidence, evidence: Evidence, decision: Verdict, health: Health, outage: Outage | None
 ) -> Remedy:
-    """The remedy for one member; `outage` is set if no server is Primary."""
-    standing = verdict.standings[member.name]
+    """Choose the least invasive remedy for one member. `outage` is set if no server is Primary."""
+    standing = decision.standings[member.name]
     if health is Health.HEALTHY:
         return Remedy(Remediation.NONE)
     work = work_of(evidence)
     if work is not None and standing is not Standing.OWN and not is_full(member):
         return _wait(work)
     if outage is not None:
-        return _without_primary(member, verdict, outage)
-    if not verdict.components:
-        zero = any(serves_without_history(one) for one in evidence.members)
-        return Remedy(Remediation.NONE, "the servers are Primary, but under a zero UUID" if zero else "")
-    return _beside_component(member, evidence, verdict)
+        return _remedy_in_outage(member, decision, outage)
+    if not decision.components:
+        has_zero_uuid = any(serves_without_history(other) for other in evidence.members)
+        return Remedy(
+            Remediation.NONE, "the servers are Primary, but under a zero UUID" if has_zero_uuid else ""
+        )
+    return _remedy_beside_component(member, evidence, decision)
 
 
-def _beside_component(member: MemberEvidence, evidence: Evidence, verdict: Verdict) -> Remedy:
-    standing = verdict.standings[member.name]
+def _remedy_beside_component(member: MemberEvidence, evidence: Evidence, decision: Verdict) -> Remedy:
+    """Choose the remedy for an unhealthy member while a Primary component is running."""
+    standing = decision.standings[member.name]
     match member.pod:
         case Unread():
             return _wait("its pod could not be read")
@@ -63,23 +66,24 @@ def _beside_component(member: MemberEvidence, evidence: Evidence, verdict: Verdi
                 "its pod is kept from starting" if member.gated else "its StatefulSet recreates its pod"
             )
         case Known(pod):
-            inside = (one for one in evidence.members if verdict.standings[one.name] is Standing.IN)
-            peers = [one for one in inside if one is not member]
-            if member.name in verdict.illegible and not member.too_small:
+            inside = (other for other in evidence.members if decision.standings[other.name] is Standing.IN)
+            peers = [other for other in inside if other is not member]
+            if member.name in decision.illegible and not member.too_small:
                 return Remedy(Remediation.RESEED, "its files give no position")
-            runs = pod.alive and not hangs(member)
-            return _alive(member, standing, peers) if runs else _down(member, pod, standing, peers)
+            if pod.alive and not hangs(member):
+                return _remedy_for_running(member, standing, peers)
+            return _remedy_for_down(member, pod, standing, peers)
 
 
 def loops_in_transfer(member: MemberEvidence) -> bool:
-    """Whether its server is restarted again and again before its state transfer is complete."""
+    """Tell whether the member's server keeps being restarted before its state transfer is complete."""
     if not isinstance(member.pod, Known) or member.pod.value.restarts < CRASHES:
         return False
     return member.transfer_failed and (not member.pod.value.alive or has_no_socket(member))
 
 
 def is_ruined(member: MemberEvidence) -> bool:
-    """Whether the member is down with files that no server can use, and a restart has not helped.
+    """Tell whether the member is down with files that no server can use, and a restart has not helped.
 
     Other failures get more restarts: after a kill, the first restart fails and the second rejoins.
     """
@@ -92,81 +96,105 @@ def _wait(reason: str) -> Remedy:
     return Remedy(Remediation.WAIT, reason)
 
 
-def _alive(member: MemberEvidence, standing: Standing, peers: list[MemberEvidence]) -> Remedy:
+def _remedy_for_running(member: MemberEvidence, standing: Standing, peers: list[MemberEvidence]) -> Remedy:
+    """Choose the remedy for an unhealthy member whose container runs. `peers` form the Primary component."""
     server = server_of(member)
     if server is None:
-        return _silent(member, standing)
+        return _remedy_for_silent(member, standing)
     if standing is Standing.OWN:
         return Remedy(Remediation.RESEED, "it has commits of its own and cannot rejoin with them")
     if standing is Standing.EMPTY:
         return Remedy(Remediation.RESEED, "it has bootstrapped a second, empty cluster")
     if server.primary:
-        inside = _wait(f"it is {server.state} and in the component")
-        return _stalled(server, peers) if server.stalled and server.synced else inside
+        if server.stalled and server.synced:
+            return _remedy_for_stalled(server, peers)
+        return _wait(f"it is {server.state} and in the component")
     if standing is Standing.CONTAINED:
         return Remedy(Remediation.RESTART, "it runs outside the component and has no data of its own")
     return _wait(f"it is not in the component, and the state of its data is {standing.value}")
 
 
-def _silent(member: MemberEvidence, standing: Standing) -> Remedy:
+def _remedy_for_silent(member: MemberEvidence, standing: Standing) -> Remedy:
+    """Choose the remedy for a server that does not answer: wait, unless its transfers keep failing."""
     if loops_in_transfer(member) and standing is Standing.CONTAINED and not member.disk_full:
         return Remedy(Remediation.RESEED, "it is restarted again and again during its state transfer")
     return _wait("its server does not answer and may be receiving a state transfer")
 
 
-def _stalled(server: ServerFacts, peers: list[MemberEvidence]) -> Remedy:
-    """A restart helps only if the fault is its own: a large transaction holds up all who apply it."""
-    others = [found for one in peers if (found := server_of(one)) is not None]
-    done = [one for one in others if one.serves and not one.queue and one.seqno > server.seqno]
-    if server.size >= _LEAST_SIZE and len(done) == server.size - 1:
+def _remedy_for_stalled(server: ServerFacts, peers: list[MemberEvidence]) -> Remedy:
+    """Choose the remedy for a server that blocks all commits through flow control.
+
+    A restart helps only if the fault is the server's own, so all peers must have applied everything: a large
+    transaction holds up every server. The peers must also keep their majority without it.
+    """
+    others = [peer.server.value for peer in peers if isinstance(peer.server, Known)]
+    caught_up = [other for other in others if other.serves and not other.queue and other.seqno > server.seqno]
+    if server.size >= _MIN_COMPONENT_SIZE and len(caught_up) == server.size - 1:
         return Remedy(Remediation.RESTART, "it holds up all commits, and the others have applied everything")
     return _wait("it holds up all commits, but the cluster cannot go on without it")
 
 
-def _full(member: MemberEvidence, standing: Standing, peers: list[MemberEvidence]) -> Remedy:
-    """Core dumps, binary logs or the remains of a transfer can fill one volume, while the data would fit."""
+def _remedy_for_full_volume(
+    member: MemberEvidence, standing: Standing, peers: list[MemberEvidence]
+) -> Remedy:
+    """Choose the remedy for a member whose volume is full: a reseed if that is safe and the data fits.
+
+    Core dumps, binary logs or the remains of a transfer can fill a volume that is large enough for the data.
+    """
     dispensable = standing.holds_nothing_else or standing is Standing.UNFINISHED
-    if dispensable and any(would_fit(member, one) for one in peers):
+    if dispensable and any(would_fit(member, peer) for peer in peers):
         return Remedy(Remediation.RESEED, "its volume is full, but large enough for the data of the others")
     if not isinstance(member.volume, Known):
         return _wait("it has run out of space, and its volume was not measured")
     return _wait("its disk is full: enlarge the volume")
 
 
-def _down(member: MemberEvidence, pod: PodFacts, standing: Standing, peers: list[MemberEvidence]) -> Remedy:
+def _remedy_for_down(
+    member: MemberEvidence, pod: PodFacts, standing: Standing, peers: list[MemberEvidence]
+) -> Remedy:
+    """Choose the remedy for a member whose server is down or hangs, while its `peers` serve."""
     if not pod.scheduled:
         return _wait("its pod cannot be scheduled")
     if is_full(member):
-        return _full(member, standing, peers)
+        return _remedy_for_full_volume(member, standing, peers)
     if member.stale_bootstrap and standing.holds_nothing_else:
         return Remedy(Remediation.RESTART, "1-bootstrap.cnf makes it bootstrap a cluster, which it refuses")
     if standing is Standing.OWN:
         return Remedy(
             Remediation.RESEED, "it has, or may have, commits of its own and cannot rejoin with them"
         )
-    return _failing(member, pod, standing)
+    return _remedy_for_failed_start(member, pod, standing)
 
 
-def _failing(member: MemberEvidence, pod: PodFacts, standing: Standing) -> Remedy:
+def _remedy_for_failed_start(member: MemberEvidence, pod: PodFacts, standing: Standing) -> Remedy:
+    """Choose the remedy for a server that fails to start.
+
+    The kubelet gets several restarts first, unless the files are known to be damaged and can be replaced.
+    """
     if is_ruined(member) and standing is Standing.CONTAINED:
         return Remedy(Remediation.RESEED, "its files are damaged, and it has no data of its own")
     if pod.restarts < CRASHES or not pod.node:
-        return _wait(f"the kubelet restarts its container{f' ({pod.reason})' if pod.reason else ''}")
-    return _crashing(counted(pod.restarts, "restart"), standing)
+        detail = f" ({pod.reason})" if pod.reason else ""
+        return _wait(f"the kubelet restarts its container{detail}")
+    return _remedy_for_crash_loop(counted(pod.restarts, "restart"), standing)
 
 
-def _crashing(times: str, standing: Standing) -> Remedy:
+def _remedy_for_crash_loop(restarts: str, standing: Standing) -> Remedy:
+    """Choose the remedy for a crash loop: a reseed, but only if the member has no data of its own.
+
+    `restarts` is the count for the message, such as "5 restarts".
+    """
     match standing:
         case Standing.CONTAINED | Standing.EMPTY:
-            return Remedy(Remediation.RESEED, f"it does not start ({times}) and has no data of its own")
+            return Remedy(Remediation.RESEED, f"it does not start ({restarts}) and has no data of its own")
         case Standing.UNFINISHED:
-            return Remedy(Remediation.RESEED, f"a state transfer to it was never completed ({times})")
+            return Remedy(Remediation.RESEED, f"a state transfer to it was never completed ({restarts})")
         case Standing.PRESUMED | Standing.UNJOINED | Standing.UNKNOWN | Standing.IN | Standing.OWN:
-            return _wait(f"it does not start ({times}), and its data may not be on another member")
+            return _wait(f"it does not start ({restarts}), and its data may not be on another member")
 
 
-def _without_primary(member: MemberEvidence, verdict: Verdict, outage: Outage) -> Remedy:
-    """One member starts the cluster, and the others join it."""
+def _remedy_in_outage(member: MemberEvidence, decision: Verdict, outage: Outage) -> Remedy:
+    """Choose a member's remedy during an outage: one member bootstraps, and the others join it."""
     if outage.recovery.course is Course.UNDER_WAY:
         return _wait("mariadb-operator is recovering the cluster")
     if outage.partitioned:
@@ -176,16 +204,16 @@ def _without_primary(member: MemberEvidence, verdict: Verdict, outage: Outage) -
         if member.name == start.member:
             return Remedy(Remediation.BOOTSTRAP, start.reason)
         return Remedy(Remediation.NONE, f"it joins once {start.member} has started the cluster")
-    return _unchosen(member, verdict, start)
+    return _remedy_without_choice(member, decision, start)
 
 
-def _unchosen(member: MemberEvidence, verdict: Verdict, start: NoChoice) -> Remedy:
-    """No member can start the cluster by itself."""
-    standing = verdict.standings[member.name]
-    if standing is Standing.IN and verdict.authority is Authority.PROVABLE:
-        way = f"to start the cluster from it nevertheless: --promote {member.ordinal} --force"
-        return Remedy(Remediation.NONE, f"{start.reason}; {way}")
-    unread = member.files.reason if isinstance(member.files, Unread) else ""
-    if standing is Standing.UNKNOWN and (BY_HELPER in unread or BY_STOP in unread):
+def _remedy_without_choice(member: MemberEvidence, decision: Verdict, start: NoChoice) -> Remedy:
+    """Return the remedy NONE, with advice, for an outage in which no bootstrap member could be chosen."""
+    standing = decision.standings[member.name]
+    if standing is Standing.IN and decision.authority is Authority.PROVABLE:
+        advice = f"to start the cluster from it nevertheless: --promote {member.ordinal} --force"
+        return Remedy(Remediation.NONE, f"{start.reason}; {advice}")
+    unread_reason = member.files.reason if isinstance(member.files, Unread) else ""
+    if standing is Standing.UNKNOWN and (BY_HELPER in unread_reason or BY_STOP in unread_reason):
         return Remedy(Remediation.NONE)  # a repair reads its data first
     return Remedy(Remediation.NONE, "there is no Primary component to join")

@@ -39,7 +39,11 @@ _HEALTH = {
 
 @dataclass(frozen=True, slots=True)
 class State:
-    """`text` continues a sentence that begins with the member's name. `errors` are those of its threads."""
+    """The replication state of a member. `fault` is None if it is healthy.
+
+    `text` continues a sentence that begins with the member's name. `errors` are the error numbers of its
+    replication threads.
+    """
 
     fault: Fault | None
     text: str
@@ -47,14 +51,14 @@ class State:
 
     @property
     def health(self) -> Health:
-        """The fault in the words of triage."""
+        """The health that triage reports for this fault."""
         return _HEALTH.get(self.fault, Health.NOT_STREAMING)
 
 
 def state_of(evidence: ReplicationEvidence, member: ReplicationMember) -> State:
-    """Whether it runs, and follows the primary."""
+    """Determine whether the member runs and replicates from the primary, and if not, what is wrong."""
     if not isinstance(member.server, Known):
-        return _unanswered(evidence.cluster, member)
+        return _state_without_answer(evidence.cluster, member)
     if member.name == evidence.cluster.primary:
         return State(None, "is the operator's primary")
     channel = member.server.value.channel
@@ -62,34 +66,49 @@ def state_of(evidence: ReplicationEvidence, member: ReplicationMember) -> State:
         return State(Fault.DETACHED, "does not replicate from any server")
     if _has_other_source(evidence, channel):
         text = f"replicates from {channel.host}, not from the primary {evidence.cluster.primary}"
-        return State(Fault.OTHER_SOURCE, text + _because(channel.errors), channel.errors)
-    return _threads(evidence.cluster, channel)
+        return State(Fault.OTHER_SOURCE, text + _error_suffix(channel.errors), channel.errors)
+    return _state_by_threads(evidence.cluster, channel)
 
 
-def _unanswered(facts: ClusterFacts, member: ReplicationMember) -> State:
-    """The liveness probe kills a replica whose threads have stopped, so its error is mostly second-hand."""
+def _state_without_answer(facts: ClusterFacts, member: ReplicationMember) -> State:
+    """Determine the state of a member whose server did not answer.
+
+    The liveness probe kills a replica whose threads have stopped, so its replication error can usually be
+    read only from the operator's status.
+    """
     pod = member.pod
     ready = isinstance(pod, Known) and pod.value.ready
     errors = () if ready or member.name == facts.primary else facts.replica.errors.get(member.name, ())
-    last = f", and had stopped replicating when the operator last saw it{_because(errors)}" if errors else ""
+    last = (
+        f", and had stopped replicating when the operator last saw it{_error_suffix(errors)}"
+        if errors
+        else ""
+    )
     if isinstance(pod, Absent) or (isinstance(pod, Known) and not pod.value.alive):
         return State(Fault.DOWN, f"is down{last}", errors)
     return State(Fault.STOPPED if errors else Fault.UNREAD, f"could not be queried{last}", errors)
 
 
 def _has_other_source(evidence: ReplicationEvidence, channel: Channel) -> bool:
-    """The server id of the source is current only while the replica is connected."""
+    """Tell whether a replica replicates from a server other than the primary.
+
+    The source's server ID is current only while the replica is connected. Otherwise the host name is used.
+    """
     primary = evidence.primary
     if channel.io == "Yes" and primary is not None:
         return channel.source_id != primary.server_id
-    others = {one.name for one in evidence.members} - {evidence.cluster.primary}
+    others = {member.name for member in evidence.members} - {evidence.cluster.primary}
     return channel.host.partition(".")[0] in others
 
 
-def _threads(facts: ClusterFacts, channel: Channel) -> State:
-    why = _because(channel.errors)
-    if stopped := [name for name, runs in (("I/O", channel.io), ("SQL", channel.sql)) if runs == "No"]:
-        threads = f"{' and '.join(stopped)} thread{'s' if stopped[1:] else ''}"
+def _state_by_threads(facts: ClusterFacts, channel: Channel) -> State:
+    """Determine a replica's state from its threads and its lag: stopped, connecting, lagging or healthy."""
+    why = _error_suffix(channel.errors)
+    thread_states = {"I/O": channel.io, "SQL": channel.sql}
+    stopped = [name for name, running in thread_states.items() if running == "No"]
+    if stopped:
+        plural = "s" if len(stopped) > 1 else ""
+        threads = f"{' and '.join(stopped)} thread{plural}"
         return State(Fault.STOPPED, f"has stopped its {threads}{why or ' without an error'}", channel.errors)
     if channel.io != "Yes" or channel.behind is None:
         return State(Fault.CONNECTING, f"is not connected to the primary{why}", channel.errors)
@@ -99,12 +118,13 @@ def _threads(facts: ClusterFacts, channel: Channel) -> State:
     return State(Fault.LAGGING if channel.behind > limit else None, text)
 
 
-def _because(errors: tuple[int, ...]) -> str:
+def _error_suffix(errors: tuple[int, ...]) -> str:
+    """Describe replication errors as the end of a sentence, after a colon; "" if there are none."""
     return f": {' and '.join(map(describe_error, errors))}" if errors else ""
 
 
 def compared(evidence: ReplicationEvidence, member: ReplicationMember) -> Comparison | None:
-    """Its GTIDs beside the primary's; None if there is nothing to compare."""
+    """Compare the member's GTIDs with the primary's. Return None if either side is unknown or in doubt."""
     primary = evidence.primary
     if primary is None or not isinstance(member.server, Known) or primary_doubt(evidence):
         return None
@@ -113,7 +133,7 @@ def compared(evidence: ReplicationEvidence, member: ReplicationMember) -> Compar
 
 
 def _may_have_older_gtids(evidence: ReplicationEvidence, member: ReplicationMember) -> bool:
-    """Whether the member may have kept GTIDs from before the last change of the primary.
+    """Tell whether the member may have kept GTIDs from before the last change of the primary.
 
     When the operator points a server with a binary log to a new primary, it erases that log (before 26.10),
     or keeps it and switches the server to slave_pos. So a replica with current_pos began with an empty log.
@@ -127,7 +147,10 @@ def _may_have_older_gtids(evidence: ReplicationEvidence, member: ReplicationMemb
 
 
 def needs_binlog_start(evidence: ReplicationEvidence) -> bool:
-    """Whether a member has GTIDs that the primary may have forgotten at its promotion."""
+    """Tell whether the start of the primary's binary logs must be read to judge the members' GTIDs.
+
+    That is so if a member has GTIDs that the primary may have forgotten at its promotion.
+    """
     primary = evidence.primary
     if primary is None or primary.applied or "PrimarySwitched" not in evidence.cluster.conditions:
         return False
@@ -136,13 +159,17 @@ def needs_binlog_start(evidence: ReplicationEvidence) -> bool:
 
 
 def errant(evidence: ReplicationEvidence) -> dict[str, str]:
-    """The members with transactions that the primary lacks, each with its last GTIDs."""
-    found = ((one.name, compared(evidence, one)) for one in evidence.members)
-    return {name: listed(map(str, gtids.errant)) for name, gtids in found if gtids and gtids.errant}
+    """Return the members with transactions that the primary lacks, each with its last errant GTIDs."""
+    by_member = {}
+    for member in evidence.members:
+        comparison = compared(evidence, member)
+        if comparison and comparison.errant:
+            by_member[member.name] = listed(map(str, comparison.errant))
+    return by_member
 
 
 def judge(evidence: ReplicationEvidence) -> tuple[Authority, str]:
-    """Whether the primary has the transactions of all members, and the reason."""
+    """Decide whether the primary has the transactions of all members. Return the result and the reason."""
     primary = evidence.cluster.primary
     if doubt := primary_doubt(evidence):
         return Authority.UNDETERMINABLE, doubt
@@ -164,14 +191,16 @@ def judge(evidence: ReplicationEvidence) -> tuple[Authority, str]:
 
 
 def notes(evidence: ReplicationEvidence, *, writes: bool) -> list[str]:
-    """What the plan of a run on the primary says about the replicas."""
-    found = [f"{evidence.cluster.primary} is the primary"]
+    """Return the notes about unhealthy replicas for the plan of a run that works on the primary.
+
+    If the run `writes`, each note also says whether the replica will receive the change.
+    """
+    outcomes = {Fault.LAGGING: "gets this change late", Fault.UNREAD: "may miss this change"}
+    lines = [f"{evidence.cluster.primary} is the primary"]
     for member in evidence.members:
         state = state_of(evidence, member)
         if state.fault is None:
             continue
-        outcome = {Fault.LAGGING: "gets this change late", Fault.UNREAD: "may miss this change"}.get(
-            state.fault, "will miss this change until it replicates again"
-        )
-        found.append(f"{member.name} {outcome}: it {state.text}" if writes else f"{member.name} {state.text}")
-    return found + [f"{name} has transactions that the primary lacks" for name in errant(evidence)]
+        outcome = outcomes.get(state.fault, "will miss this change until it replicates again")
+        lines.append(f"{member.name} {outcome}: it {state.text}" if writes else f"{member.name} {state.text}")
+    return lines + [f"{name} has transactions that the primary lacks" for name in errant(evidence)]

@@ -1,5 +1,6 @@
-"""Finds the primary of a MariaDB without Galera. The operator's status may be old, so the servers must agree
-with it.
+"""Finds the primary of a MariaDB without Galera.
+
+The operator's status may be outdated, so the servers must agree with it.
 """
 
 from __future__ import annotations
@@ -19,35 +20,32 @@ _CREATING_SECONDS = 600
 
 
 def operator_work(facts: ClusterFacts) -> str:
-    """What the operator is doing; "" if nothing, or if it is stuck."""
+    """Describe what the operator is doing, as in "is adding a replica"; "" if it is idle or stuck."""
     if facts.suspended:
         return ""
-    for name, text, seconds in _WORK:
-        found = facts.conditions.get(name)
-        due = name != "Updated" or facts.updating
-        if (
-            found
-            and due
-            and found.status == "False"
-            and found.seconds < seconds
-            and "Error" not in found.reason
-        ):
-            return text
-    age = max((one.seconds for one in facts.conditions.values()), default=0)
-    new = "ReplicationConfigured" not in facts.conditions and age < _CREATING_SECONDS
-    return "is creating the cluster" if new else ""
+    for name, description, max_seconds in _WORK:
+        condition = facts.conditions.get(name)
+        if condition is None or condition.status != "False":
+            continue
+        applies = name != "Updated" or facts.updating
+        if applies and condition.seconds < max_seconds and "Error" not in condition.reason:
+            return description
+    age = max((condition.seconds for condition in facts.conditions.values()), default=0)
+    is_new = "ReplicationConfigured" not in facts.conditions and age < _CREATING_SECONDS
+    return "is creating the cluster" if is_new else ""
 
 
 def named_primary(cluster: ClusterRef, facts: ClusterFacts) -> str:
-    """The primary according to the operator. Raises Refused if there is none, or if it is being changed."""
+    """Return the primary according to the operator. Raise Refused if there is none, or it is changing."""
     if not facts.replication:
         return f"{cluster.name}-0"
-    if why := _unnamed(facts):
+    if why := _why_no_named_primary(facts):
         raise no_primary(cluster, why)
     return facts.primary
 
 
-def _unnamed(facts: ClusterFacts) -> str:
+def _why_no_named_primary(facts: ClusterFacts) -> str:
+    """Return why the operator's status names no settled primary, or "" if it names one."""
     if not facts.primary:
         return "the operator has not named a primary"
     switched = facts.conditions.get("PrimarySwitched")
@@ -56,11 +54,11 @@ def _unnamed(facts: ClusterFacts) -> str:
 
 
 def primary_doubt(evidence: ReplicationEvidence) -> str:
-    """Why there is no primary to compare the others with; "" if there is one."""
+    """Return why there is no reliable primary to compare the replicas with, or "" if there is one."""
     name = evidence.cluster.primary
-    if why := _unnamed(evidence.cluster):
+    if why := _why_no_named_primary(evidence.cluster):
         return why
-    member = next((one for one in evidence.members if one.name == name), None)
+    member = next((candidate for candidate in evidence.members if candidate.name == name), None)
     if member is None:
         return f"the operator names {name} as the primary, which is no member"
     if not isinstance(member.server, Known):
@@ -71,9 +69,11 @@ def primary_doubt(evidence: ReplicationEvidence) -> str:
 
 
 def confirm_primary(cluster: ClusterRef, evidence: ReplicationEvidence) -> None:
-    """Raises Refused if the operator's primary is a replica, or if another server may have taken over."""
-    name, primary = evidence.cluster.primary, evidence.primary
-    if (why := primary_doubt(evidence)) or primary is None:
+    """Raise Refused if the operator's primary is a replica, or if another server may have taken over."""
+    name = evidence.cluster.primary
+    primary = evidence.primary
+    why = primary_doubt(evidence)
+    if why or primary is None:
         raise no_primary(cluster, why)
     for other in evidence.members:
         if isinstance(other.server, Known) and not other.channel and has_more(other.server.value, primary):
@@ -82,7 +82,7 @@ def confirm_primary(cluster: ClusterRef, evidence: ReplicationEvidence) -> None:
 
 
 def no_primary(cluster: ClusterRef, why: str) -> Refused:
-    """The error if it is not certain which server has the latest data."""
+    """Build the refusal for a cluster in which it is not certain which server has the latest data."""
     return Refused(
         f"it is not certain which server has the latest data: {why}",
         hint=f"kubectl get mariadb {cluster.name} -n {cluster.namespace} -o yaml",

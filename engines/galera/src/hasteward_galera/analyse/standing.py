@@ -22,6 +22,7 @@ from hasteward_galera.evidence import (
     Position,
     Provenance,
     Recovered,
+    ServerFacts,
     View,
 )
 from hasteward_galera.resources import ZERO
@@ -78,7 +79,7 @@ class Holding:
 
 @dataclass(frozen=True, slots=True)
 class Reference:
-    """What members are compared with. `seqno` is its position, `view` its component."""
+    """The running component, or the most advanced stopped member, that other members are compared with."""
 
     uuid: str
     seqno: int
@@ -88,17 +89,14 @@ class Reference:
 
 
 def holding(member: MemberEvidence) -> Reading[Holding]:
-    """The data of a member, from authoritative evidence only; hints are not used."""
+    """Determine what data a member has, from its running server or else from its volume.
+
+    Only authoritative evidence counts; hints are not used.
+    """
     source = f"the evidence of {member.name}"
     match member.server:
         case Known(server):
-            if server.position is None:
-                why = f"runs but has no position yet ({server.state})"
-                why = "serves under the zero UUID" if serves_without_history(member) else why
-                return Unread(f"{member.name} {why}")
-            view, read = server.view, server.view is not None
-            at = server.position
-            return Known(Holding(Kind.DATA, at.uuid, at, Provenance.LIVE, view, read), member.server.source)
+            return _data_of_running(member, server, member.server.source)
         case Absent(why) | Unread(why):
             unanswered = why
     if isinstance(member.claim, Absent):
@@ -109,32 +107,54 @@ def holding(member: MemberEvidence) -> Reading[Holding]:
         case Unread(why):
             return Unread(f"{unanswered}; {why}" if why != unanswered else why)
         case Known(files):
-            return _stopped(member.name, files, member.recovered, source)
+            return _data_of_stopped(member.name, files, member.recovered, source)
 
 
-def _stopped(name: str, files: FileFacts, recovered: Reading[Recovered], source: str) -> Reading[Holding]:
-    """The data of a stopped server. InnoDB takes precedence over ``grastate.dat``, which can be edited."""
-    saved = files.grastate
-    zero = saved is not None and saved.uuid == ZERO
-    if files.transfer and zero:
+def _data_of_running(member: MemberEvidence, server: ServerFacts, source: str) -> Reading[Holding]:
+    """Determine a member's data from its server's answer. Return Unread if the server has no position."""
+    if server.position is None:
+        if serves_without_history(member):
+            return Unread(f"{member.name} serves under the zero UUID")
+        return Unread(f"{member.name} runs but has no position yet ({server.state})")
+    data = Holding(
+        kind=Kind.DATA,
+        uuid=server.position.uuid,
+        position=server.position,
+        provenance=Provenance.LIVE,
+        view=server.view,
+        view_read=server.view is not None,
+    )
+    return Known(data, source)
+
+
+def _data_of_stopped(
+    name: str, files: FileFacts, recovered: Reading[Recovered], source: str
+) -> Reading[Holding]:
+    """Determine the data of a stopped member from its files.
+
+    The position recovered from InnoDB takes precedence over ``grastate.dat``, which can be edited.
+    """
+    grastate = files.grastate
+    has_zero_uuid = grastate is not None and grastate.uuid == ZERO
+    if files.transfer and has_zero_uuid:
         return Known(Holding(Kind.UNFINISHED, view_read=True), source)
     match recovered:
-        case Known(found) if found.position is not None:
-            return Known(_recovered(found.position, files, found), source)
-        case Known() if saved is not None and saved.position is not None:
-            return Unread(f"grastate.dat of {name} has position {saved.position}, but InnoDB has none")
+        case Known(innodb) if innodb.position is not None:
+            return Known(_data_by_innodb(innodb.position, files, innodb), source)
+        case Known() if grastate is not None and grastate.position is not None:
+            return Unread(f"grastate.dat of {name} has position {grastate.position}, but InnoDB has none")
         case Known():
             kind = Kind.UNJOINED if files.schemas else Kind.EMPTY
             return Known(Holding(kind, view_read=True), source)
         case Absent(why) | Unread(why):
-            return _unrecovered(name, files, source, why)
+            return _data_without_recovery(name, files, source, why)
 
 
-def _unrecovered(name: str, files: FileFacts, source: str, why: str) -> Reading[Holding]:
-    """The data by its files only."""
-    saved = files.grastate
-    if saved is not None and saved.uuid != ZERO:
-        return Known(_saved(saved, files), source)
+def _data_without_recovery(name: str, files: FileFacts, source: str, why: str) -> Reading[Holding]:
+    """Determine a stopped member's data without a position from InnoDB; `why` says why there is none."""
+    grastate = files.grastate
+    if grastate is not None and grastate.uuid != ZERO:
+        return Known(_data_by_grastate(grastate, files), source)
     if not files.schemas:
         return Known(Holding(Kind.EMPTY, view_read=True), source)
     return Unread(
@@ -142,28 +162,40 @@ def _unrecovered(name: str, files: FileFacts, source: str, why: str) -> Reading[
     )
 
 
-def _saved(saved: Grastate, files: FileFacts) -> Holding:
-    """The data by ``grastate.dat`` only: with seqno -1 the position is unknown."""
-    clean = Provenance.CLEAN if saved.position is not None else None
-    return Holding(Kind.DATA, saved.uuid, saved.position, clean, files.view, files.view is not None)
+def _data_by_grastate(grastate: Grastate, files: FileFacts) -> Holding:
+    """Describe a member's data by ``grastate.dat`` alone. With seqno -1 the position is unknown."""
+    provenance = Provenance.CLEAN if grastate.position is not None else None
+    return Holding(
+        kind=Kind.DATA,
+        uuid=grastate.uuid,
+        position=grastate.position,
+        provenance=provenance,
+        view=files.view,
+        view_read=files.view is not None,
+    )
 
 
-def _recovered(at: Position, files: FileFacts, found: Recovered) -> Holding:
+def _data_by_innodb(position: Position, files: FileFacts, innodb: Recovered) -> Holding:
+    """Describe a member's data by the position recovered from InnoDB, with its last known view.
+
+    A view from InnoDB is dropped if it belongs to another history. A view from ``gvwstate.dat`` is always
+    kept, under the UUID of the position.
+    """
     # gvwstate.dat is written at once, the table with a transaction, so the file is newer
-    view = files.view if files.view is not None else found.view
-    if view is not None and view.uuid != at.uuid:
-        view = View(at.uuid, view.nodes, view.names) if view is files.view else None
-    return Holding(Kind.DATA, at.uuid, at, Provenance.RECOVERED, view, view_read=True)
+    view = files.view if files.view is not None else innodb.view
+    if view is not None and view.uuid != position.uuid:
+        view = View(position.uuid, view.nodes, view.names) if view is files.view else None
+    return Holding(Kind.DATA, position.uuid, position, Provenance.RECOVERED, view, view_read=True)
 
 
-def compare(held: Reading[Holding], reference: Reference) -> Standing:
-    """Compare a member that is not part of the reference with it."""
-    match held:
+def compare(reading: Reading[Holding], reference: Reference) -> Standing:
+    """Return how the data of a member outside the reference relates to the reference's data."""
+    match reading:
         case Absent() | Unread():
             return Standing.UNKNOWN
-        case Known(holding_):
+        case Known(data):
             pass
-    match holding_.kind:
+    match data.kind:
         case Kind.EMPTY:
             return Standing.EMPTY
         case Kind.UNFINISHED:
@@ -171,62 +203,76 @@ def compare(held: Reading[Holding], reference: Reference) -> Standing:
         case Kind.UNJOINED:
             return Standing.UNJOINED
         case Kind.DATA:
-            return _compare_data(holding_, reference)
+            return _compare_data(data, reference)
 
 
 def compare_all(
     holdings: Mapping[str, Reading[Holding]], reference: Reference, known: Mapping[str, Standing]
 ) -> dict[str, Standing]:
-    """Compare all members with the reference; `known` are those that are part of it.
+    """Compare every member's data with the reference. `known` has the standings that are already decided.
 
     Containment is transitive: a member whose data is contained in a contained member is contained too.
     """
-    found = dict(known) | {
-        name: compare(held, reference) for name, held in holdings.items() if name not in known
-    }
+    standings = dict(known)
+    for name, reading in holdings.items():
+        if name not in known:
+            standings[name] = compare(reading, reference)
+    readable = {name: reading.value for name, reading in holdings.items() if isinstance(reading, Known)}
+    # Each round follows one more link, and no chain is longer than the number of members.
     for _ in holdings:
-        carriers = [
-            held.value
-            for name, held in holdings.items()
-            if found[name] in {Standing.IN, Standing.CONTAINED} and isinstance(held, Known)
+        contained = [
+            data for name, data in readable.items() if standings[name] in {Standing.IN, Standing.CONTAINED}
         ]
-        for name, held in holdings.items():
-            open_ = found[name] in {Standing.OWN, Standing.PRESUMED}
-            if open_ and isinstance(held, Known) and any(_within(held.value, one) for one in carriers):
-                found[name] = Standing.CONTAINED
-    return found
+        for name, data in readable.items():
+            is_unproven = standings[name] in {Standing.OWN, Standing.PRESUMED}
+            if is_unproven and any(_is_contained_in(data, other) for other in contained):
+                standings[name] = Standing.CONTAINED
+    return standings
 
 
-def _within(mine: Holding, other: Holding) -> bool:
-    """Whether the other member has all data of this one."""
+def _is_contained_in(data: Holding, other: Holding) -> bool:
+    """Tell whether `other` provably includes `data`: same history, no lower seqno, and a common process."""
     return (
-        mine.position is not None
+        data.position is not None
         and other.position is not None
-        and mine.view is not None
+        and data.view is not None
         and other.view is not None
-        and mine.uuid == other.uuid
-        and mine.position.seqno <= other.position.seqno
-        and mine.view.meets(other.view)
+        and data.uuid == other.uuid
+        and data.position.seqno <= other.position.seqno
+        and data.view.meets(other.view)
     )
 
 
-def _compare_data(held: Holding, reference: Reference) -> Standing:
-    if held.uuid != reference.uuid:
+def _compare_data(data: Holding, reference: Reference) -> Standing:
+    """Compare data that has a Galera history with the reference, by UUID, last view and seqno.
+
+    Only a server process that was in both components proves containment. A lower seqno alone does not,
+    because both sides of a split count on from the same number.
+    """
+    if data.uuid != reference.uuid:
         return Standing.OWN
-    shared = held.view is not None and reference.view is not None and held.view.meets(reference.view)
-    if shared and reference.running:
+    shares_a_process = (
+        data.view is not None and reference.view is not None and data.view.meets(reference.view)
+    )
+    if shares_a_process and reference.running:
         return Standing.CONTAINED  # a process in both components carried the data over
-    if held.position is None:
+    if data.position is None:
         return Standing.UNKNOWN
-    if held.position.seqno > reference.seqno and held.view_read:  # else only grastate.dat says so
+    if data.position.seqno > reference.seqno and data.view_read:  # else only grastate.dat says so
         return Standing.OWN
-    return Standing.CONTAINED if shared else _by_number(held, reference)
+    return Standing.CONTAINED if shares_a_process else _standing_by_majority(data, reference)
 
 
-def _by_number(held: Holding, reference: Reference) -> Standing:
-    """A lower seqno and no common process: a minority may have accepted writes by itself."""
-    if not held.view_read or reference.view is None:
+def _standing_by_majority(data: Holding, reference: Reference) -> Standing:
+    """Judge data that is not ahead of the reference, but shares no server process with it.
+
+    It is presumed to be contained only if both components were majorities. A minority may have accepted
+    writes by itself.
+    """
+    if not data.view_read or reference.view is None:
         return Standing.UNKNOWN
-    mine = len(held.view.nodes) if held.view is not None else 0
-    majority = 2 * mine > reference.replicas and 2 * len(reference.view.nodes) > reference.replicas
-    return Standing.PRESUMED if majority else Standing.OWN
+    component_size = len(data.view.nodes) if data.view is not None else 0
+    both_were_majorities = (
+        2 * component_size > reference.replicas and 2 * len(reference.view.nodes) > reference.replicas
+    )
+    return Standing.PRESUMED if both_were_majorities else Standing.OWN

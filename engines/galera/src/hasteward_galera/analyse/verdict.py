@@ -5,13 +5,17 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Mapping
 from dataclasses import dataclass, replace
+from itertools import combinations
+from typing import NamedTuple
 
 from hasteward import Absent, Authority, Known, Reading, Unread
 from hasteward_galera.analyse.components import (
     Component,
     cannot_accept_writes,
     components,
+    may_run,
     new_and_empty,
+    primary_servers,
     server_of,
     serves_without_history,
 )
@@ -32,13 +36,13 @@ from hasteward_galera.facts.formatting import listed
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """The verdict and its basis.
+    """The decision on which members have the latest data (`newest`), and its basis.
 
-    `components` are the Primary components with data; `component` is the only one, else None. `leader` is the
-    most advanced member if there is no Primary component, else empty.
+    `components` are the Primary components with data. `component` is set if there is exactly one. `leader` is
+    the most advanced member if there is no Primary component, otherwise "".
 
-    `illegible` are the members whose data was read, but gives no position, if nothing else is unknown. Then
-    `newest` is said of the others only.
+    `illegible` are the members whose data was read but gives no position, provided nothing else is unknown.
+    `newest` then covers only the other members.
     """
 
     authority: Authority
@@ -54,72 +58,102 @@ class Verdict:
 
 
 def judge(evidence: Evidence) -> Verdict:
-    """Compare every member with the running component, or with the most advanced member."""
-    verdict = _explain_new_history(evidence, _compare(evidence))
-    if verdict.authority is Authority.PROVABLE:
-        return verdict
-    illegible = _illegible(evidence, verdict) if verdict.authority is Authority.UNDETERMINABLE else ()
-    agreed = illegible and all(question.kind is Uncertainty.UNREAD for question in verdict.questions)
-    # those that serve under the zero UUID have gone on from any position that the others have
-    agreed = agreed and not any(serves_without_history(member) for member in evidence.members)
-    if not agreed:
-        return replace(verdict, illegible=illegible, leader="", newest=())
-    reason = verdict.reason
-    if verdict.leader:
-        at = _at(verdict.holdings[verdict.leader])
+    """Decide which members provably have the latest data.
+
+    Every member is compared with the running component, or with the most advanced member. Without a proof no
+    member is named as the newest, unless the only obstacle is members whose files give no position.
+    """
+    decision = _explain_new_history(evidence, _compare_members(evidence))
+    if decision.authority is Authority.PROVABLE:
+        return decision
+    illegible = (
+        _illegible_members(evidence, decision) if decision.authority is Authority.UNDETERMINABLE else ()
+    )
+    others_agree = all(question.kind is Uncertainty.UNREAD for question in decision.questions)
+    # Members that serve under the zero UUID have gone on from any position that the others have.
+    has_zero_uuid = any(serves_without_history(member) for member in evidence.members)
+    if not illegible or not others_agree or has_zero_uuid:
+        return replace(decision, illegible=illegible, leader="", newest=())
+    reason = decision.reason
+    if decision.leader:
+        position = _position_of(decision.holdings[decision.leader])
         # among equals, the first is the one that is offered as a choice
-        first = next(member.name for member in evidence.members if member.name in verdict.newest)
-        reason += f"; of the others, {first} is the most advanced, at {at}"
-    return replace(verdict, illegible=illegible, reason=reason)
+        first = next(member.name for member in evidence.members if member.name in decision.newest)
+        reason += f"; of the others, {first} is the most advanced, at {position}"
+    return replace(decision, illegible=illegible, reason=reason)
 
 
-def _explain_new_history(evidence: Evidence, verdict: Verdict) -> Verdict:
-    """Without this note, a member at seqno 1 would look nearly empty beside an older one at 57."""
+def _explain_new_history(evidence: Evidence, decision: Verdict) -> Verdict:
+    """Add a note to the decision's reason if the operator's bootstrap has reset a member's seqno to 0.
+
+    Without the note, a member at seqno 1 would look nearly empty beside an older member at 57.
+    """
     first = evidence.member(evidence.cluster.chosen_pod)
-    if first is None or not (former := former_history(evidence, first)):
-        return verdict
+    if first is None:
+        return decision
+    former = former_history(evidence, first)
+    if not former:
+        return decision
     note = f"{first.name} still has its data of {former[:8]}, but counts from 0 since its bootstrap"
-    return replace(verdict, reason=f"{verdict.reason}; {note}")
+    return replace(decision, reason=f"{decision.reason}; {note}")
 
 
-def _illegible(evidence: Evidence, verdict: Verdict) -> tuple[str, ...]:
-    """The members of which nothing more can be read; none if a read has failed, or was not made."""
-    if any(question.kind in {Uncertainty.INVENTORY, Uncertainty.UNSETTLED} for question in verdict.questions):
+def _illegible_members(evidence: Evidence, decision: Verdict) -> tuple[str, ...]:
+    """Return the members whose position stays unknown although everything about them was read.
+
+    Return () if any read has failed or was not made, because another attempt might then tell more.
+    """
+    if any(
+        question.kind in {Uncertainty.INVENTORY, Uncertainty.UNSETTLED} for question in decision.questions
+    ):
         return ()
-    unknown = [evidence.member(one.member) for one in verdict.questions if one.kind is Uncertainty.UNREAD]
+    unknown = [
+        evidence.member(question.member)
+        for question in decision.questions
+        if question.kind is Uncertainty.UNREAD
+    ]
     members = [member for member in unknown if member is not None]
-    if len(members) < len(unknown) or any(one.view is None for one in verdict.components):
+    if len(members) < len(unknown) or any(component.view is None for component in decision.components):
         return ()
-    zero = any(map(serves_without_history, members))
-    if verdict.components and zero:
+    has_zero_uuid = any(map(serves_without_history, members))
+    if decision.components and has_zero_uuid:
         return ()
-    # A server that tries to join those under the zero UUID never gets there. Its files can be read only when
+    # A server that tries to join a zero-UUID component never succeeds. Its files can be read only when
     # all are stopped, and then they are captured.
-    known = all(_was_read(member) or (zero and cannot_accept_writes(member)) for member in members)
-    return tuple(member.name for member in members) if known else ()
+    all_were_read = all(
+        _was_read(member) or (has_zero_uuid and cannot_accept_writes(member)) for member in members
+    )
+    return tuple(member.name for member in members) if all_were_read else ()
 
 
 def _was_read(member: MemberEvidence) -> bool:
-    files = isinstance(member.files, Known) and not isinstance(member.recovered, Unread)
-    return files or serves_without_history(member)
+    """Tell whether no more can be learnt about a member: its files were read, or it serves without a UUID."""
+    files_were_read = isinstance(member.files, Known) and not isinstance(member.recovered, Unread)
+    return files_were_read or serves_without_history(member)
 
 
-def _compare(evidence: Evidence) -> Verdict:
-    """The verdict, with `leader` and `newest` as if no question were open."""
-    found = components(evidence)
-    new = new_and_empty(evidence, found)
-    found = tuple(one for one in found if one not in new)
+def _compare_members(evidence: Evidence) -> Verdict:
+    """Compare the members' data, for a cluster with several, one or no Primary components.
+
+    `leader` and `newest` are filled in as if no question were open; the caller clears them if necessary.
+    """
+    running = components(evidence)
+    empty = new_and_empty(evidence, running)
+    with_data = tuple(component for component in running if component not in empty)
     holdings = {member.name: holding(member) for member in evidence.members}
-    inventory = _inventory(evidence)
-    if len(found) > 1:
-        return _split(evidence, found, holdings, inventory)
-    if found:
-        empty = dict.fromkeys((name for one in new for name in one.members), Standing.EMPTY)
-        return _running(evidence, found[0], holdings, inventory, empty)
-    return _none_running(evidence, holdings, inventory)
+    questions = _inventory_questions(evidence)
+    if len(with_data) > 1:
+        return _judge_split(evidence, with_data, holdings, questions)
+    if not with_data:
+        return _judge_outage(evidence, holdings, questions)
+    empty_members: dict[str, Standing] = {}
+    for component in empty:
+        empty_members |= dict.fromkeys(component.members, Standing.EMPTY)
+    return _judge_one_component(evidence, with_data[0], holdings, questions, empty_members)
 
 
-def _inventory(evidence: Evidence) -> list[OpenQuestion]:
+def _inventory_questions(evidence: Evidence) -> list[OpenQuestion]:
+    """Return an open question if the pods and PVCs could not be listed."""
     match evidence.inventory:
         case Known():
             return []
@@ -127,64 +161,79 @@ def _inventory(evidence: Evidence) -> list[OpenQuestion]:
             return [OpenQuestion(Uncertainty.INVENTORY, f"the pods and claims could not be listed ({why})")]
 
 
-def _split(
+def _judge_split(
     evidence: Evidence,
-    found: tuple[Component, ...],
+    running: tuple[Component, ...],
     holdings: Mapping[str, Reading[Holding]],
     questions: list[OpenQuestion],
 ) -> Verdict:
-    """Several components accept writes; the reference is the one that the operator directs clients to."""
-    seen = sum(len(one.members) for one in found)
-    if any(server.view is None for m in evidence.members if (server := server_of(m)) and server.primary):
-        text = "the components could not be told apart: not every server has a view of its component"
-        questions.append(OpenQuestion(Uncertainty.UNSETTLED, text))
-    elif any(a.view and b.view and a.view.meets(b.view) for a in found for b in found if a is not b):
-        text = f"the component changed while its {seen} servers were queried"
-        questions.append(OpenQuestion(Uncertainty.UNSETTLED, text))
-    else:
-        words = " and ".join(str(one) for one in found)
-        text = f"{len(found)} Primary components accept writes independently: {words}"
-        questions.append(OpenQuestion(Uncertainty.TWO_COMPONENTS, text))
-    kept = next((one for one in found if evidence.cluster.primary in one.members), found[0])
+    """Judge a cluster in which several Primary components accept writes.
+
+    The reference is the component that the operator directs clients to, or else the largest.
+    """
+    questions.append(_split_question(evidence, running))
+    with_clients = [component for component in running if evidence.cluster.primary in component.members]
+    reference = with_clients[0] if with_clients else running[0]
     standings = {}
     for member in evidence.members:
-        if member.name in kept.members:
+        if member.name in reference.members:
             standings[member.name] = Standing.IN
-        elif any(member.name in one.members for one in found):
+        elif any(member.name in component.members for component in running):
             standings[member.name] = Standing.OWN
         else:
-            standings[member.name] = _weakest(
-                [compare(holdings[member.name], _reference(evidence, one)) for one in found]
-            )
-    return _conclude(questions, standings, holdings, found)
+            data = holdings[member.name]
+            per_component = [compare(data, _reference(evidence, component)) for component in running]
+            standings[member.name] = _combine_standings(per_component)
+    return _conclude(questions, standings, holdings, running)
 
 
-def _weakest(found: list[Standing]) -> Standing:
-    """Compared with several components: data that is in any of them counts as contained."""
-    for wanted in (
+def _split_question(evidence: Evidence, running: tuple[Component, ...]) -> OpenQuestion:
+    """Report several components as a split-brain, unless they may be one component that was seen twice."""
+    if any(server.view is None for server in primary_servers(evidence).values()):
+        text = "the components could not be told apart: not every server has a view of its component"
+        return OpenQuestion(Uncertainty.UNSETTLED, text)
+    views = [component.view for component in running if component.view]
+    if any(view.meets(other) for view, other in combinations(views, 2)):
+        server_count = sum(len(component.members) for component in running)
+        text = f"the component changed while its {server_count} servers were queried"
+        return OpenQuestion(Uncertainty.UNSETTLED, text)
+    sides = " and ".join(str(component) for component in running)
+    text = f"{len(running)} Primary components accept writes independently: {sides}"
+    return OpenQuestion(Uncertainty.TWO_COMPONENTS, text)
+
+
+def _combine_standings(standings: list[Standing]) -> Standing:
+    """Combine a member's standings against several components. Data in any of them counts as contained."""
+    for standing in (
         Standing.CONTAINED,
         Standing.EMPTY,
         Standing.UNFINISHED,
         Standing.UNJOINED,
         Standing.UNKNOWN,
     ):
-        if wanted in found:
-            return wanted
+        if standing in standings:
+            return standing
     return Standing.OWN
 
 
 def _reference(evidence: Evidence, component: Component) -> Reference:
+    """Return a running component as the reference that other members' data is compared with."""
     replicas = evidence.cluster.replicas
     return Reference(component.uuid, component.seqno, component.view, running=True, replicas=replicas)
 
 
-def _running(
+def _judge_one_component(
     evidence: Evidence,
     component: Component,
     holdings: Mapping[str, Reading[Holding]],
     questions: list[OpenQuestion],
     empty: Mapping[str, Standing],
 ) -> Verdict:
+    """Judge a cluster with one Primary component, by comparing every other member with that component.
+
+    `empty` has the members that run a new, empty cluster of their own. New questions are added to
+    `questions`.
+    """
     reference = _reference(evidence, component)
     if len(component.members) > component.size:
         text = (
@@ -192,27 +241,33 @@ def _running(
             " same one"
         )
         questions.append(OpenQuestion(Uncertainty.UNSETTLED, text))
-    inside = dict.fromkeys(component.members, Standing.IN)
+    known = dict.fromkeys(component.members, Standing.IN)
     # members that did not answer us, but are in the component's view
-    inside |= {m.name: Standing.CONTAINED for m in evidence.members if _counted_in(m, component)}
-    inside |= empty
-    inside |= _left_in_former_history(evidence, holdings, component.members)
-    standings = compare_all(holdings, reference, inside)
+    known |= {
+        member.name: Standing.CONTAINED
+        for member in evidence.members
+        if _is_only_listed_in_view(member, component)
+    }
+    known |= empty
+    known |= _left_in_former_history(evidence, holdings, component.members)
+    standings = compare_all(holdings, reference, known)
     for member in evidence.members:
         standing = standings[member.name]
         questions += ask(member, standing, holdings[member.name], str(component), component.uuid)
     if any(question.kind is Uncertainty.OWN_BRANCH for question in questions):
         # members of the component that we could not query may have more data
-        questions += _unseen(component)
-    words = f"{component} is the only Primary component and has the data of {_compared(standings)}"
+        questions += _unanswered_questions(component)
+    proof = f"{component} is the only Primary component and has the data of {_describe_coverage(standings)}"
     return _conclude(
         questions,
         standings,
         holdings,
         (component,),
         component=component,
-        newest=tuple(name for name in component.members if _complete(evidence.member(name), component)),
-        words=words,
+        newest=tuple(
+            name for name in component.members if _has_applied_everything(evidence.member(name), component)
+        ),
+        proof=proof,
     )
 
 
@@ -227,80 +282,97 @@ def _left_in_former_history(
     renumbered = [member.name for member in evidence.members if former_history(evidence, member)]
     if first is None or reference[0] not in renumbered:
         return {}
-    return {
-        member.name: Standing.PRESUMED
-        for member in evidence.members
-        if member.name not in renumbered and _at(holdings[member.name]) is not None
-        if outlived(evidence, first, member) is Proof.PROVEN
-    }
+    standings = {}
+    for member in evidence.members:
+        has_old_position = member.name not in renumbered and _position_of(holdings[member.name]) is not None
+        if has_old_position and outlived(evidence, first, member) is Proof.PROVEN:
+            standings[member.name] = Standing.PRESUMED
+    return standings
 
 
-def _compared(standings: Mapping[str, Standing]) -> str:
-    """Whose data the verdict covers. Data without a history opens no question, but needs --force."""
+def _describe_coverage(standings: Mapping[str, Standing]) -> str:
+    """Describe whose data the decision covers: all members, except any with data but no history.
+
+    Such data raises no open question, but overwriting it needs --force.
+    """
     unjoined = [name for name, standing in standings.items() if standing is Standing.UNJOINED]
     if not unjoined:
         return "all members"
     return f"all members except {listed(unjoined)} (data without a history cannot be compared)"
 
 
-def _unseen(component: Component) -> list[OpenQuestion]:
+def _unanswered_questions(component: Component) -> list[OpenQuestion]:
+    """Return an open question if some servers of the component did not answer."""
     if len(component.members) == component.size:
         return []
     text = f"only {len(component.members)} of the {component.size} servers of the component answered"
     return [OpenQuestion(Uncertainty.UNREAD, text)]
 
 
-def _complete(member: MemberEvidence | None, component: Component) -> bool:
-    """Whether it has applied all write-sets: those in its receive queue are lost with its process."""
+def _has_applied_everything(member: MemberEvidence | None, component: Component) -> bool:
+    """Tell whether the member is Synced and has applied all of the component's write-sets.
+
+    Write-sets that are still in its receive queue would be lost with its process.
+    """
     server = server_of(member)
     if server is None or not server.synced:
         return False
     return server.queue == 0 or server.seqno == component.seqno
 
 
-def _counted_in(member: MemberEvidence, component: Component) -> bool:
-    """Whether a member that could not be queried is in the component's view. Its files, if read, say more."""
+def _is_only_listed_in_view(member: MemberEvidence, component: Component) -> bool:
+    """Tell whether a member that reported no position is running and listed in the component's view.
+
+    If the member's files were read, they are better evidence, and the view is not used.
+    """
     if member.name in component.members or member.name not in component.names:
         return False
     if isinstance(member.files, Known):
         return False
     server = server_of(member)
-    runs = isinstance(member.pod, Unread) or (isinstance(member.pod, Known) and member.pod.value.alive)
-    return runs and (server is None or server.position is None)
+    return may_run(member) and (server is None or server.position is None)
 
 
-def _none_running(
+def _judge_outage(
     evidence: Evidence, holdings: Mapping[str, Reading[Holding]], questions: list[OpenQuestion]
 ) -> Verdict:
-    """Without a Primary component: the most advanced member, if it provably has the data of all others."""
+    """Judge a cluster without a Primary component, by comparing all members with the most advanced.
+
+    Each member that is unread, or may have data of its own, adds an open question to `questions`.
+    """
     unknown = [
         unread(member, holdings[member.name])
         for member in evidence.members
-        if _unknown(holdings[member.name])
+        if _position_is_unknown(holdings[member.name])
     ]
-    leader = _furthest(evidence, holdings)
+    leader = _most_advanced(evidence, holdings)
     if leader is None:
         questions += unknown or without_position(holdings)
-        standings = {name: _alone(held) for name, held in holdings.items()}
+        standings = {name: _standing_without_reference(reading) for name, reading in holdings.items()}
         return _conclude(questions, standings, holdings, ())
-    name, at, view = leader
-    reference = Reference(at.uuid, at.seqno, view, running=False, replicas=evidence.cluster.replicas)
+    name = leader.member.name
+    position = leader.position
+    reference = Reference(
+        position.uuid, position.seqno, leader.view, running=False, replicas=evidence.cluster.replicas
+    )
     known = {name: Standing.IN} | _left_in_former_history(evidence, holdings, (name,))
     standings = compare_all(holdings, reference, known)
     for member in evidence.members:
         if standings[member.name] is Standing.OWN:
-            questions.append(own(member, holdings[member.name], name, at.uuid))
-    asked = {question.member for question in unknown}
+            questions.append(own(member, holdings[member.name], name, position.uuid))
+    already_reported = {question.member for question in unknown}
     unknown += [
         unread(member, holdings[member.name])
         for member in evidence.members
-        if standings[member.name] is Standing.UNKNOWN and member.name not in asked
+        if standings[member.name] is Standing.UNKNOWN and member.name not in already_reported
     ]
     questions += unknown
     # an equal seqno in another branch is different data
-    linked = (one for one, standing in standings.items() if standing in {Standing.IN, Standing.CONTAINED})
+    linked = (other for other, standing in standings.items() if standing in {Standing.IN, Standing.CONTAINED})
     damaged = {member.name for member in evidence.members if member.damaged} - {name}
-    newest = tuple(one for one in linked if _at(holdings[one]) == at and one not in damaged)
+    newest = tuple(
+        other for other in linked if _position_of(holdings[other]) == position and other not in damaged
+    )
     return _conclude(
         questions,
         standings,
@@ -308,73 +380,94 @@ def _none_running(
         (),
         leader=name,
         newest=newest,
-        words=f"there is no Primary component, and {name} has the data of {_compared(standings)}, up to {at}",
+        proof=f"there is no Primary component, and {name} has the data of {_describe_coverage(standings)},"
+        f" up to {position}",
     )
 
 
-def _unknown(held: Reading[Holding]) -> bool:
-    match held:
-        case Known(found):
-            return found.kind is Kind.DATA and found.position is None
+def _position_is_unknown(reading: Reading[Holding]) -> bool:
+    """Tell whether a member's data could not be read, or has a history but no known position."""
+    match reading:
+        case Known(data):
+            return data.kind is Kind.DATA and data.position is None
         case Absent() | Unread():
             return True
 
 
-def _at(held: Reading[Holding]) -> Position | None:
-    return held.value.position if isinstance(held, Known) else None
+def _position_of(reading: Reading[Holding]) -> Position | None:
+    return reading.value.position if isinstance(reading, Known) else None
 
 
-def _alone(held: Reading[Holding]) -> Standing:
-    match held:
-        case Known(found) if found.kind is not Kind.DATA:
-            return Standing(found.kind.value)
+def _standing_without_reference(reading: Reading[Holding]) -> Standing:
+    """Return a member's standing when there is nothing to compare with: only its kind of data counts."""
+    match reading:
+        case Known(data) if data.kind is not Kind.DATA:
+            return Standing(data.kind.value)
         case Known() | Absent() | Unread():
             return Standing.UNKNOWN
 
 
-def _furthest(
-    evidence: Evidence, holdings: Mapping[str, Reading[Holding]]
-) -> tuple[str, Position, View | None] | None:
-    """The most advanced member on the history that the operator has just begun, or that most share.
+class _Candidate(NamedTuple):
+    """A member with a known position, and its last view."""
 
-    Seqnos of different histories are not compared. Among equals, the operator's primary wins. Files that no
-    server could open come last, whatever ``grastate.dat`` says.
+    member: MemberEvidence
+    position: Position
+    view: View | None
+
+
+def _most_advanced(evidence: Evidence, holdings: Mapping[str, Reading[Holding]]) -> _Candidate | None:
+    """Return the most advanced member, or None if no member has a position.
+
+    Seqnos of different histories say nothing about each other, so the history ranks first: the history that
+    the operator has just begun, or else the most common. Among equals, the operator's primary wins. Files
+    that no server could open come last, whatever ``grastate.dat`` says.
     """
-    known = [
-        (member, held.value.position, held.value.view)
-        for member in evidence.members
-        if isinstance(held := holdings[member.name], Known) and held.value.position is not None
-    ]
-    if not known:
-        return None
-    shared = Counter(at.uuid for _, at, _ in known)
-    member, at, view = max(
-        known,
-        key=lambda one: (
-            not one[0].damaged,
-            bool(former_history(evidence, one[0])),
-            shared[one[1].uuid],
-            one[1].seqno,
-            one[0].name == evidence.cluster.primary,
-            -one[0].ordinal,
-        ),
-    )
-    return member.name, at, view
+    candidates = []
+    for member in evidence.members:
+        data = holdings[member.name]
+        if isinstance(data, Known) and data.value.position is not None:
+            candidates.append(_Candidate(member, data.value.position, data.value.view))
+    members_per_history = Counter(candidate.position.uuid for candidate in candidates)
+
+    def rank(candidate: _Candidate) -> tuple[int, ...]:
+        return (
+            not candidate.member.damaged,
+            bool(former_history(evidence, candidate.member)),
+            members_per_history[candidate.position.uuid],
+            candidate.position.seqno,
+            candidate.member.name == evidence.cluster.primary,
+            -candidate.member.ordinal,
+        )
+
+    return max(candidates, key=rank, default=None)
+
+
+def _proves_divergence(questions: list[OpenQuestion]) -> bool:
+    """Tell whether the open questions show diverged members, rather than just missing evidence."""
+    kinds = {question.kind for question in questions}
+    if kinds & {Uncertainty.INVENTORY, Uncertainty.UNSETTLED}:
+        return False
+    if kinds & {Uncertainty.TWO_COMPONENTS, Uncertainty.OTHER_HISTORY}:
+        return True
+    # An unread member could be the missing link between two branches.
+    return Uncertainty.OWN_BRANCH in kinds and Uncertainty.UNREAD not in kinds
 
 
 def _conclude(
     questions: list[OpenQuestion],
     standings: Mapping[str, Standing],
     holdings: Mapping[str, Reading[Holding]],
-    found: tuple[Component, ...],
+    running: tuple[Component, ...],
     *,
     component: Component | None = None,
     leader: str = "",
     newest: tuple[str, ...] = (),
-    words: str = "",
+    proof: str = "",
 ) -> Verdict:
+    """Build the decision: PROVABLE, with `proof` as its reason, only if no question is open."""
     if not questions:
-        authority, reason = Authority.PROVABLE, words
+        authority = Authority.PROVABLE
+        reason = proof
         presumed = [name for name, standing in standings.items() if standing is Standing.PRESUMED]
         if presumed:
             reason += (
@@ -382,12 +475,7 @@ def _conclude(
                 " --force)"
             )
     else:
-        kinds = {question.kind for question in questions}
-        apart = kinds & {Uncertainty.TWO_COMPONENTS, Uncertainty.OTHER_HISTORY}
-        # an unread member could be the missing link between two branches
-        apart |= kinds & {Uncertainty.OWN_BRANCH} if Uncertainty.UNREAD not in kinds else set()
-        settled = apart and not kinds & {Uncertainty.INVENTORY, Uncertainty.UNSETTLED}
-        authority = Authority.DIVERGED if settled else Authority.UNDETERMINABLE
+        authority = Authority.DIVERGED if _proves_divergence(questions) else Authority.UNDETERMINABLE
         reason = "; ".join(question.text for question in questions)
     return Verdict(
         authority=authority,
@@ -395,7 +483,7 @@ def _conclude(
         questions=tuple(questions),
         standings=standings,
         holdings=holdings,
-        components=found,
+        components=running,
         component=component,
         leader=leader,
         newest=newest,
