@@ -5,7 +5,8 @@ from __future__ import annotations
 from typing import Any
 
 from hasteward import ClusterRef, Diagnosis, TriageReport
-from hasteward_galera.analyse import Analysis, Choice, analyse, choose, server_of
+from hasteward_galera.analyse import Analysis, Choice, analyse, choose
+from hasteward_galera.analyse.components import is_serving
 from hasteward_galera.diagnose.availability import about_availability
 from hasteward_galera.diagnose.cluster import about_cluster
 from hasteward_galera.diagnose.gate import about_gate
@@ -18,52 +19,57 @@ __all__ = ["diagnose", "report"]
 
 
 def report(cluster: ClusterRef, evidence: Evidence) -> TriageReport:
-    """The whole answer to triage.
+    """Analyse the evidence and build the triage report of a Galera cluster.
 
     `details` is a JSON object: ``components`` (list of ``members, uuid, seqno, size``), ``startFrom`` (the
     member from which a cluster without a Primary component can be bootstrapped, or null), ``startReason``,
     ``questions`` (list of ``kind, member, text``) and ``operator`` (``suspended, latched, conditions``).
     """
     analysis = analyse(evidence)
-    verdict = analysis.verdict
-    kept = verdict.component
-    if kept is None and verdict.components:
-        named = (one for one in verdict.components if evidence.cluster.primary in one.members)
-        kept = next(named, None)
-    synced = [
-        name
-        for name in (kept.members if kept is not None else ())
-        if (server := server_of(evidence.member(name))) is not None and server.serves
-    ]
-    first = evidence.cluster.primary if evidence.cluster.primary in synced else (synced or [""])[0]
+    decision = analysis.verdict
+    synced = [name for name in _main_members(evidence, analysis) if is_serving(evidence.member(name))]
+    primaries = [evidence.cluster.primary] if evidence.cluster.primary in synced else synced[:1]
     return TriageReport(
         cluster=cluster,
-        authority=verdict.authority,
-        authority_reason=verdict.reason,
+        authority=decision.authority,
+        authority_reason=decision.reason,
         assessments=analysis.assessments,
         diagnoses=diagnose(cluster, evidence, analysis),
         details=_details(evidence, analysis),
-        newest=verdict.newest,
-        primaries=(first,) if first else (),
+        newest=decision.newest,
+        primaries=tuple(primaries),
         donors=tuple(synced),
         evidence=evidence,
-        switchable=_switchable(evidence, synced),
+        switchable=_switchable_primary(evidence, synced),
         maintenance="the MariaDB is suspended (spec.suspend)" if evidence.cluster.suspended else "",
         failover_off=evidence.cluster.suspended and evidence.cluster.held,
-        illegible=verdict.illegible,
+        illegible=decision.illegible,
         recovering=analysis.recovering,
     )
 
 
-def _switchable(evidence: Evidence, synced: list[str]) -> tuple[str, ...]:
-    """The operator's primary, if the operator works: it switches to any member that is Synced."""
+def _main_members(evidence: Evidence, analysis: Analysis) -> tuple[str, ...]:
+    """Return the members of the only Primary component or, in a split, of the operator's primary's side."""
+    if analysis.verdict.component is not None:
+        return analysis.verdict.component.members
+    for component in analysis.verdict.components:
+        if evidence.cluster.primary in component.members:
+            return component.members
+    return ()
+
+
+def _switchable_primary(evidence: Evidence, synced: list[str]) -> tuple[str, ...]:
+    """Return the primary if its role can be handed to another member, otherwise ().
+
+    That needs a Synced primary and an active operator, which switches to any Synced member.
+    """
     facts = evidence.cluster
     return (facts.primary,) if facts.would_switch and facts.primary in synced else ()
 
 
 def diagnose(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> tuple[Diagnosis, ...]:
-    """All findings, those about the cluster first."""
-    found = [
+    """Return all findings: first about the cluster and the operator, then about each member."""
+    findings = [
         *about_hazard(cluster, evidence, analysis),
         *about_gate(cluster, evidence, analysis),
         *about_availability(cluster, evidence, analysis),
@@ -72,26 +78,36 @@ def diagnose(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> tup
         *about_operator(cluster, evidence, analysis),
     ]
     if analysis.recovering:
-        return tuple(found)  # the operator restarts the members, so advice on one of them would mislead
+        return tuple(findings)  # the operator restarts the members, so advice on one of them would mislead
     for member in evidence.members:
-        found += about_member(cluster, evidence, member, analysis)
-    return tuple(found)
+        findings += about_member(cluster, evidence, member, analysis)
+    return tuple(findings)
 
 
 def _details(evidence: Evidence, analysis: Analysis) -> dict[str, Any]:
-    verdict, facts = analysis.verdict, evidence.cluster
-    start = choose(evidence, verdict)
+    """Return the `details` of the JSON report: components, bootstrap choice, questions and operator."""
+    decision = analysis.verdict
+    facts = evidence.cluster
+    start = choose(evidence, decision)
     return {
         "components": [
-            {"members": list(one.members), "uuid": one.uuid, "seqno": one.seqno, "size": one.size}
-            for one in verdict.components
+            {
+                "members": list(component.members),
+                "uuid": component.uuid,
+                "seqno": component.seqno,
+                "size": component.size,
+            }
+            for component in decision.components
         ],
         "startFrom": start.member if isinstance(start, Choice) else None,
         "startReason": start.reason,
-        "questions": [{"kind": q.kind.value, "member": q.member, "text": q.text} for q in verdict.questions],
+        "questions": [
+            {"kind": question.kind.value, "member": question.member, "text": question.text}
+            for question in decision.questions
+        ],
         "operator": {
             "suspended": facts.suspended,
             "latched": facts.latched,
-            "conditions": {name: row.status for name, row in facts.conditions.items()},
+            "conditions": {name: condition.status for name, condition in facts.conditions.items()},
         },
     }

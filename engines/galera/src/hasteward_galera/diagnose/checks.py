@@ -13,11 +13,11 @@ _BY_SEVERITY = (Severity.CRITICAL, Severity.WARNING, Severity.INFO)
 
 
 def operator(cluster: ClusterRef, evidence: Evidence) -> Check:
-    """Whether the operator would recover the cluster, and is not about to stop it."""
+    """Check that the operator would recover the cluster from an outage, and is not about to stop it."""
     analysis = analyse(evidence)
-    found = about_hazard(cluster, evidence, analysis) or about_operator(cluster, evidence, analysis)
-    if found:
-        worst = min(found, key=lambda one: _BY_SEVERITY.index(one.severity))
+    findings = about_hazard(cluster, evidence, analysis) or about_operator(cluster, evidence, analysis)
+    if findings:
+        worst = min(findings, key=lambda finding: _BY_SEVERITY.index(finding.severity))
         return Check.diagnosed("operator", worst)
     if not evidence.cluster.recovery_enabled:
         return Check(
@@ -31,9 +31,9 @@ def operator(cluster: ClusterRef, evidence: Evidence) -> Check:
 
 
 def volumes(cluster: ClusterRef, evidence: Evidence) -> Check:
-    """Whether the volumes survive a recovery by the operator, which scales to 0."""
-    if found := retention(cluster, evidence):
-        return Check.diagnosed("volumes", found[0])
+    """Check that the PVCs survive a recovery by the operator, which scales the StatefulSet to 0."""
+    if findings := retention(cluster, evidence):
+        return Check.diagnosed("volumes", findings[0])
     if not isinstance(evidence.stateful_set, Known):
         return Check("volumes", why_not(evidence.stateful_set), Verdict.SKIPPED)
     return Check("volumes", "they are kept when the cluster is scaled down")

@@ -14,66 +14,69 @@ RESTART_OPERATOR = "kubectl delete pod -A -l app.kubernetes.io/name=mariadb-oper
 
 
 def triage_of(cluster: ClusterRef) -> str:
-    """The command for a deeper triage."""
+    """Return the command for a deep triage, which also reads the volumes of stopped members."""
     return f"hasteward triage {cluster.flags} --deep"
 
 
 def repair_of(cluster: ClusterRef) -> str:
-    """The command that repairs what needs a repair."""
+    """Return the command that repairs the cluster."""
     return f"hasteward repair {cluster.flags}"
 
 
 def patch_of(cluster: ClusterRef, merge: str) -> str:
-    """The command that changes the MariaDB object."""
+    """Return the command that applies the JSON merge patch `merge` to the MariaDB object."""
     return f"kubectl patch mariadb {cluster.name} -n {cluster.namespace} --type merge -p '{merge}'"
 
 
 def gate_of(cluster: ClusterRef, *, wanted: bool) -> str:
-    """The command that keeps new pods from starting, or lets them start again."""
+    """Return the command that sets (`wanted`) or removes the gate that keeps new pods from starting."""
     spec = {"schedulingGates": [{"name": GATE}] if wanted else None}
     merge = json.dumps({"spec": {"template": {"spec": spec}}}, separators=(",", ":"))
     return f"kubectl patch statefulset {cluster.name} -n {cluster.namespace} --type merge -p '{merge}'"
 
 
 def scale_to_zero(cluster: ClusterRef) -> str:
-    """The command that stops all members. `kubectl scale` needs a right that the repair role lacks."""
+    """Return the command that stops all members.
+
+    It uses a patch, because `kubectl scale` needs a permission that the repair role lacks.
+    """
     merge = '{"spec":{"replicas":0}}'
     return f"kubectl patch statefulset {cluster.name} -n {cluster.namespace} --type merge -p '{merge}'"
 
 
 def redirect_primary(cluster: ClusterRef, member: str) -> str:
-    """The command that points the primary Service at a member, until the operator is resumed."""
+    """Return the command that points the primary Service at a member, until the operator is resumed."""
     selector = {"statefulset.kubernetes.io/pod-name": member}
     merge = json.dumps({"spec": {"selector": selector}}, separators=(",", ":"))
     return f"kubectl patch service {cluster.name}-primary -n {cluster.namespace} --type merge -p '{merge}'"
 
 
 def overwrite(cluster: ClusterRef, member: Assessment) -> str:
-    """The command that overwrites a member which may have data of its own, and what that gives up."""
+    """Return the command that overwrites a member by force, preceded by the data that this gives up."""
     lost = member.branch.text if member.branch is not None else "its data"
     command = f"{repair_of(cluster)} -i {member.ordinal} --force"
     return f"overwrite {member.member}, which gives up {lost} (captured first): {command}"
 
 
 def logs_of(cluster: ClusterRef, member: str) -> str:
-    """The command that shows the log of a member's server."""
+    """Return the command that shows the log of a member's server."""
     return f"kubectl logs {member} -n {cluster.namespace} -c {CONTAINER} --tail=200"
 
 
 def watch(cluster: ClusterRef) -> str:
-    """The command that waits until the operator has ended its work."""
+    """Return the command that waits until the operator reports the MariaDB as Ready."""
     return f"kubectl wait mariadb {cluster.name} -n {cluster.namespace} --for=condition=Ready --timeout=5m"
 
 
 def repair_for(cluster: ClusterRef, analysis: Analysis, member: str) -> str:
-    """The command that repairs a member without further flags; "" if there is none."""
-    found = analysis.assessment(member)
-    helps = found is not None and found.remediation in {Remediation.RESTART, Remediation.RESEED}
+    """Return the repair command if it would fix this member without further flags, otherwise ""."""
+    assessment = analysis.assessment(member)
+    helps = assessment is not None and assessment.remediation in {Remediation.RESTART, Remediation.RESEED}
     return repair_of(cluster) if helps and analysis.authority is Authority.PROVABLE else ""
 
 
 def sql_on(cluster: ClusterRef, member: str, statement: str) -> str:
-    """The command that runs a statement on a member's server, whose container has root's password."""
+    """Return the command that runs SQL as root on a member, with the password from its container."""
     client = shlex.quote('MYSQL_PWD=$MARIADB_ROOT_PASSWORD exec mariadb -u root -e "$0"')
     # double quotes read better around SQL strings, but a shell expands some characters in them
     argument = shlex.quote(statement) if set(statement) & set('`$"\\!') else f'"{statement}"'

@@ -49,6 +49,7 @@ def with_event_findings(
 
 
 def _summary(fault: EventFault, events: Sequence[ScheduledEvent]) -> str:
+    """Return the finding's one-line summary, which names the first few events that do not run."""
     names = ", ".join(_display_name(event) for event in events[:_NAMES_SHOWN])
     if len(events) > _NAMES_SHOWN:
         names += f" and {len(events) - _NAMES_SHOWN} more"
@@ -57,12 +58,14 @@ def _summary(fault: EventFault, events: Sequence[ScheduledEvent]) -> str:
 
 
 def _display_name(event: ScheduledEvent) -> str:
+    """Return ``schema.name``, escaped if it has characters that cannot be printed."""
     name = f"{event.schema}.{event.name}"
     return name if name.isprintable() else repr(name)
 
 
 def _remedy(cluster: ClusterRef, member: str, server: ServerEvents, events: Sequence[ScheduledEvent]) -> str:
-    statements = [_enable(event) for event in events if event.status != "ENABLED"]
+    """Return the commands that enable the events on `member`, and its scheduler if that is off."""
+    statements = [_enable_statement(event) for event in events if event.status != "ENABLED"]
     lines = []
     if server.scheduler != "ON":
         statements.append("SET GLOBAL event_scheduler=ON")
@@ -71,7 +74,7 @@ def _remedy(cluster: ClusterRef, member: str, server: ServerEvents, events: Sequ
     return "\n".join([*lines, *commands])
 
 
-def _enable(event: ScheduledEvent) -> str:
+def _enable_statement(event: ScheduledEvent) -> str:
     """Return the SQL that enables an event and changes nothing else.
 
     ALTER EVENT takes the definer, the character set and the collation from the session. Left to that, the

@@ -1,4 +1,4 @@
-"""The finding about the scheduling gate of a repair, and the way on while it protects data. Pure."""
+"""The finding about a scheduling gate that a repair has left, and how to proceed safely. Pure."""
 
 from __future__ import annotations
 
@@ -12,25 +12,32 @@ from hasteward_galera.resources import GATE
 
 
 def about_gate(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
-    """Beside servers that serve. In an outage the gate does no harm, and the start removes it."""
+    """Return a finding if our scheduling gate keeps pods from starting while other members serve.
+
+    Removing the gate is proposed only if that loses no data. In an outage there is no finding: the gate does
+    no harm then, and the bootstrap removes it.
+    """
     if not evidence.gated or analysis.outage is not None:
         return []
     if stake := stake_of(evidence, analysis.verdict):
         remedy = way_on(cluster, evidence, analysis, stake)
     else:
-        pods = [
-            f"kubectl delete pod {one.name} -n {cluster.namespace}" for one in evidence.members if one.gated
+        deletions = [
+            f"kubectl delete pod {member.name} -n {cluster.namespace}"
+            for member in evidence.members
+            if member.gated
         ]
-        remedy = "\n".join([gate_of(cluster, wanted=False), *pods])
-    words = (f"the StatefulSet or its pods have the scheduling gate {GATE}",)
-    return [Diagnosis("galera-gated", Severity.CRITICAL, "new pods are kept from starting", words, remedy)]
+        remedy = "\n".join([gate_of(cluster, wanted=False), *deletions])
+    details = (f"the StatefulSet or its pods have the scheduling gate {GATE}",)
+    return [Diagnosis("galera-gated", Severity.CRITICAL, "new pods are kept from starting", details, remedy)]
 
 
 def way_on(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, stake: Stake) -> str:
-    """The command that captures what is at stake, or finds out what that is."""
+    """Return the next command while a fence protects data: it captures that data, or examines it."""
     if not stake.members:
         return next_command(cluster, evidence, analysis)
-    member, found = evidence.member(stake.members[0]), analysis.assessment(stake.members[0])
-    if member is None or found is None or not isinstance(member.files, Known):
+    member = evidence.member(stake.members[0])
+    assessment = analysis.assessment(stake.members[0])
+    if member is None or assessment is None or not isinstance(member.files, Known):
         return triage_of(cluster)
-    return overwrite(cluster, found)
+    return overwrite(cluster, assessment)

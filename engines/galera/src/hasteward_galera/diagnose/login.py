@@ -10,32 +10,40 @@ from hasteward_galera.facts.formatting import listed
 
 
 def refuses_login(member: MemberEvidence | ReplicationMember) -> bool:
-    """Whether its server has answered "Access denied"."""
+    """Tell whether the member's server has answered "Access denied"."""
     return isinstance(member.server, Unread) and "ERROR 1045" in member.server.reason
 
 
 def about_login(
     cluster: ClusterRef, facts: ClusterFacts, members: Sequence[MemberEvidence | ReplicationMember]
 ) -> list[Diagnosis]:
-    """Nothing else can be found out about these servers, and they cannot be backed up."""
-    names = [one.name for one in members if refuses_login(one)]
+    """Return a finding if servers refuse root's password.
+
+    It is critical, because these servers can be neither examined nor backed up.
+    """
+    names = [member.name for member in members if refuses_login(member)]
     if not names:
         return []
     secret, key = facts.secret
-    words = ["ERROR 1045: access denied for root@localhost"]
+    details = ["ERROR 1045: access denied for root@localhost"]
     if secret:
         summary = f"root's password in Secret {secret} (key {key}) is refused by {listed(names)}"
-        words.append("the operator carries a change of the Secret to the servers only while they are Ready")
+        details.append("the operator carries a change of the Secret to the servers only while they are Ready")
     else:
         summary = f"root has a password on {listed(names)}, although spec.rootEmptyPassword is set"
     return [
         Diagnosis(
-            "galera-login-refused", Severity.CRITICAL, summary, tuple(words), _way_back(cluster, secret)
+            "galera-login-refused",
+            Severity.CRITICAL,
+            summary,
+            tuple(details),
+            _password_advice(cluster, secret),
         )
     ]
 
 
-def _way_back(cluster: ClusterRef, secret: str) -> str:
+def _password_advice(cluster: ClusterRef, secret: str) -> str:
+    """Explain how to make root's password match the Secret again. `secret` is "" if it should be empty."""
     if not secret:
         return "remove the password with ALTER USER, for root@localhost and root@'%'"
     return (
@@ -48,12 +56,16 @@ def _way_back(cluster: ClusterRef, secret: str) -> str:
 def require_login(
     cluster: ClusterRef, facts: ClusterFacts, members: Sequence[MemberEvidence | ReplicationMember]
 ) -> None:
-    """Raises Refused if the password is why none of these servers has answered."""
-    if any(isinstance(one.server, Known) for one in members):
+    """Raise Refused if no server has answered and at least one has refused root's password."""
+    if any(isinstance(member.server, Known) for member in members):
         return
-    for found in about_login(cluster, facts, members):
-        raise Refused(
-            f"cannot log in to the database: {found.summary}",
-            hint=_way_back(cluster, facts.secret[0]),
-            code="cluster.login",
-        )
+    findings = about_login(cluster, facts, members)
+    if not findings:
+        return
+    finding = findings[0]
+    secret_name, _ = facts.secret
+    raise Refused(
+        f"cannot log in to the database: {finding.summary}",
+        hint=_password_advice(cluster, secret_name),
+        code="cluster.login",
+    )

@@ -13,17 +13,20 @@ from hasteward_galera.diagnose.outage import await_recovery, next_command
 from hasteward_galera.evidence import ClusterFacts, Evidence, MemberEvidence
 from hasteward_galera.resources import CONFIG, CONTAINER
 
-_LATCH = "GaleraReady"
+_GALERA_READY = "GaleraReady"
 #: the finding, and the condition that shows it
-_WORKS = {
+_WORK_FINDINGS = {
     Work.CREATING: ("galera-creating", "GaleraConfigured"),
-    Work.RECOVERING: ("galera-operator-recovery", _LATCH),
+    Work.RECOVERING: ("galera-operator-recovery", _GALERA_READY),
     Work.UPDATING: ("galera-rolling-update", "Updated"),
 }
 
 
 def about_hazard(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
-    """A recovery that may lose data. It comes first, because the operator acts within seconds."""
+    """Return a finding, with the commands that stop the operator, if its recovery may lose data.
+
+    Triage lists it first, because the operator acts within seconds.
+    """
     if not analysis.hazard:
         return []
     facts = evidence.cluster
@@ -67,115 +70,149 @@ def _fence_commands(cluster: ClusterRef, evidence: Evidence, analysis: Analysis)
 
 
 def about_operator(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
-    """A recovery that is pending or stuck, suspension, and settings that were left on."""
-    work, found = work_of(evidence), []
+    """Return findings about the operator: its current work, a stuck recovery, and leftover settings."""
+    work = work_of(evidence)
+    findings = []
     if analysis.recovering and analysis.outage is not None:
         summary = "the operator needs no help; repair watches, and takes over if it gets stuck"
-        words = (analysis.recovering,)
-        found = [Diagnosis("galera-operator-recovery", Severity.WARNING, summary, words, repair_of(cluster))]
+        details = (analysis.recovering,)
+        findings = [
+            Diagnosis("galera-operator-recovery", Severity.WARNING, summary, details, repair_of(cluster))
+        ]
     elif stranded := stranded_member(evidence):
         summary = f"the operator's recovery is stuck: its next attempt would make {stranded} a second cluster"
-        words = (f"{stranded} was restarted with 1-bootstrap.cnf after others had joined it",)
-        found = [Diagnosis("galera-operator-stuck", Severity.CRITICAL, summary, words, repair_of(cluster))]
+        details = (f"{stranded} was restarted with 1-bootstrap.cnf after others had joined it",)
+        findings = [
+            Diagnosis("galera-operator-stuck", Severity.CRITICAL, summary, details, repair_of(cluster))
+        ]
     elif not analysis.hazard:
-        found = [_at_work(cluster, evidence, work)] if work else _recovery(cluster, evidence, analysis)
-    return [*found, *_settings(cluster, evidence, analysis)]
+        findings = (
+            [_about_work(cluster, evidence, work)] if work else _about_recovery(cluster, evidence, analysis)
+        )
+    return [*findings, *_about_leftovers(cluster, evidence, analysis)]
 
 
-def _at_work(cluster: ClusterRef, evidence: Evidence, work: Work) -> Diagnosis:
-    finding, condition = _WORKS[work]
-    row = evidence.cluster.conditions.get(condition)
-    words = f"condition {condition} is {'missing' if row is None else f'{row.status} ({row.message})'}"
+def _about_work(cluster: ClusterRef, evidence: Evidence, work: Work) -> Diagnosis:
+    """Return the informational finding that the operator is creating, recovering or updating the cluster."""
+    finding_id, condition_name = _WORK_FINDINGS[work]
+    condition = evidence.cluster.conditions.get(condition_name)
+    status = "missing" if condition is None else f"{condition.status} ({condition.message})"
+    details = (f"condition {condition_name} is {status}",)
     remedy = await_recovery(cluster, evidence) if work is Work.RECOVERING else watch(cluster)
-    return Diagnosis(finding, Severity.INFO, work.value, (words,), remedy)
+    return Diagnosis(finding_id, Severity.INFO, work.value, details, remedy)
 
 
-def _recovery(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
+def _about_recovery(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
+    """Return a finding if GaleraReady is False, which makes the operator stop and recover all members."""
     facts = evidence.cluster
     if not facts.latched:
         return []
-    words = _evidence(facts)
+    details = _recovery_details(facts)
     if analysis.well and facts.suspended:
         summary = (
             "every member is healthy, but GaleraReady is False: once resumed, the operator stops all members"
             " at once (mariadb-operator#1863)"
         )
-        return [Diagnosis("galera-latch-hazard", Severity.CRITICAL, summary, words, repair_of(cluster))]
+        return [Diagnosis("galera-latch-hazard", Severity.CRITICAL, summary, details, repair_of(cluster))]
     if analysis.well:
         summary = (
             "every member is healthy, but the operator is stuck in a recovery that stops all members again"
         )
-        return [Diagnosis("galera-operator-deadlock", Severity.CRITICAL, summary, words, repair_of(cluster))]
-    course = analysis.outage.recovery if analysis.outage is not None else None
-    if course is not None and course.course is Course.UNSAFE:
-        summary = f"the operator's recovery would lose data: {course.reason}"
+        return [
+            Diagnosis("galera-operator-deadlock", Severity.CRITICAL, summary, details, repair_of(cluster))
+        ]
+    return _about_recovery_progress(cluster, evidence, analysis, details)
+
+
+def _about_recovery_progress(
+    cluster: ClusterRef, evidence: Evidence, analysis: Analysis, details: tuple[str, ...]
+) -> list[Diagnosis]:
+    """Report the operator's recovery of an unhealthy cluster as unsafe, stuck, pending or running."""
+    facts = evidence.cluster
+    recovery = analysis.outage.recovery if analysis.outage is not None else None
+    if recovery is not None and recovery.course is Course.UNSAFE:
+        summary = f"the operator's recovery would lose data: {recovery.reason}"
         remedy = next_command(cluster, evidence, analysis)
-        return [Diagnosis("galera-operator-unsafe", Severity.CRITICAL, summary, words, remedy)]
-    if failed_recovery(facts) or (course is not None and course.course is Course.STUCK):
-        summary = "the operator's recovery is stuck" + (
-            f": {course.reason}" if course and course.reason else ""
-        )
+        return [Diagnosis("galera-operator-unsafe", Severity.CRITICAL, summary, details, remedy)]
+    if failed_recovery(facts) or (recovery is not None and recovery.course is Course.STUCK):
+        summary = "the operator's recovery is stuck"
+        if recovery and recovery.reason:
+            summary += f": {recovery.reason}"
         remedy = next_command(cluster, evidence, analysis)
-        return [Diagnosis("galera-operator-stuck", Severity.CRITICAL, summary, words, remedy)]
+        return [Diagnosis("galera-operator-stuck", Severity.CRITICAL, summary, details, remedy)]
     if facts.suspended:
         # It may bootstrap from an outdated member, so the latest data must be identified first.
         summary = "once resumed, the operator recovers the cluster and stops all members for it"
         remedy = next_command(cluster, evidence, analysis)
-    elif course is not None and course.course is Course.UNPROVEN:
-        summary = f"the operator has begun a recovery, but {course.reason}"
+    elif recovery is not None and recovery.course is Course.UNPROVEN:
+        summary = f"the operator has begun a recovery, but {recovery.reason}"
         remedy = next_command(cluster, evidence, analysis)
     else:
         # Suspending it now would not end the recovery, only postpone it.
         summary = "the operator is recovering the cluster, which takes some minutes"
         remedy = await_recovery(cluster, evidence)
-    return [Diagnosis("galera-operator-recovery", Severity.WARNING, summary, words, remedy)]
+    return [Diagnosis("galera-operator-recovery", Severity.WARNING, summary, details, remedy)]
 
 
-def _evidence(facts: ClusterFacts) -> tuple[str, ...]:
-    latch = facts.conditions[_LATCH]
-    words = [f"condition {_LATCH} is {latch.status} ({latch.message or latch.reason})"]
+def _recovery_details(facts: ClusterFacts) -> tuple[str, ...]:
+    """Describe the operator's recovery from its conditions and the positions that it has found so far."""
+    galera_ready = facts.conditions[_GALERA_READY]
+    details = [
+        f"condition {_GALERA_READY} is {galera_ready.status} ({galera_ready.message or galera_ready.reason})"
+    ]
     ready = facts.conditions.get("Ready")
     if ready is not None and ready.message:
-        words.append(f"condition Ready: {ready.message}")
+        details.append(f"condition Ready: {ready.message}")
     if facts.state:
         rows = (*facts.state.items(), *facts.recovered.items())
-        known = len({name for name, row in rows if row.seqno >= 0})
-        words.append(f"status.galeraRecovery has {len(facts.state)} members and {known} positions")
-    return tuple(words)
+        with_position = len({name for name, row in rows if row.seqno >= 0})
+        details.append(f"status.galeraRecovery has {len(facts.state)} members and {with_position} positions")
+    return tuple(details)
 
 
-def _settings(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
-    facts, found = evidence.cluster, []
+def _about_leftovers(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
+    """Return findings about leftovers: a forced bootstrap pod, a suspension, and bootstrap files."""
+    facts = evidence.cluster
+    findings = []
     if facts.forced_pod and analysis.verdict.components:
-        off = '{"spec":{"galera":{"recovery":{"forceClusterBootstrapInPod":null}}}}'
+        unset_patch = '{"spec":{"galera":{"recovery":{"forceClusterBootstrapInPod":null}}}}'
         summary = (
             f"forceClusterBootstrapInPod is still set: the next recovery bootstraps from {facts.forced_pod}"
             " without a check"
         )
-        words = (f"spec.galera.recovery.forceClusterBootstrapInPod is {facts.forced_pod}",)
-        found.append(
-            Diagnosis("galera-forced-left", Severity.WARNING, summary, words, patch_of(cluster, off))
+        details = (f"spec.galera.recovery.forceClusterBootstrapInPod is {facts.forced_pod}",)
+        findings.append(
+            Diagnosis(
+                "galera-forced-left", Severity.WARNING, summary, details, patch_of(cluster, unset_patch)
+            )
         )
     if facts.suspended and not facts.latched:
         summary = "the MariaDB is suspended: the operator does not fail over or restart anything"
-        resume = patch_of(cluster, '{"spec":{"suspend":false}}')
+        remedy = patch_of(cluster, '{"spec":{"suspend":false}}')
         if analysis.outage is not None and facts.replicas:
             summary = (
                 "the MariaDB is suspended; repair it first: a resumed operator does not compare histories"
             )
-            resume = next_command(cluster, evidence, analysis)
-        found.append(Diagnosis("galera-suspended", Severity.INFO, summary, ("spec.suspend is true",), resume))
+            remedy = next_command(cluster, evidence, analysis)
+        findings.append(
+            Diagnosis("galera-suspended", Severity.INFO, summary, ("spec.suspend is true",), remedy)
+        )
     if not facts.latched:
         # the first member of a new cluster needs the file, until the operator removes it
         stale = [
-            one for one in evidence.members if one.stale_bootstrap and not (facts.creating and one.alive)
+            member
+            for member in evidence.members
+            if member.stale_bootstrap and not (facts.creating and member.alive)
         ]
-        found += [_stale_bootstrap(cluster, one) for one in stale]
-    return found
+        findings += [_about_bootstrap_file(cluster, member) for member in stale]
+    return findings
 
 
-def _stale_bootstrap(cluster: ClusterRef, member: MemberEvidence) -> Diagnosis:
-    """The operator leaves the bootstrap file behind if its recovery is ended by setting the condition."""
+def _about_bootstrap_file(cluster: ClusterRef, member: MemberEvidence) -> Diagnosis:
+    """Return the finding about a leftover ``1-bootstrap.cnf``, which keeps a member from rejoining.
+
+    The operator leaves the file behind if its recovery is ended by setting GaleraReady to True.
+    """
     name = member.name
     level = Severity.CRITICAL
     if server_of(member) is not None:
@@ -191,5 +228,5 @@ def _stale_bootstrap(cluster: ClusterRef, member: MemberEvidence) -> Diagnosis:
         )
         # without the file it would join and lose any data that only it has; a repair checks that first
         remedy = repair_of(cluster)
-    words = (f"1-bootstrap.cnf is in the configuration of {name}, but no recovery is running",)
-    return Diagnosis("galera-stale-bootstrap", level, summary, words, remedy, name)
+    details = (f"1-bootstrap.cnf is in the configuration of {name}, but no recovery is running",)
+    return Diagnosis("galera-stale-bootstrap", level, summary, details, remedy, name)

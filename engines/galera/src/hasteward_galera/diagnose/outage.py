@@ -21,6 +21,7 @@ from hasteward_galera.analyse import (
     server_of,
     work_of,
 )
+from hasteward_galera.analyse.components import may_run
 from hasteward_galera.diagnose.commands import logs_of, patch_of, repair_of, sql_on, watch
 from hasteward_galera.diagnose.login import refuses_login
 from hasteward_galera.evidence import BY_HELPER, BY_STOP, Evidence, MemberEvidence
@@ -32,38 +33,40 @@ _OWN_VARIABLES = (11, 8)
 
 
 def about_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> list[Diagnosis]:
-    """Why nobody can read or write."""
+    """Return the finding that explains why a cluster without a Primary component serves no clients."""
     outage = analysis.outage
     if outage is None or work_of(evidence) is Work.CREATING:
         return []
-    running = {member.name: member for member in evidence.members if _may_run(member)}
+    running = {member.name: member for member in evidence.members if may_run(member)}
     if not evidence.cluster.replicas and not running:
         summary = "the cluster is scaled to zero on purpose"
         remedy = patch_of(cluster, f'{{"spec":{{"replicas":{len(evidence.members)}}}}}')
         return [Diagnosis("galera-scaled-to-zero", Severity.INFO, summary, ("spec.replicas: 0",), remedy)]
-    words: tuple[str, ...] = (outage.start.reason,)
+    details: tuple[str, ...] = (outage.start.reason,)
     remedy = next_command(cluster, evidence, analysis)
     if not running:
-        return [Diagnosis("galera-all-down", Severity.CRITICAL, "no server runs", words, remedy)]
+        return [Diagnosis("galera-all-down", Severity.CRITICAL, "no server runs", details, remedy)]
     if any(server_of(member) for member in running.values()):
         summary = "servers run but none is Primary: clients cannot read or write"
         if outage.partitioned:
             summary += "; the members do not reach each other, so check the network between their pods"
-        return [Diagnosis("galera-not-primary", Severity.CRITICAL, summary, words, remedy)]
-    words = tuple(
-        f"{name}: {why_not(member.server).removeprefix(f'{name}: ')}" for name, member in running.items()
-    )
+        return [Diagnosis("galera-not-primary", Severity.CRITICAL, summary, details, remedy)]
+    details = tuple(_why_no_answer(member) for member in running.values())
     if all(cannot_accept_writes(member) for member in running.values()):
         summary = "servers wait for a Primary component: nobody can log in until there is one"
-        return [Diagnosis("galera-not-primary", Severity.CRITICAL, summary, words, remedy)]
+        return [Diagnosis("galera-not-primary", Severity.CRITICAL, summary, details, remedy)]
     summary = "servers run but none answered: it is unknown whether the cluster works"
     remedy = logs_of(cluster, next(iter(running)))
-    explained = all(map(refuses_login, running.values()))
-    return [] if explained else [Diagnosis("galera-unasked", Severity.WARNING, summary, words, remedy)]
+    explained_by_login = all(map(refuses_login, running.values()))
+    return (
+        []
+        if explained_by_login
+        else [Diagnosis("galera-unasked", Severity.WARNING, summary, details, remedy)]
+    )
 
 
 def next_command(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) -> str:
-    """The command that brings the cluster back, or finds out what is missing for that."""
+    """Return the command that brings the cluster back, or finds out what prevents that."""
     outage = analysis.outage
     if outage is None:
         return repair_of(cluster)
@@ -72,8 +75,8 @@ def next_command(cluster: ClusterRef, evidence: Evidence, analysis: Analysis) ->
     if outage.partitioned:
         return logs_of(cluster, evidence.members[0].name)
     if isinstance(outage.start, Choice) and all(server_of(member) for member in evidence.members):
-        return _bootstrap(cluster, evidence, outage.start.member)
-    return _repair(cluster, evidence, analysis, outage.start)
+        return _online_bootstrap_command(cluster, evidence, outage.start.member)
+    return _repair_advice(cluster, evidence, analysis, outage.start)
 
 
 def await_recovery(cluster: ClusterRef, evidence: Evidence) -> str:
@@ -81,30 +84,48 @@ def await_recovery(cluster: ClusterRef, evidence: Evidence) -> str:
     return watch(cluster) if evidence.cluster.creating else repair_of(cluster)
 
 
-def _repair(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, start: Choice | NoChoice) -> str:
+def _repair_advice(
+    cluster: ClusterRef, evidence: Evidence, analysis: Analysis, start: Choice | NoChoice
+) -> str:
+    """Return the repair command for an outage, with --promote --force if some data must be given up.
+
+    If a volume could not be read and a repair could not read it either, return the command to inspect it.
+    """
     repair = repair_of(cluster)
     if isinstance(start, Choice) or analysis.authority is Authority.DIVERGED or analysis.verdict.illegible:
         return repair  # where a person must decide, it names the choices
     if analysis.authority is Authority.PROVABLE:
-        first = next(
-            one for one in analysis.assessments if analysis.verdict.standings[one.member] is Standing.IN
+        standings = analysis.verdict.standings
+        leader = next(
+            assessment for assessment in analysis.assessments if standings[assessment.member] is Standing.IN
         )
-        lost = " and ".join(f"{one.member}'s data" for one in analysis.assessments if one.branch is not None)
-        command = f"{repair} --promote {first.ordinal} --force"
-        return f"keep the data of {first.member}, which gives up {lost} (captured first): {command}"
-    unread = {one.name: one.files.reason for one in evidence.members if isinstance(one.files, Unread)}
+        lost = " and ".join(
+            f"{assessment.member}'s data"
+            for assessment in analysis.assessments
+            if assessment.branch is not None
+        )
+        command = f"{repair} --promote {leader.ordinal} --force"
+        return f"keep the data of {leader.member}, which gives up {lost} (captured first): {command}"
+    unread = {
+        member.name: member.files.reason for member in evidence.members if isinstance(member.files, Unread)
+    }
     if not unread or any(BY_HELPER in reason or BY_STOP in reason for reason in unread.values()):
         return repair
     return f"kubectl describe pvc {claim_of(next(iter(unread)))} -n {cluster.namespace}"
 
 
-def _may_run(member: MemberEvidence) -> bool:
-    return member.alive or isinstance(member.pod, Unread)
+def _why_no_answer(member: MemberEvidence) -> str:
+    """Return why the member's server did not answer, prefixed with the member's name exactly once."""
+    prefix = f"{member.name}: "
+    return prefix + why_not(member.server).removeprefix(prefix)
 
 
-def _bootstrap(cluster: ClusterRef, evidence: Evidence, member: str) -> str:
-    """All servers run, so one of them can become Primary without a restart."""
+def _online_bootstrap_command(cluster: ClusterRef, evidence: Evidence, member: str) -> str:
+    """Return the command that makes a running server Primary without a restart (``pc.bootstrap``).
+
+    It is proposed only if all servers run.
+    """
     server = server_of(evidence.member(member))
-    own = server is not None and release(server.version) >= _OWN_VARIABLES
-    option = "wsrep_provider_pc_bootstrap=ON" if own else "wsrep_provider_options='pc.bootstrap=YES'"
+    has_variable = server is not None and release(server.version) >= _OWN_VARIABLES
+    option = "wsrep_provider_pc_bootstrap=ON" if has_variable else "wsrep_provider_options='pc.bootstrap=YES'"
     return sql_on(cluster, member, f"SET GLOBAL {option}")

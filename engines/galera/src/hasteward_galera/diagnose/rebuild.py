@@ -15,51 +15,68 @@ from hasteward_galera.diagnose.commands import patch_of, sql_on, watch
 from hasteward_galera.evidence import ClusterFacts, ReplicationEvidence, ReplicationMember
 
 #: the operator has no switch for one replica; asking for a binary log that does not exist causes error 1236
-_FAIL = "STOP SLAVE; CHANGE MASTER TO MASTER_USE_GTID=no, MASTER_LOG_FILE='rebuild'; START SLAVE"
+_CAUSE_ERROR_1236 = "STOP SLAVE; CHANGE MASTER TO MASTER_USE_GTID=no, MASTER_LOG_FILE='rebuild'; START SLAVE"
 
 
 def rebuild(cluster: ClusterRef, evidence: ReplicationEvidence, member: str) -> str:
-    """The steps, one on each line."""
+    """Return the instructions, one step per line, for having the operator rebuild the replica `member`.
+
+    Replicas with errant transactions are rebuilt too. The operator saves nothing, so the first steps pause
+    its replica recovery and back these replicas up.
+    """
     facts = evidence.cluster
-    own = [one for one in evidence.members if one.name in errant(evidence)]
-    doomed = [one for one in evidence.members if one.name == member or (one in own and one.channel)]
-    running = [one.name for one in doomed if one.channel and not one.channel.errors]
-    # until its probe has failed, a replica could become the source of its own copy
-    ready = [one.name for one in doomed if isinstance(one.pod, Known) and one.pod.value.ready]
-    paused = facts.replica.recovery and bool(own or running)
-    pause = _patch(cluster, {"recovery": {"enabled": False}})
-    lines = [f"keep the operator from copying yet: {pause}"] if paused else []
-    lines += _save(cluster, evidence, own)
+    diverged = [other for other in evidence.members if other.name in errant(evidence)]
+    to_rebuild = [
+        other for other in evidence.members if other.name == member or (other in diverged and other.channel)
+    ]
+    running = [replica.name for replica in to_rebuild if replica.channel and not replica.channel.errors]
+    # Until its probe has failed, a replica could become the source of its own copy.
+    ready = [
+        replica.name for replica in to_rebuild if isinstance(replica.pod, Known) and replica.pod.value.ready
+    ]
+    must_pause = facts.replica.recovery and bool(diverged or running)
+    lines = []
+    if must_pause:
+        pause = _replica_patch_command(cluster, {"recovery": {"enabled": False}})
+        lines.append(f"keep the operator from copying yet: {pause}")
+    lines += _backup_steps(cluster, evidence, diverged)
     for name in running:
         lines.append(f"give up the data of {name}, by stopping it with error 1236 so that it is rebuilt")
-        lines.append(sql_on(cluster, name, _FAIL))
+        lines.append(sql_on(cluster, name, _CAUSE_ERROR_1236))
     if ready:
         pods = f"pod {' '.join(ready)} -n {cluster.namespace}"
         lines.append(f"kubectl wait {pods} --for=condition=Ready=false --timeout=5m")
-    if paused or not (facts.replica.recovery and facts.replica.template):
-        lines += _enable(cluster, facts)
+    if must_pause or not (facts.replica.recovery and facts.replica.template):
+        lines += _enable_recovery_steps(cluster, facts)
     return "\n".join([*lines, await_operator(cluster, facts)])
 
 
-def _save(cluster: ClusterRef, evidence: ReplicationEvidence, own: list[ReplicationMember]) -> Iterator[str]:
-    for one in evidence.members:
-        if one in own:
-            yield f"save what only {one.name} has: hasteward backup {cluster.flags} -i {one.ordinal}"
-        elif (gtids := compared(evidence, one)) is None or gtids.unknown:
-            save = f"while it runs, a backup with -i {one.ordinal} saves its data"
-            yield f"{one.name} may have transactions that the primary lacks; {save}"
-    if own:
+def _backup_steps(
+    cluster: ClusterRef, evidence: ReplicationEvidence, diverged: list[ReplicationMember]
+) -> Iterator[str]:
+    """Yield the steps that back up each member which has, or may have, transactions of its own."""
+    for member in evidence.members:
+        if member in diverged:
+            yield f"save what only {member.name} has: hasteward backup {cluster.flags} -i {member.ordinal}"
+            continue
+        gtids = compared(evidence, member)
+        if gtids is None or gtids.unknown:
+            save = f"while it runs, a backup with -i {member.ordinal} saves its data"
+            yield f"{member.name} may have transactions that the primary lacks; {save}"
+    if diverged:
         yield f"go on only if the data of {evidence.cluster.primary} is the one to keep"
 
 
 def await_operator(cluster: ClusterRef, facts: ClusterFacts) -> str:
-    """The command that waits for the operator, or lets it work at all."""
-    resume = patch_of(cluster, _json({"spec": {"suspend": False}}))
+    """Return the step that waits for the operator, or resumes it if the MariaDB is suspended."""
+    resume = patch_of(cluster, _compact_json({"spec": {"suspend": False}}))
     return f"resume the operator: {resume}" if facts.suspended else f"wait for the operator: {watch(cluster)}"
 
 
-def _enable(cluster: ClusterRef, facts: ClusterFacts) -> list[str]:
-    name, lines = facts.replica.template or f"{cluster.name}-rebuild", []
+def _enable_recovery_steps(cluster: ClusterRef, facts: ClusterFacts) -> list[str]:
+    """Return the steps that enable replica recovery, and create its PhysicalBackup template if needed."""
+    name = facts.replica.template or f"{cluster.name}-rebuild"
+    lines = []
     if not facts.replica.template:
         size = {"requests": {"storage": facts.storage or "10Gi"}}
         template = {
@@ -73,16 +90,17 @@ def _enable(cluster: ClusterRef, facts: ClusterFacts) -> list[str]:
                 "storage": {"persistentVolumeClaim": {"accessModes": ["ReadWriteOnce"], "resources": size}},
             },
         }
-        command = f"kubectl apply -n {cluster.namespace} -f - <<<'{_json(template)}'"
+        command = f"kubectl apply -n {cluster.namespace} -f - <<<'{_compact_json(template)}'"
         lines.append(f"give the operator a template for the copy: {command}")
     replica = {"bootstrapFrom": {"physicalBackupTemplateRef": {"name": name}}, "recovery": {"enabled": True}}
-    command = _patch(cluster, replica)
+    command = _replica_patch_command(cluster, replica)
     return [*lines, f"let the operator overwrite failed replicas from now on, without a backup: {command}"]
 
 
-def _patch(cluster: ClusterRef, replica: Mapping[str, object]) -> str:
-    return patch_of(cluster, _json({"spec": {"replication": {"replica": replica}}}))
+def _replica_patch_command(cluster: ClusterRef, replica: Mapping[str, object]) -> str:
+    """Return the command that merges `replica` into ``spec.replication.replica`` of the MariaDB."""
+    return patch_of(cluster, _compact_json({"spec": {"replication": {"replica": replica}}}))
 
 
-def _json(body: Mapping[str, object]) -> str:
+def _compact_json(body: Mapping[str, object]) -> str:
     return json.dumps(body, separators=(",", ":"))

@@ -28,7 +28,7 @@ from hasteward_galera.facts.formatting import counted, human, listed
 from hasteward_galera.facts.replication import needs_rebuild
 from hasteward_galera.resources import claim_of
 
-_LIMITS = Diagnosis(
+_GTID_LIMITS_NOTE = Diagnosis(
     "replication-gtid-limits",
     Severity.INFO,
     "GTIDs were compared, rows were not",
@@ -50,20 +50,26 @@ _FINDINGS = {
 
 
 def replication_report(cluster: ClusterRef, evidence: ReplicationEvidence) -> TriageReport:
-    """The whole answer to triage; causes come before their consequences."""
+    """Build the triage report of a MariaDB with asynchronous replication.
+
+    Critical findings come first. Apart from that, causes come before their consequences.
+    """
     facts = evidence.cluster
     authority, reason = judge(evidence)
-    members = sorted(evidence.members, key=lambda one: one.name != facts.primary)
-    found = [*about_login(cluster, facts, members), *_about_operator(cluster, evidence)]
+    primary_first = sorted(evidence.members, key=lambda member: member.name != facts.primary)
+    findings = [*about_login(cluster, facts, primary_first), *_about_operator(cluster, evidence)]
     for about in (_about_volume, _about_gtids, _about_state, _about_read_only):
-        found += [finding for member in members for finding in about(cluster, evidence, member)]
-    found.sort(key=lambda one: one.severity is not Severity.CRITICAL)
+        for member in primary_first:
+            findings += about(cluster, evidence, member)
+    findings.sort(key=lambda finding: finding.severity is not Severity.CRITICAL)
+    if not primary_doubt(evidence):
+        findings.append(_GTID_LIMITS_NOTE)
     return TriageReport(
         cluster=cluster,
         authority=authority,
         authority_reason=reason,
-        assessments=tuple(_assessment(evidence, one) for one in evidence.members),
-        diagnoses=tuple(found if primary_doubt(evidence) else [*found, _LIMITS]),
+        assessments=tuple(_assessment(evidence, member) for member in evidence.members),
+        diagnoses=tuple(findings),
         newest=(facts.primary,) if authority is Authority.PROVABLE else (),
         primaries=(facts.primary,) if facts.primary else (),
         maintenance="the MariaDB is suspended (spec.suspend)" if facts.suspended else "",
@@ -73,17 +79,21 @@ def replication_report(cluster: ClusterRef, evidence: ReplicationEvidence) -> Tr
 
 
 def _assessment(evidence: ReplicationEvidence, member: ReplicationMember) -> Assessment:
-    state, gtids = state_of(evidence, member), compared(evidence, member)
-    words, missing, branch = [f"it {state.text}"], [], None
+    """Assess one member for the report: its health, its GTIDs, and what overwriting it would lose."""
+    state = state_of(evidence, member)
+    gtids = compared(evidence, member)
+    lines = [f"it {state.text}"]
+    missing = []
+    branch = None
     details: dict[str, object] = {"errors": list(state.errors)}
     if isinstance(member.pod, Known):
         pod = member.pod.value
-        how = pod.reason or ("ready" if pod.ready else "not ready")
-        words.append(f"pod {pod.phase} ({how}), {counted(pod.restarts, 'restart')}")
+        readiness = "ready" if pod.ready else "not ready"
+        lines.append(f"pod {pod.phase} ({pod.reason or readiness}), {counted(pod.restarts, 'restart')}")
     if isinstance(member.server, Known):
         server = member.server.value
         position = ",".join(map(str, server.position))
-        words.append(f"{'read-only' if server.read_only else 'writable'}, at GTID {position or '(none)'}")
+        lines.append(f"{'read-only' if server.read_only else 'writable'}, at GTID {position or '(none)'}")
         details |= {"gtid": position, "readOnly": server.read_only}
     else:
         missing.append(why_not(member.server))
@@ -93,12 +103,12 @@ def _assessment(evidence: ReplicationEvidence, member: ReplicationMember) -> Ass
         branch = Branch("its data, which could not be compared", None)
     elif gtids.errant or gtids.unknown:
         branch = Branch(f"its transactions up to {listed(map(str, gtids.errant or gtids.unknown))}", None)
-        missing += [f"whether the primary got {one} before it was promoted" for one in gtids.unknown]
+        missing += [f"whether the primary got {gtid} before it was promoted" for gtid in gtids.unknown]
     return Assessment(
         member=member.name,
         role="primary" if member.name == evidence.cluster.primary else "replica",
         health=state.health,
-        evidence=tuple(words),
+        evidence=tuple(lines),
         missing=tuple(missing),
         details=details,
         ordinal=member.ordinal,
@@ -106,35 +116,46 @@ def _assessment(evidence: ReplicationEvidence, member: ReplicationMember) -> Ass
     )
 
 
-def _describe(cluster: ClusterRef, kind: str, name: str = "") -> str:
+def _describe_command(cluster: ClusterRef, kind: str, name: str = "") -> str:
+    """Return the ``kubectl describe`` command for an object, which by default has the cluster's name."""
     return f"kubectl describe {kind} {name or cluster.name} -n {cluster.namespace}"
 
 
 def _about_operator(cluster: ClusterRef, evidence: ReplicationEvidence) -> Iterator[Diagnosis]:
-    facts, doubt = evidence.cluster, primary_doubt(evidence)
-    silent = evidence.primary is None and any(one.name == facts.primary for one in evidence.members)
+    """Yield a finding if the operator is busy with the cluster, or names no reliable primary."""
+    facts = evidence.cluster
+    doubt = primary_doubt(evidence)
+    primary_is_silent = evidence.primary is None and any(
+        member.name == facts.primary for member in evidence.members
+    )
     if work := operator_work(facts):
         summary = f"mariadb-operator {work}"
         yield Diagnosis(
             "replication-operator-busy", Severity.INFO, summary, (), await_operator(cluster, facts)
         )
-    elif doubt and not silent:  # a silent primary has a finding of its own
-        yield Diagnosis("replication-no-primary", Severity.CRITICAL, doubt, (), _describe(cluster, "mariadb"))
+    elif doubt and not primary_is_silent:  # a silent primary has a finding of its own
+        yield Diagnosis(
+            "replication-no-primary", Severity.CRITICAL, doubt, (), _describe_command(cluster, "mariadb")
+        )
 
 
 def _about_volume(
     cluster: ClusterRef, _evidence: ReplicationEvidence, member: ReplicationMember
 ) -> Iterator[Diagnosis]:
+    """Yield a finding if the member's volume is full or almost full."""
     if not isinstance(member.volume, Known):
         return
-    name, volume = member.name, member.volume.value
-    if (full := is_exhausted(volume)) or is_almost_full(volume):
+    name = member.name
+    volume = member.volume.value
+    full = is_exhausted(volume)
+    if full or is_almost_full(volume):
+        inodes = ", but no inode" if volume.no_inodes else ""
         yield Diagnosis(
             "replication-disk",
             Severity.CRITICAL if full else Severity.WARNING,
             f"the volume of {name} is {'full' if full else 'almost full'}",
-            (f"{human(volume.free)} of {human(volume.size)} free{', but no inode' * volume.no_inodes}",),
-            _describe(cluster, "pvc", claim_of(name)),
+            (f"{human(volume.free)} of {human(volume.size)} free{inodes}",),
+            _describe_command(cluster, "pvc", claim_of(name)),
             name,
         )
 
@@ -142,8 +163,10 @@ def _about_volume(
 def _about_gtids(
     cluster: ClusterRef, evidence: ReplicationEvidence, member: ReplicationMember
 ) -> Iterator[Diagnosis]:
+    """Yield a finding if the member has errant transactions, which the primary lacks."""
     name = member.name
-    if not (last := errant(evidence).get(name)):
+    last = errant(evidence).get(name)
+    if not last:
         return
     if member.channel:
         remedy = rebuild(cluster, evidence, name)
@@ -165,24 +188,34 @@ def _about_gtids(
 def _about_state(
     cluster: ClusterRef, evidence: ReplicationEvidence, member: ReplicationMember
 ) -> Iterator[Diagnosis]:
-    name, state = member.name, state_of(evidence, member)
+    """Yield a finding if the member is down, lags, or does not replicate from the primary.
+
+    While the operator is at work, a fault that needs no rebuild is only a warning.
+    """
+    name = member.name
+    state = state_of(evidence, member)
     if state.fault is None or refuses_login(member):
         return
     finding, severity = _FINDINGS[state.fault]
     remedy = _remedy(cluster, evidence, member, state)
     if operator_work(evidence.cluster) and not needs_rebuild(state.errors):
-        severity, remedy = Severity.WARNING, ""
-    words = ("the server's log has the error's text, which can contain rows",) if state.errors else ()
-    yield Diagnosis(finding, severity, f"{name} {state.text}", words, remedy, name)
+        severity = Severity.WARNING
+        remedy = ""
+    details = ("the server's log has the error's text, which can contain rows",) if state.errors else ()
+    yield Diagnosis(finding, severity, f"{name} {state.text}", details, remedy, name)
 
 
 def _remedy(
     cluster: ClusterRef, evidence: ReplicationEvidence, member: ReplicationMember, state: State
 ) -> str:
-    """Without a certain primary, a replica may have the only copy, and nothing is to be changed on it."""
+    """Return the commands that fix the member's replication fault, or else inspect it.
+
+    If the primary is in doubt, nothing is changed, because a replica may have the only copy of the data. A
+    rebuild is left out ("") if the finding about errant transactions has advice for the member.
+    """
     name = member.name
     if primary_doubt(evidence):
-        return _inspect(cluster, member)
+        return _inspect_command(cluster, member)
     if needs_rebuild(state.errors) or state.fault is Fault.OTHER_SOURCE:
         return "" if name in errant(evidence) else rebuild(cluster, evidence, name)
     match state.fault:
@@ -193,23 +226,28 @@ def _remedy(
         case Fault.DETACHED:
             return await_operator(cluster, evidence.cluster)
         case _:
-            return _inspect(cluster, member)
+            return _inspect_command(cluster, member)
 
 
-def _inspect(cluster: ClusterRef, member: ReplicationMember) -> str:
+def _inspect_command(cluster: ClusterRef, member: ReplicationMember) -> str:
+    """Return the read-only command that is most likely to show what is wrong with the member."""
     if isinstance(member.server, Forbidden):
         return f"kubectl auth can-i --list -n {cluster.namespace}"
     if isinstance(member.pod, Absent):
-        return _describe(cluster, "statefulset")
+        return _describe_command(cluster, "statefulset")
     started = isinstance(member.pod, Known) and (member.pod.value.running or member.pod.value.restarts)
-    return logs_of(cluster, member.name) if started else _describe(cluster, "pod", member.name)
+    return logs_of(cluster, member.name) if started else _describe_command(cluster, "pod", member.name)
 
 
 def _about_read_only(
     cluster: ClusterRef, evidence: ReplicationEvidence, member: ReplicationMember
 ) -> Iterator[Diagnosis]:
-    """A server starts writable, and before 26.10 the operator corrects that only while all are Ready."""
-    name, facts = member.name, evidence.cluster
+    """Yield a finding if a replica accepts writes, or if the primary is read-only by mistake.
+
+    A server starts writable, and before 26.10 the operator corrects that only while all pods are Ready.
+    """
+    name = member.name
+    facts = evidence.cluster
     if not isinstance(member.server, Known) or primary_doubt(evidence):
         return
     severity = Severity.WARNING if operator_work(facts) else Severity.CRITICAL
@@ -218,8 +256,6 @@ def _about_read_only(
         remedy = sql_on(cluster, name, "SET GLOBAL read_only=ON")
         yield Diagnosis("replication-writable", severity, summary, ("read_only is OFF",), remedy, name)
     if name == facts.primary and member.server.value.read_only and not facts.read_only:
-        summary, remedy = (
-            f"the primary {name} is read-only",
-            sql_on(cluster, name, "SET GLOBAL read_only=OFF"),
-        )
+        summary = f"the primary {name} is read-only"
+        remedy = sql_on(cluster, name, "SET GLOBAL read_only=OFF")
         yield Diagnosis("replication-read-only", severity, summary, ("read_only is ON",), remedy, name)
