@@ -6,10 +6,15 @@ from datetime import UTC, datetime, timedelta
 from typing import Any
 
 import pytest
-from galera_kit import OTHER, ZERO, Stage, U, found, grastate, ids, node
+from galera_evidence import member, seen
+from galera_kit import CLUSTER, OTHER, ZERO, Stage, U, found, grastate, ids, node
 
+from hasteward import Unread
 from hasteward.domain.errors import Refused
 from hasteward.domain.report import Authority, Remediation, TriageReport
+from hasteward_galera.analyse import analyse
+from hasteward_galera.evidence import BY_STOP
+from hasteward_galera.plan import stop_outage
 from hasteward_galera.plan.kinds import Kind
 
 REPAIR = "hasteward repair -e galera -c db -n db"
@@ -23,6 +28,14 @@ def latch(stage: Stage, message: str = "Galera not ready", minutes: int = 1) -> 
 
 def remedies(report: TriageReport) -> list[str]:
     return [one.remediation.value for one in report.assessments]
+
+
+def test_stopping_the_servers_leaves_an_existing_suspension_alone() -> None:
+    evidence = seen(member(0, files=Unread(BY_STOP)), suspended=True)
+
+    (treatment,) = stop_outage(CLUSTER, evidence, analyse(evidence)).treatments
+
+    assert [act.kind for act in treatment.acts] == [Kind.GATE, Kind.STOP_ALL]
 
 
 def test_triage_names_the_repair_as_the_next_command(stage: Stage) -> None:

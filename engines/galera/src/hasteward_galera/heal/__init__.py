@@ -1,5 +1,6 @@
-"""Performs the steps of a repair. Each checks the current state before it destroys anything, and can be
-repeated.
+"""Performs the steps of a repair.
+
+Each step checks the current state before it destroys anything, and can be repeated.
 """
 
 from __future__ import annotations
@@ -17,22 +18,31 @@ from hasteward_galera.plan.kinds import Kind
 
 
 def heal(context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
-    """Perform the steps in the order's journal."""
-    starts = any(
-        entry.act.kind in {Kind.STOP_ALL, Kind.UNFORCE, Kind.SETTLE} for entry in order.journal.record.entries
+    """Perform the repair steps in the request's journal, or undo them.
+
+    With `only_pause`, just resume the operator if that is safe. Every undo is guarded, so that the cluster
+    goes back to the operator only if that loses no data.
+    """
+    client = ClusterClient(cluster)
+    record = order.journal.record
+    is_cluster_wide = any(
+        entry.act.kind in {Kind.STOP_ALL, Kind.UNFORCE, Kind.SETTLE} for entry in record.entries
     )
-    found = (start_handlers if starts else handlers)(ClusterClient(cluster), order.captures)
-    if order.only_pause and not starts and can_unpause(context, ClusterClient(cluster), order.journal.record):
-        unpause(context, order.journal.record, found)
+    if is_cluster_wide:
+        by_kind = start_handlers(client, order.captures)
+    else:
+        by_kind = handlers(client, order.captures)
+    if order.only_pause and not is_cluster_wide and can_unpause(context, client, record):
+        unpause(context, record, by_kind)
         return
     if order.direction is Direction.BACK:
-        rollback = Rollback(ClusterClient(cluster), order)
-        found = {kind: Guarded(handler, rollback) for kind, handler in found.items()}
-    walk(context, order, {kind.value: handler for kind, handler in found.items()})
+        rollback = Rollback(client, order)
+        by_kind = {kind: Guarded(handler, rollback) for kind, handler in by_kind.items()}
+    walk(context, order, {kind.value: handler for kind, handler in by_kind.items()})
 
 
 def handlers(client: ClusterClient, captures: Captures) -> dict[Kind, StepHandler]:
-    """The handler of each kind of step."""
+    """Return the handler for each kind of step in the repair of one member."""
     return {
         Kind.STOP: Stop(client),
         Kind.HOLD: Stop(client),

@@ -8,7 +8,7 @@ from __future__ import annotations
 import contextlib
 import json
 import math
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from dataclasses import dataclass
 
 from hasteward import (
@@ -32,11 +32,11 @@ from hasteward_galera.heal.waiting import POLL_SECONDS, wait_until_nothing
 from hasteward_galera.resources import MARIADBS, STATEFUL_SETS, SUSPENDED_BY
 
 _STATUS = Resource(MARIADBS.group, MARIADBS.version, f"{MARIADBS.plural}/status")
-_LATCH = "GaleraReady"
+_GALERA_READY = "GaleraReady"
 #: attempts to change an object that others change too
 _TRIES = 20
 #: what a StatefulSet is recreated with; the API server sets the rest
-_KEPT = ("name", "namespace", "labels", "annotations", "ownerReferences")
+_KEPT_METADATA = ("name", "namespace", "labels", "annotations", "ownerReferences")
 #: a switchover takes the operator about a second
 _SWITCH_SECONDS = 60.0
 #: an idle operator confirms a suspension within ten seconds
@@ -50,26 +50,32 @@ class ClusterClient:
     cluster: ClusterRef
 
     def refused(self, code: str, text: str) -> Refused:
-        """The cluster is not as the plan found it, so nothing (more) is done."""
+        """Build the refusal for a step that finds the cluster in another state than the plan expects."""
         return Refused(text, hint=f"hasteward triage {self.cluster.flags} --deep", code=f"heal.{code}")
 
     # -- the MariaDB -------------------------------------------------------------------------------------
 
     def mariadb(self, context: EngineContext) -> Json:
-        """The object."""
+        """Fetch the MariaDB object."""
         return context.kubernetes.get(MARIADBS, self.cluster.namespace, self.cluster.name)
 
     def generation(self, context: EngineContext) -> str:
-        """Changes with every change of its `spec`, so also if it was resumed for a moment."""
+        """Return the MariaDB's generation, which shows any change of its `spec`, even a brief resume."""
         return str(self.mariadb(context)["metadata"].get("generation", ""))
 
-    def _change(
+    def _patch_with_retries(
         self, context: EngineContext, change: Callable[[Json], Json | None], resource: Resource = MARIADBS
     ) -> bool:
-        """Patch the object with what `change` returns for its current state. False if that is None."""
+        """Read an object, and patch it with what `change` returns for it. Retry if another writer was faster.
+
+        Return False if nothing was patched, because `change` returned None or the StatefulSet does not exist.
+        """
         for attempt in range(1, _TRIES + 1):
             body = self.stateful_set(context) if resource is STATEFUL_SETS else self.mariadb(context)
-            if body is None or (patch := change(body)) is None:
+            if body is None:
+                return False
+            patch = change(body)
+            if patch is None:
                 return False
             version = body["metadata"].get("resourceVersion")
             patch["metadata"] = {**mapping(patch.get("metadata")), "resourceVersion": version}
@@ -93,17 +99,17 @@ class ClusterClient:
             raise self.refused("suspended", f"MariaDB {self.cluster} was suspended since the plan was made")
 
     def suspend_again(self, context: EngineContext, run: str) -> bool:
-        """Suspend the MariaDB for `run` if somebody has resumed it, and return whether that was so."""
+        """Suspend the MariaDB for `run` unless it is suspended already. Return whether it was changed."""
 
         def change(body: Json) -> Json | None:
             if mapping(body["spec"]).get("suspend"):
                 return None
             return {"metadata": {"annotations": {SUSPENDED_BY: run}}, "spec": {"suspend": True}}
 
-        return self._change(context, change)
+        return self._patch_with_retries(context, change)
 
     def keep_suspended(self, context: EngineContext, run: str) -> None:
-        """If somebody has resumed the MariaDB: say so, suspend it, and wait until the operator is idle."""
+        """Suspend the MariaDB again if somebody has resumed it; then warn, and wait for the operator."""
         if self.suspend_again(context, run):
             text = (
                 f"somebody has resumed MariaDB {self.cluster} (a GitOps controller?); it is suspended again"
@@ -117,21 +123,24 @@ class ClusterClient:
         meanwhile: Callable[[], None],
         enough: Callable[[], bool] = lambda: False,
     ) -> None:
-        """Wait until the operator confirms the suspension anew, and call `meanwhile` as long as it has not.
-        The wait also ends once `enough` returns True.
+        """Wait until the operator freshly confirms the suspension. Raise RunFailed on a timeout.
 
-        Whoever else has suspended the MariaDB may have stopped the operator too. Then only a recovery is
-        waited for, and the timeout is no error.
+        `meanwhile` is called at every poll that finds the operator busy. The wait ends early once `enough`
+        returns True.
+
+        If somebody else has suspended the MariaDB, they may have stopped the operator too. Then only a
+        running recovery is waited for, and the timeout is no error.
         """
-        ours = bool(_suspended_by(self.mariadb(context)))
-        if not ours and not self.is_latched(context):
+        suspended_by_us = bool(_suspended_by(self.mariadb(context)))
+        if not suspended_by_us and not self.is_latched(context):
             return
-        self._change(context, _forget_suspension, _STATUS)
+        self._patch_with_retries(context, _forget_suspension, _STATUS)
         advise_at = context.clock.monotonic() + _ADVICE_SECONDS
 
         def busy() -> str:
+            """Return why the wait goes on, or "". During a long recovery, advise a restart once."""
             nonlocal advise_at
-            why = _busy(self.mariadb(context))
+            why = _why_busy(self.mariadb(context))
             if not why:
                 return ""
             meanwhile()
@@ -145,7 +154,7 @@ class ClusterClient:
         why = wait_until_nothing(
             context, busy, context.tuning.heal_seconds, what="the operator is not idle yet"
         )
-        if why and ours:
+        if why and suspended_by_us:
             raise RunFailed(
                 f"the operator has not confirmed that the MariaDB is suspended: {why}",
                 hint="kubectl get pods -A -l app.kubernetes.io/name=mariadb-operator",
@@ -153,8 +162,12 @@ class ClusterClient:
             )
 
     def _advise_restart(self, context: EngineContext) -> None:
-        """Print the command that ends the operator's pass. A restarted operator forgets its recovery Jobs."""
-        namespace, command = self.cluster.namespace, RESTART_OPERATOR
+        """Tell the user how to cut the operator's recovery short by restarting the operator.
+
+        The command also deletes the recovery Jobs, which a restarted operator forgets.
+        """
+        namespace = self.cluster.namespace
+        command = RESTART_OPERATOR
         members = {recovers(pod) for pod in context.kubernetes.list(PODS, namespace)}
         jobs = sorted(f"{name}-recovery" for name in members if name.rpartition("-")[0] == self.cluster.name)
         if jobs:
@@ -170,41 +183,47 @@ class ClusterClient:
                 return None
             return {"metadata": {"annotations": {SUSPENDED_BY: None}}, "spec": {"suspend": was}}
 
-        self._change(context, change)
+        self._patch_with_retries(context, change)
 
     def is_latched(self, context: EngineContext) -> bool:
-        """Whether GaleraReady is False: an operator that is resumed then stops all members."""
-        return _condition(self.mariadb(context), _LATCH).get("status") == "False"
+        """Tell whether GaleraReady is False: an operator that is resumed then stops all members."""
+        return _condition(self.mariadb(context), _GALERA_READY).get("status") == "False"
 
     def latch(self, context: EngineContext, run: str) -> None:
-        """Set GaleraReady to False: until it is True again, no probe kills a member that is not Synced.
+        """Set GaleraReady to False, so that no probe kills a member that is not Synced yet.
 
-        What the operator noted in an earlier recovery is forgotten, as the operator itself does then.
+        The status of any earlier recovery is cleared, as the operator does when it sets this condition.
         """
         self.keep_suspended(context, run)  # a resumed operator would stop all members for it
-        self._set_ready(
+        self._set_galera_ready(
             context, {"status": "False", "reason": "GaleraNotReady", "message": "Galera not ready"}
         )
 
     def unlatch(self, context: EngineContext) -> None:
-        """Set GaleraReady to True. Only right if the members serve: it ends the operator's recovery."""
-        self._set_ready(context, {"status": "True", "reason": _LATCH, "message": "Galera ready"})
+        """Set GaleraReady to True. This ends the operator's recovery, so call it only if members serve."""
+        self._set_galera_ready(
+            context, {"status": "True", "reason": _GALERA_READY, "message": "Galera ready"}
+        )
 
-    def _set_ready(self, context: EngineContext, wanted: Json) -> None:
+    def _set_galera_ready(self, context: EngineContext, wanted: Json) -> None:
+        """Update the GaleraReady condition, unless it is missing or already has the `wanted` status.
+
+        Setting it to False also clears ``status.galeraRecovery``.
+        """
         ready = wanted | {"lastTransitionTime": context.clock.now().strftime("%Y-%m-%dT%H:%M:%SZ")}
 
         def change(body: Json) -> Json | None:
             rows = mapping(body.get("status")).get("conditions") or []
-            if _condition(body, _LATCH).get("status") in {None, wanted["status"]}:
+            if _condition(body, _GALERA_READY).get("status") in {None, wanted["status"]}:
                 return None
-            changed = [row | ready if row["type"] == _LATCH else row for row in rows]
+            changed = [row | ready if row["type"] == _GALERA_READY else row for row in rows]
             forgotten = {"galeraRecovery": None} if wanted["status"] == "False" else {}
             return {"status": {"conditions": changed, **forgotten}}
 
-        self._change(context, change, _STATUS)
+        self._patch_with_retries(context, change, _STATUS)
 
     def forced_pod(self, context: EngineContext) -> str:
-        """The member that the operator's recovery starts from without a check; "" if there is none."""
+        """Return the member in `forceClusterBootstrapInPod`, which is bootstrapped unchecked; "" if none."""
         return _forced_pod(self.mariadb(context))
 
     def force_pod(self, context: EngineContext, name: str) -> None:
@@ -215,21 +234,20 @@ class ClusterClient:
                 return None
             return {"spec": {"galera": {"recovery": {"forceClusterBootstrapInPod": name or None}}}}
 
-        self._change(context, change)
+        self._patch_with_retries(context, change)
 
     def serve_as_donor(self, context: EngineContext, *, value: object) -> None:
         """Set `availableWhenDonor`: whether a member that sends a state transfer stays ready."""
 
         def change(body: Json) -> Json | None:
-            galera = mapping(mapping(body["spec"]).get("galera"))
-            if galera.get("availableWhenDonor") == value:
+            if galera_spec(body).get("availableWhenDonor") == value:
                 return None
             return {"spec": {"galera": {"availableWhenDonor": value}}}
 
-        self._change(context, change)
+        self._patch_with_retries(context, change)
 
     def switch_primary(self, context: EngineContext, old: int, new: int) -> None:
-        """Make `new` the primary instead of `old`, and wait until the operator has taken the role from it."""
+        """Make ordinal `new` the primary, and wait until the operator has taken the role from `old`."""
 
         def missing() -> str:
             now = mapping(self.mariadb(context).get("status")).get("currentPrimaryPodIndex")
@@ -245,40 +263,46 @@ class ClusterClient:
             )
 
     def name_primary(self, context: EngineContext, old: int, new: int) -> None:
-        """Name `new` as the primary if `old` is named now. The operator switches if that member is ready."""
+        """Change the primary's ordinal in the spec from `old` to `new`, without waiting.
+
+        Nothing changes if the spec does not name `old`. The operator switches if the new member is ready.
+        """
 
         def change(body: Json) -> Json | None:
-            primary = mapping(mapping(mapping(body["spec"]).get("galera")).get("primary"))
+            primary = mapping(galera_spec(body).get("primary"))
             if primary.get("podIndex", 0) != old:
                 return None
             return {"spec": {"galera": {"primary": {"podIndex": new}}}}
 
-        self._change(context, change)
+        self._patch_with_retries(context, change)
 
     # -- the StatefulSet ---------------------------------------------------------------------------------
 
     def stateful_set(self, context: EngineContext) -> Json | None:
-        """The object; None if it does not exist."""
+        """Fetch the StatefulSet, or return None if it does not exist."""
         try:
             return context.kubernetes.get(STATEFUL_SETS, self.cluster.namespace, self.cluster.name)
         except ApiNotFound:
             return None
 
     def change_set(self, context: EngineContext, change: Callable[[Json], Json | None]) -> None:
-        """Patch it, if it exists, with what `change` returns for its current state."""
-        self._change(context, change, STATEFUL_SETS)
+        """Patch the StatefulSet, if it exists, with what `change` returns for its current state."""
+        self._patch_with_retries(context, change, STATEFUL_SETS)
 
     def scale(self, context: EngineContext, replicas: int) -> None:
-        """Set the number of pods. Only lasts while the MariaDB is suspended."""
-        found = self.stateful_set(context)
-        if found is None or mapping(found["spec"]).get("replicas") == replicas:
+        """Scale the StatefulSet. The change lasts only while the MariaDB is suspended."""
+        stateful_set = self.stateful_set(context)
+        if stateful_set is None or mapping(stateful_set["spec"]).get("replicas") == replicas:
             return
         context.check_lease()
         patch = {"spec": {"replicas": replicas}}
         context.kubernetes.patch(STATEFUL_SETS, self.cluster.namespace, self.cluster.name, patch)
 
     def orphan(self, context: EngineContext) -> None:
-        """Delete the StatefulSet but not its pods, and wait until it is gone: deleted pods then stay away."""
+        """Delete the StatefulSet but not its pods, and wait until it is gone.
+
+        From then on, a deleted pod is not recreated.
+        """
         if self.stateful_set(context) is None:
             return
         context.check_lease()
@@ -288,30 +312,32 @@ class ClusterClient:
             context, lambda: self.stateful_set(context) is not None, f"StatefulSet {self.cluster.name}"
         )
 
-    def adopt(self, context: EngineContext, kept: str) -> None:
-        """Recreate the StatefulSet from `kept` (see `manifest_of`) if there is none. It adopts the pods.
+    def adopt(self, context: EngineContext, manifest: str) -> None:
+        """Recreate the StatefulSet from its JSON `manifest` if it is missing. It adopts the running pods.
 
-        One that is still being deleted does not count: a suspended operator would not replace it.
+        A StatefulSet that is still being deleted is waited for first, because a suspended operator would not
+        replace it.
         """
 
         def is_terminating() -> bool:
-            found = self.stateful_set(context)
-            return found is not None and "deletionTimestamp" in found["metadata"]
+            stateful_set = self.stateful_set(context)
+            return stateful_set is not None and "deletionTimestamp" in stateful_set["metadata"]
 
         self._await_deletion(context, is_terminating, f"StatefulSet {self.cluster.name}")
         if self.stateful_set(context) is not None:
             return
-        body: Json = json.loads(kept)
+        body: Json = json.loads(manifest)
         context.check_lease()
         try:
-            self._create(context, body)
+            self._create_stateful_set(context, body)
         except ApiForbidden:
-            # blockOwnerDeletion may require the right to change the owner's finalizers (OpenShift)
+            # blockOwnerDeletion may require permission to change the owner's finalizers (OpenShift)
             for owner in body["metadata"].get("ownerReferences") or ():
                 owner.pop("blockOwnerDeletion", None)
-            self._create(context, body)
+            self._create_stateful_set(context, body)
 
-    def _create(self, context: EngineContext, body: Json) -> None:
+    def _create_stateful_set(self, context: EngineContext, body: Json) -> None:
+        """Create the StatefulSet. It is no error if the operator has just created it."""
         try:
             context.kubernetes.create(STATEFUL_SETS, self.cluster.namespace, body)
         except ApiConflict:
@@ -321,23 +347,23 @@ class ClusterClient:
     # -- pods --------------------------------------------------------------------------------------------
 
     def pod(self, context: EngineContext, name: str) -> Json | None:
-        """The pod; None if it does not exist."""
+        """Fetch a pod, or return None if it does not exist."""
         try:
             return context.kubernetes.get(PODS, self.cluster.namespace, name)
         except ApiNotFound:
             return None
 
     def uid(self, context: EngineContext, name: str) -> str:
-        """The pod's UID; "" if it does not exist."""
-        found = self.pod(context, name)
-        return "" if found is None else str(found["metadata"].get("uid", ""))
+        """Return a pod's UID, or "" if the pod does not exist."""
+        pod = self.pod(context, name)
+        return "" if pod is None else str(pod["metadata"].get("uid", ""))
 
     def server_uid(self, context: EngineContext, name: str) -> str:
-        """As `uid`, but also "" for a pod that is kept from starting."""
-        found = self.pod(context, name)
-        if found is None or is_gated(mapping(found.get("spec"))):
+        """Return the UID of a pod that can run a server; "" if it is missing or held by our gate."""
+        pod = self.pod(context, name)
+        if pod is None or is_gated(mapping(pod.get("spec"))):
             return ""
-        return str(found["metadata"].get("uid", ""))
+        return str(pod["metadata"].get("uid", ""))
 
     def delete(self, context: EngineContext, name: str, uid: str) -> None:
         """Delete the pod with this UID, and wait until it is gone, with its processes."""
@@ -349,6 +375,7 @@ class ClusterClient:
         self._await_deletion(context, lambda: self.uid(context, name) == uid, f"pod {name}")
 
     def _await_deletion(self, context: EngineContext, exists: Callable[[], bool], what: str) -> None:
+        """Wait until `exists` returns False, or raise RunFailed. `what` is a kind and a name: "pod db-0"."""
         why = wait_until_nothing(
             context,
             lambda: "it is still being deleted" if exists() else "",
@@ -364,20 +391,22 @@ class ClusterClient:
             )
 
     def free_volumes(self, context: EngineContext, claims: Collection[str], helper: str = "") -> None:
-        """End the helper pods that dead runs left on these claims. Refused if others than `helper` use them.
+        """Delete leftover helper pods on these PVCs, and raise Refused if any other pod uses them.
 
-        We hold the Lease, so no repair needs them; a triage reports what it could not read.
+        The pod named `helper` is exempt. We hold the Lease, so no other repair needs a helper pod, and a
+        triage that loses its pod reports what it could not read.
         """
-        for name in self._users(context, claims, helper, ours=True):
+        for name in self._pods_using(context, claims, helper, ours=True):
             end_helper(context, self.cluster.namespace, name)
-        others = self._users(context, claims, helper, ours=False)
+        others = self._pods_using(context, claims, helper, ours=False)
         if others:
             text = f"the volumes {', '.join(sorted(claims))} are in use by {', '.join(others)}"
             raise self.refused("volumes_in_use", text)
 
-    def _users(
+    def _pods_using(
         self, context: EngineContext, claims: Collection[str], helper: str, *, ours: bool
     ) -> list[str]:
+        """List the pods, except `helper`, that mount these PVCs: our helper pods if `ours`, else the rest."""
         return [
             name_of(body)
             for body in context.kubernetes.list(PODS, self.cluster.namespace)
@@ -385,15 +414,24 @@ class ClusterClient:
         ]
 
 
+def galera_spec(body: Json) -> Mapping[str, object]:
+    """Return ``spec.galera`` of a MariaDB object, which is empty if it is missing."""
+    return mapping(mapping(body["spec"]).get("galera"))
+
+
 def manifest_of(body: Json) -> str:
-    """What is needed to recreate an object, as JSON."""
-    meta = {name: body["metadata"][name] for name in _KEPT if name in body["metadata"]}
+    """Return the JSON manifest from which this StatefulSet can be recreated."""
+    meta = {name: body["metadata"][name] for name in _KEPT_METADATA if name in body["metadata"]}
     kind = {"apiVersion": "apps/v1", "kind": "StatefulSet"}
     return json.dumps({**kind, "metadata": meta, "spec": body["spec"]}, sort_keys=True)
 
 
 def _forget_suspension(body: Json) -> Json | None:
-    """Ready keeps the reason of an earlier suspension until a pass ends, which would pass for the answer."""
+    """Return the status patch that clears the operator's confirmation of a suspension; None if it has none.
+
+    The Ready condition keeps the reason "Suspended" from an earlier suspension until a reconciliation pass
+    ends. It would be mistaken for the confirmation of the new suspension.
+    """
     if _condition(body, "Ready").get("reason") != "Suspended":
         return None
     asked = {"reason": "Suspending", "message": "Waiting for the operator to confirm the suspension"}
@@ -401,25 +439,28 @@ def _forget_suspension(body: Json) -> Json | None:
     return {"status": {"conditions": rows}}
 
 
-def _busy(body: Json) -> str:
-    """What the operator still does; "" once a pass has begun with `spec.suspend`."""
+def _why_busy(body: Json) -> str:
+    """Describe what the operator is still doing, or return "" once it has confirmed the suspension."""
     ready = _condition(body, "Ready")
     if ready.get("reason") == "Suspended":
         return ""
-    if _condition(body, _LATCH).get("status") == "False":
+    if _condition(body, _GALERA_READY).get("status") == "False":
         return "it ends the current step of its recovery first, which can take five minutes"
     return f"condition Ready is {ready.get('reason') or 'missing'} ({ready.get('message') or 'no message'})"
 
 
 def _suspended_by(body: Json) -> str:
+    """Return the ID of the run that has suspended the MariaDB, or "" if no run of ours has."""
     return str(mapping(body["metadata"].get("annotations")).get(SUSPENDED_BY) or "")
 
 
 def _forced_pod(body: Json) -> str:
-    recovery = mapping(mapping(mapping(body["spec"]).get("galera")).get("recovery"))
+    """Return the MariaDB's `forceClusterBootstrapInPod`, or "" if it is not set."""
+    recovery = mapping(galera_spec(body).get("recovery"))
     return str(recovery.get("forceClusterBootstrapInPod") or "")
 
 
 def _condition(body: Json, name: str) -> Json:
+    """Return the object's status condition of this type, or {} if it has none."""
     rows = mapping(body.get("status")).get("conditions") or ()
     return next((dict(row) for row in rows if row.get("type") == name), {})

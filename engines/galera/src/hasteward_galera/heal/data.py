@@ -37,14 +37,14 @@ from hasteward_galera.resources import claim_of
 #: the steps that keep everything else off the volumes, in their order
 _ISOLATION = (Kind.STOP, Kind.HOLD, Kind.HELPER)
 #: attempts to read a position: one lost answer should not undo the whole repair
-_READS = 3
+_READ_ATTEMPTS = 3
 
 
 class HelperPod(Step):
     """A helper pod with exclusive use of a stopped member's volumes."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Creates the pod if it does not exist. Refused if another pod uses the volumes."""
+        """Start the helper pod unless it exists. Raise Refused if another pod uses the volumes."""
         del record, memo
         body: Json = json.loads(act.args["manifest"])
         self.client.free_volumes(context, mounts(body), str(body["metadata"]["name"]))
@@ -52,7 +52,7 @@ class HelperPod(Step):
         start_helper(context, self.client.cluster.namespace, body)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Deletes the pod and waits until it is gone: the member's own pod needs the volumes."""
+        """Delete the helper pod and wait until it is gone, because the member's pod needs the volumes."""
         del record, memo
         body: Json = json.loads(act.args["manifest"])
         end_helper(context, self.client.cluster.namespace, str(body["metadata"]["name"]))
@@ -62,7 +62,10 @@ class VolumeStep(Step):
     """Base of the steps that need exclusive access to a member's volumes."""
 
     def isolate(self, context: EngineContext, record: Record, *, until: Kind = Kind.HELPER) -> None:
-        """Repeat all isolation steps, because any of them may have been undone by somebody."""
+        """Repeat the journal's steps that stop the member and start its helper pod, up to the step `until`.
+
+        Somebody may have undone any of them since, and nothing else may use the volumes.
+        """
         for kind in _ISOLATION[: _ISOLATION.index(until) + 1]:
             step = HelperPod(self.client) if kind is Kind.HELPER else Stop(self.client)
             for entry in record.entries:
@@ -70,7 +73,7 @@ class VolumeStep(Step):
                     step.do(context, entry.act, record, entry.memo)
 
     def open(self, context: EngineContext, record: Record) -> PodRef:
-        """The helper pod in the journal, once nothing else uses the volumes."""
+        """Make sure that only the journal's helper pod uses the member's volumes, and return that pod."""
         self.isolate(context, record)
         entry = next(entry for entry in record.entries if entry.act.kind == Kind.HELPER)
         body = json.loads(entry.act.args["manifest"])
@@ -79,7 +82,7 @@ class VolumeStep(Step):
 
 
 def run_script(context: EngineContext, pod: PodRef, argv: list[str], *, what: str, feed: str = "") -> None:
-    """Run a script to its end. Raises RunFailed with its message."""
+    """Run a script in a pod, with `feed` as its input. Raise RunFailed with its stderr if it fails."""
     answer = capture(context, pod, argv, feed=feed)
     if answer.exit_status != 0:
         message = " ".join(answer.stderr.split()) or "no message"
@@ -90,32 +93,42 @@ class Recover(VolumeStep):
     """Reads the member's position again, now that nothing writes to its files."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Refused if it has more data than the plan gives up."""
+        """Raise Refused unless the stopped member's files prove that it has no data of its own.
+
+        The check is skipped if the plan captures the member's data or gives it up.
+        """
         del memo
         if record.target.capture or record.target.gives_up:
             return
         self.isolate(context, record, until=Kind.HOLD)
         self.client.free_volumes(context, {claim_of(act.member)})
-        standing, held = Standing.UNKNOWN, "it could not be read"
-        for _ in range(_READS):
+        standing = Standing.UNKNOWN
+        reason = "it could not be read"
+        for _ in range(_READ_ATTEMPTS):
             evidence = collect(replace(context, depth=Depth.DEEP), self.client.cluster)
-            verdict = analyse(evidence).verdict
-            standing = verdict.standings[act.member]
-            new = act.args["empty"] == "yes" and _has_no_schemas(evidence.member(act.member))
-            if new or standing.holds_nothing_else or standing is Standing.UNFINISHED:
+            decision = analyse(evidence).verdict
+            standing = decision.standings[act.member]
+            is_still_empty = act.args["empty"] == "yes" and _has_no_schemas(evidence.member(act.member))
+            if is_still_empty or standing.holds_nothing_else or standing is Standing.UNFINISHED:
                 return
-            held = "; ".join(one.text for one in verdict.questions if one.member == act.member) or held
+            reason = (
+                "; ".join(question.text for question in decision.questions if question.member == act.member)
+                or reason
+            )
             if standing is not Standing.UNKNOWN:
                 break
             context.clock.sleep(POLL_SECONDS)
         raise self.client.refused(
             "holds_more",
-            f"{act.member} has more data than the plan gives up, as its stopped server shows: {held}",
+            f"{act.member} has more data than the plan gives up, as its stopped server shows: {reason}",
         )
 
 
 def _has_no_schemas(member: MemberEvidence | None) -> bool:
-    """Whether an empty second cluster is still empty. Once stopped, it only shows as another history."""
+    """Tell whether the member's files were read and contain no user schema.
+
+    This recognises an empty second cluster, which otherwise looks like any other history once it is stopped.
+    """
     return member is not None and isinstance(member.files, Known) and not member.files.value.schemas
 
 
@@ -126,26 +139,35 @@ class Capture(VolumeStep):
     captures: Captures
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Repeated if an earlier run was interrupted: only a proven snapshot counts."""
+        """Capture the member's files. An interrupted capture starts over: only a proven snapshot counts."""
         del memo
         pod = self.open(context, record)
         position = record.preconditions["position"] if act.member == record.target.member else ""
         member = Stopped(
-            act.member, int(act.args["ordinal"]), pod, act.args["data"], act.args["image"], position
+            name=act.member,
+            ordinal=int(act.args["ordinal"]),
+            pod=pod,
+            data=act.args["data"],
+            image=act.args["image"],
+            position=position,
         )
-        save_datadir(context, self.captures, member, lambda: self._check(context, act.member))
+        save_datadir(context, self.captures, member, lambda: self._require_no_pod(context, act.member))
 
-    def _check(self, context: EngineContext, member: str) -> None:
+    def _require_no_pod(self, context: EngineContext, member: str) -> None:
+        """Raise Refused if the member has a pod again, whose server could change the files being captured."""
         if self.client.server_uid(context, member):
             text = f"the fence around {member} is broken: somebody has created its pod during the capture"
             raise self.client.refused("fence_broken", text)
 
 
 class Clear(VolumeStep):
-    """Removes the member's data from where its server looks for it, so that it asks for all of it."""
+    """Empties the member's data directory, so that its server requests a full state transfer (SST)."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """First verifies that there is a donor: an empty member without one is the worst case."""
+        """Delete the member's data or move it aside, after verifying that a donor still serves.
+
+        An emptied member without a donor would be the worst outcome.
+        """
         del memo
         if self.has_joined(context, act, record):
             return  # it has been repaired since an interrupted run
@@ -160,19 +182,23 @@ class SavePosition(VolumeStep):
     """Lets a member that has crashed ask only for what it lacks."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Only the position of the plan is proven to be part of the cluster's history."""
+        """Write the recovered position into ``grastate.dat``, so that an incremental transfer suffices.
+
+        Only the position in the plan is proven to be part of the cluster's history. Any other position is not
+        written, and causes a warning.
+        """
         del memo
         if self.has_joined(context, act, record):
             return
         pod = self.open(context, record)
-        found = recover(context, pod, act.member, act.args["data"], act.args["library"])
-        at = found.value.position if isinstance(found, Known) else None
-        if at is None or f"{at.uuid}:{at.seqno}" != record.preconditions["position"]:
+        recovered = recover(context, pod, act.member, act.args["data"], act.args["library"])
+        position = recovered.value.position if isinstance(recovered, Known) else None
+        if position is None or f"{position.uuid}:{position.seqno}" != record.preconditions["position"]:
             text = f"the position of {act.member} was not confirmed, so it may receive all data (SST)"
             context.reporter.emit(Warned("heal.no_position", text))
             return
         context.check_lease()
-        argv = script(SAVE_STATE, act.args["data"], grastate(at, safe=False))
+        argv = script(SAVE_STATE, act.args["data"], grastate(position, safe=False))
         run_script(context, pod, argv, what="writing grastate.dat")
 
 
@@ -180,7 +206,10 @@ class JoinOnly(VolumeStep):
     """Lets the member only join, and chooses its donor."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Without this, an empty member with a leftover file would bootstrap a second cluster."""
+        """Remove the bootstrap file from the member's configuration, and name its donor there.
+
+        With a leftover bootstrap file, an emptied member would start a second cluster.
+        """
         del memo
         if self.has_joined(context, act, record):
             return

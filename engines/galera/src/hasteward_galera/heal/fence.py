@@ -5,7 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from hasteward import Act, EngineContext, Entry, Memo, Overtaken, Record, Refused, Warned
-from hasteward_galera.analyse import analyse, server_of, unasked
+from hasteward_galera.analyse import analyse, unasked
+from hasteward_galera.analyse.components import primary_servers
 from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.objects import mapping, name_of, parse_set
 from hasteward_galera.heal.client import ClusterClient
@@ -21,35 +22,42 @@ _PATIENCE_SECONDS = 60.0
 
 
 def begun(record: Record, *kinds: Kind) -> list[Entry]:
-    """The entries of these kinds that may have changed something."""
+    """Return the journal entries of these kinds that have begun, and so may have changed something."""
     return [entry for entry in record.entries if entry.act.kind in kinds and entry.begun]
 
 
 @dataclass(frozen=True, slots=True)
 class Fence:
-    """The suspension and the gate, once all servers are stopped."""
+    """Keeps all servers stopped, through the suspension of the MariaDB and the scheduling gate."""
 
     client: ClusterClient
 
     def check(self, context: EngineContext, record: Record) -> None:
-        """Set again what somebody has removed. Raises Overtaken if a server may have run meanwhile."""
-        gate, cluster = Gate(self.client), self.client.cluster
+        """Restore the suspension and the scheduling gate if somebody has removed them.
+
+        Raise Overtaken if a server may have run meanwhile, because its position may then have changed.
+        """
+        gate = Gate(self.client)
+        cluster = self.client.cluster
         resumed = self.client.suspend_again(context, record.run)
         # a journal of an earlier release has only scaled the StatefulSet to 0
-        expected = any(entry.act.kind == Kind.IDLE for entry in record.entries)
-        removed = expected and not gate.is_set(context)
-        if passed := [name_of(pod) for pod in gate.passed(context)]:
+        expects_gate = any(entry.act.kind == Kind.IDLE for entry in record.entries)
+        removed = expects_gate and not gate.is_set(context)
+        if ungated := [name_of(pod) for pod in gate.passed(context)]:
             gate.set(context)
-            raise self._broken(f"{listed(passed)} got a pod in which a server starts", resumed=resumed)
+            raise self._broken_error(f"{listed(ungated)} got a pod in which a server starts", resumed=resumed)
         if removed and len(gate.waiting(context)) < self.client.mariadb(context)["spec"].get("replicas", 1):
-            raise self._broken("its scheduling gate was removed, so servers may have run", resumed=resumed)
+            raise self._broken_error(
+                "its scheduling gate was removed, so servers may have run", resumed=resumed
+            )
         gate.set(context)
         if resumed or removed:
             what = f"resumed MariaDB {cluster}" if resumed else f"removed the scheduling gate of {cluster}"
             text = f"somebody has {what} (a GitOps controller?); no server has started; fenced again"
             context.reporter.emit(Warned("heal.fence_broken", text))
 
-    def _broken(self, why: str, *, resumed: bool) -> Overtaken:
+    def _broken_error(self, why: str, *, resumed: bool) -> Overtaken:
+        """Build the error for a broken fence. `resumed` is set if somebody had resumed the MariaDB."""
         cause = "somebody has resumed the MariaDB (pause a GitOps controller first), and " if resumed else ""
         return Overtaken(
             f"the fence around {self.client.cluster} is broken: {cause}{why}",
@@ -58,7 +66,11 @@ class Fence:
         )
 
     def secure(self, context: EngineContext, record: Record) -> None:
-        """`check`, and wait for the operator again if the MariaDB was changed since it was idle."""
+        """Make sure that neither a server nor the operator can touch the members' volumes.
+
+        This checks the fence, waits for the operator again if the MariaDB or the operator's choice has
+        changed since it was idle, and waits until its recovery Jobs are gone.
+        """
         self.check(context, record)
         idle_at = {entry.memo["generation"] for entry in begun(record, Kind.IDLE)}
         if self.client.generation(context) not in idle_at or has_chosen_anew(context, self.client, record):
@@ -67,10 +79,10 @@ class Fence:
 
 
 class SuspendAtOnce(Suspend):
-    """Suspends the MariaDB. `Idle` waits for the operator later, when it cannot start a server any more."""
+    """Suspends the MariaDB. A later step waits for the operator, once it cannot start a server any more."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Only the field is changed."""
+        """Suspend the MariaDB without waiting for the operator's confirmation."""
         del act, memo
         self.client.suspend(context, record.run)
 
@@ -79,41 +91,49 @@ class SetGate(Step):
     """Keeps new pods from starting. The start, or the rollback, removes the gate."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Running servers are not affected."""
+        """Set the scheduling gate, which keeps new pods from starting. Running servers are not affected."""
         del act, record, memo
         Gate(self.client).set(context)
 
 
 class StopAll(Step):
-    """Stops all servers, because only then are their positions final. Only as `HOLD` may one serve."""
+    """Stops all servers, because only then are their positions final.
+
+    Servers that accept writes are stopped only if the step's kind is `HOLD`.
+    """
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Refused if one of the members serves, or if volumes would be deleted."""
+        """Raise Refused if a member may be serving, or if the StatefulSet is missing or would delete PVCs.
+
+        A `HOLD` step may stop serving members. It records their processes instead, so that a resumed run can
+        tell whether other servers have started since.
+        """
         del record
         why = wait_until_nothing(
             context,
-            lambda: "" if act.kind == Kind.HOLD else self._may_serve(context),
+            lambda: "" if act.kind == Kind.HOLD else self._why_may_serve(context),
             _PATIENCE_SECONDS,
             what="no server is stopped yet",
         )
         if why:
             raise self.client.refused("unasked", f"no server of {self.client.cluster} is stopped: {why}")
-        found = self.client.stateful_set(context)
-        if found is None:
+        stateful_set = self.client.stateful_set(context)
+        if stateful_set is None:
             text = f"there is no StatefulSet {self.client.cluster.name} that would start the servers again"
             raise self.client.refused("no_set", text)
-        if parse_set(found).deletes_claims:
+        if parse_set(stateful_set).deletes_claims:
             raise self.client.refused(
                 "retention", f"scaling down StatefulSet {self.client.cluster.name} would delete its volumes"
             )
-        return {"servers": ",".join(self._servers(context))} if act.kind == Kind.HOLD else {}
+        return {"servers": ",".join(self._primary_node_uuids(context))} if act.kind == Kind.HOLD else {}
 
-    def _servers(self, context: EngineContext) -> list[str]:
-        """The servers that are Primary, each by the id that it has got at its start."""
-        servers = map(server_of, read_now(context, self.client.cluster).members)
-        return [server.node for server in servers if server is not None and server.primary]
+    def _primary_node_uuids(self, context: EngineContext) -> list[str]:
+        """Return the node UUIDs of the servers that are Primary. A server gets a new UUID at every start."""
+        servers = primary_servers(read_now(context, self.client.cluster))
+        return [server.node for server in servers.values()]
 
-    def _may_serve(self, context: EngineContext) -> str:
+    def _why_may_serve(self, context: EngineContext) -> str:
+        """Return why a server may still accept writes, or "" if none can. Raise Refused if one does."""
         evidence = read_now(context, self.client.cluster)
         if analyse(evidence).outage is None:
             text = f"{self.client.cluster} accepts writes again, so no server is stopped"
@@ -122,36 +142,47 @@ class StopAll(Step):
         return f"{listed(silent)} did not answer and may accept writes" if silent else ""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Wait until every pod is gone, with its server."""
-        resumed = record.run != context.run.id
-        if resumed and "servers" in memo and set(self._servers(context)) - set(memo["servers"].split(",")):
-            raise Overtaken(
-                f"servers of {self.client.cluster} have begun to serve since {act.member} was chosen",
-                hint=f"hasteward repair {self.client.cluster.flags}",
-                code="heal.running",
-            )
+        """Delete the members' pods, and wait until all servers are gone.
+
+        A resumed run raises Overtaken if new servers have begun to serve since the plan was made.
+        """
+        is_resumed_run = record.run != context.run.id
+        if is_resumed_run and "servers" in memo:
+            new_servers = set(self._primary_node_uuids(context)) - set(memo["servers"].split(","))
+            if new_servers:
+                raise Overtaken(
+                    f"servers of {self.client.cluster} have begun to serve since {act.member} was chosen",
+                    hint=f"hasteward repair {self.client.cluster.flags}",
+                    code="heal.running",
+                )
         self.client.suspend_again(context, record.run)
         Gate(self.client).stop_servers(context)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Earlier releases have scaled the StatefulSet to 0. A cluster started since keeps its pods."""
+        """Scale the StatefulSet up again, if the journal is from an earlier release that scaled it to 0.
+
+        A cluster that has been started since is left as it is.
+        """
         del act
-        found = self.client.stateful_set(context) if "replicas" in memo else None
-        if (
-            found is not None
-            and mapping(found["spec"]).get("replicas") == 0
-            and not begun(record, Kind.START)
-        ):
+        if "replicas" not in memo:
+            return
+        stateful_set = self.client.stateful_set(context)
+        is_scaled_down = stateful_set is not None and mapping(stateful_set["spec"]).get("replicas") == 0
+        if is_scaled_down and not begun(record, Kind.START):
             self.client.scale(context, int(memo["replicas"]))
 
 
 class Idle(Step):
-    """Waits until the operator has ended its pass, or the pass is harmless. The memo has the generation of
-    the MariaDB for which that is proven.
+    """Waits until the operator has ended its reconciliation pass, or until that pass is harmless.
+
+    The memo has the generation of the MariaDB for which that is proven.
     """
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """The fence is watched meanwhile. A deleted Job needs no undo: the next pass creates it again."""
+        """Wait until the operator is idle or harmless, and keep the fence intact meanwhile.
+
+        Failing recovery Jobs may be deleted. That needs no undo: the operator's next pass recreates them.
+        """
 
         def watch() -> None:
             if begun(record, Kind.STOP_ALL):
@@ -170,4 +201,4 @@ class Idle(Step):
         return memo
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Nothing is changed."""
+        """Do nothing: `prepare` has already waited for the operator."""

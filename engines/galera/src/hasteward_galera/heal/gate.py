@@ -42,23 +42,23 @@ class Gate:
     client: ClusterClient
 
     def is_set(self, context: EngineContext) -> bool:
-        """Whether new pods get the gate."""
+        """Tell whether the StatefulSet's pod template has the scheduling gate."""
         return is_gated(pod_spec_of(self.client.stateful_set(context) or {}))
 
     def set(self, context: EngineContext) -> None:
-        """New pods get the gate; those that exist go on running."""
-        self.client.change_set(context, _gating)
+        """Add the gate to the StatefulSet, so that no new pod starts. Existing pods keep running."""
+        self.client.change_set(context, _gating_patch)
 
     def lift(self, context: EngineContext) -> None:
-        """Remove the gate, and have the pods that wait at it created anew."""
-        self.client.change_set(context, lambda body: _with_gate(body, wanted=False))
-        self._delete(context, self.waiting, "pods still have the scheduling gate")
-        self.client.change_set(context, _former_strategy)
+        """Remove the gate, have the gated pods recreated, and restore the update strategy."""
+        self.client.change_set(context, lambda body: _template_patch(body, wanted=False))
+        self._delete_all(context, self.waiting, "pods still have the scheduling gate")
+        self.client.change_set(context, _restore_strategy_patch)
 
     def stop_servers(self, context: EngineContext) -> None:
         """Delete the pods that can run a server, all at once, and wait until they are gone."""
         self.set(context)
-        self._delete(context, self.passed, "not all servers are stopped", self._waiting_servers(context))
+        self._delete_all(context, self.passed, "not all servers are stopped", self._waiting_servers(context))
 
     def _waiting_servers(self, context: EngineContext) -> frozenset[str]:
         """Return the pods, by UID, whose servers only wait for a Primary component or have not started.
@@ -68,66 +68,83 @@ class Gate:
         """
         if not self.passed(context):
             return frozenset()
-        return frozenset(
-            member.pod.value.uid
-            for member in read_now(context, self.client.cluster).members
-            if isinstance(member.pod, Known) and server_of(member) is None
-            if member.only_waits or not member.pod.value.running
-        )
+        uids = []
+        for member in read_now(context, self.client.cluster).members:
+            if not isinstance(member.pod, Known) or server_of(member) is not None:
+                continue
+            if member.only_waits or not member.pod.value.running:
+                uids.append(member.pod.value.uid)
+        return frozenset(uids)
 
     def await_jobs(self, context: EngineContext) -> None:
-        """The pod of a recovery Job outlives the recovery for a moment. A restarted operator forgets it."""
+        """Wait until no recovery Job of the operator uses a member's volume. Raise Refused if one remains.
+
+        A Job's pod outlives the recovery for a moment. It stays for good if the operator was restarted.
+        """
 
         def jobs() -> list[Json]:
             return [pod for pod in self._pods(context) if mounts(pod) and self._is_member(recovers(pod))]
 
-        cluster, what = self.client.cluster, "the operator has left a recovery Job"
-        if wait_until_nothing(context, lambda: _exist(jobs()), _JOB_SECONDS, what=what) and (left := jobs()):
+        cluster = self.client.cluster
+        what = "the operator has left a recovery Job"
+        timed_out = wait_until_nothing(context, lambda: _still_exist(jobs()), _JOB_SECONDS, what=what)
+        if not timed_out:
+            return
+        left = jobs()
+        if left:
             names = " ".join(sorted({f"{recovers(pod)}-recovery" for pod in left}))
             raise Refused(
-                f"{what}, which uses the volume of a member: {_exist(left)}",
+                f"{what}, which uses the volume of a member: {_still_exist(left)}",
                 hint=f"kubectl delete job {names} -n {cluster.namespace}\nhasteward repair {cluster.flags}",
                 code="heal.job_left",
             )
 
     def waiting(self, context: EngineContext) -> list[Json]:
-        """The members' pods that have the gate."""
-        return [pod for pod in self._members(context) if is_gated(mapping(pod.get("spec")))]
+        """Return the members' pods that the scheduling gate keeps from starting."""
+        return [pod for pod in self._member_pods(context) if is_gated(mapping(pod.get("spec")))]
 
     def passed(self, context: EngineContext) -> list[Json]:
-        """The members' pods without the gate. Also one that has ended: no files are read beside it."""
-        return [pod for pod in self._members(context) if not is_gated(mapping(pod.get("spec")))]
+        """Return the members' pods that do not have the scheduling gate.
+
+        A pod that has ended counts too, because a member's files are not read while such a pod exists.
+        """
+        return [pod for pod in self._member_pods(context) if not is_gated(mapping(pod.get("spec")))]
 
     def _pods(self, context: EngineContext) -> list[Json]:
         return context.kubernetes.list(PODS, self.client.cluster.namespace)
 
-    def _members(self, context: EngineContext) -> list[Json]:
-        """An application's pod may have such a name, but not the claim."""
+    def _member_pods(self, context: EngineContext) -> list[Json]:
+        """Return the members' pods, recognised by name and PVC: an application's pod may have such a name."""
         named = (pod for pod in self._pods(context) if self._is_member(name_of(pod)))
         return [pod for pod in named if claim_of(name_of(pod)) in claims_of(pod)]
 
     def _is_member(self, name: str) -> bool:
+        """Tell whether `name` has the form of a member's name, ``CLUSTER-ORDINAL``."""
         stem, _, ordinal = name.rpartition("-")
         return stem == self.client.cluster.name and ordinal.isdigit()
 
-    def _delete(
+    def _delete_all(
         self,
         context: EngineContext,
-        which: Callable[[EngineContext], list[Json]],
+        list_pods: Callable[[EngineContext], list[Json]],
         what: str,
         hurried: frozenset[str] = frozenset(),
     ) -> None:
-        """Delete pods until `which` lists none. Pods with a UID in `hurried` get no time to shut down."""
+        """Delete pods until `list_pods` returns none. On a timeout, raise RunFailed, beginning with `what`.
+
+        Pods with a UID in `hurried` get almost no time to shut down.
+        """
 
         def left() -> str:
-            found = self.client.stateful_set(context) or {"metadata": {}}
-            observed = mapping(found.get("status")).get("observedGeneration", 0)
-            if observed < found["metadata"].get("generation", 0):  # it would create the same pods again
+            stateful_set = self.client.stateful_set(context) or {"metadata": {}}
+            observed = mapping(stateful_set.get("status")).get("observedGeneration", 0)
+            if observed < stateful_set["metadata"].get("generation", 0):
+                # The controller would recreate deleted pods from the old template.
                 return "the controller has not seen the new template of the StatefulSet"
-            pods = which(context)
+            pods = list_pods(context)
             for pod in pods:
                 self._delete_pod(context, pod, hurried=pod["metadata"].get("uid") in hurried)
-            return _exist(pods)
+            return _still_exist(pods)
 
         seconds = context.tuning.delete_seconds
         if why := wait_until_nothing(context, left, seconds, what=what):
@@ -138,6 +155,10 @@ class Gate:
             )
 
     def _delete_pod(self, context: EngineContext, pod: Json, *, hurried: bool) -> None:
+        """Delete a pod, with a minimal grace period if `hurried`.
+
+        A pod that is already terminating is deleted again only if that shortens its grace period.
+        """
         metadata = pod["metadata"]
         shortens = hurried and metadata.get("deletionGracePeriodSeconds", 0) > _SHORT_GRACE_SECONDS
         if "deletionTimestamp" in metadata and not shortens:
@@ -148,30 +169,35 @@ class Gate:
             context.kubernetes.delete(PODS, self.client.cluster.namespace, name_of(pod), grace=grace)
 
 
-def _exist(pods: list[Json]) -> str:
+def _still_exist(pods: list[Json]) -> str:
+    """Return a message that these pods still exist, or "" if there are none."""
     names = [name_of(pod) for pod in pods]
-    return f"{listed(names)} still {'exist' if names[1:] else 'exists'}" if names else ""
+    if not names:
+        return ""
+    verb = "exist" if len(names) > 1 else "exists"
+    return f"{listed(names)} still {verb}"
 
 
 def gated(body: Json) -> Json:
-    """The StatefulSet as `Gate.set` leaves it."""
-    return _merged(body, _gating(body) or {})
+    """Return a copy of the StatefulSet with the scheduling gate, as `Gate.set` would leave it."""
+    return _apply_patch(body, _gating_patch(body) or {})
 
 
 def ungated(body: Json) -> Json:
-    """The StatefulSet without the gate in its template."""
-    return _merged(body, _with_gate(body, wanted=False) or {})
+    """Return a copy of the StatefulSet without the scheduling gate in its pod template."""
+    return _apply_patch(body, _template_patch(body, wanted=False) or {})
 
 
-def _merged(body: object, patch: Json) -> Json:
-    old = mapping(body)
-    new = {
-        key: _merged(old.get(key), part) if isinstance(part, dict) else part for key, part in patch.items()
-    }
-    return {key: part for key, part in {**old, **new}.items() if part is not None}
+def _apply_patch(body: object, patch: Json) -> Json:
+    """Return a copy of `body` with a JSON merge patch applied. A value of None removes its key."""
+    merged = dict(mapping(body))
+    for key, value in patch.items():
+        merged[key] = _apply_patch(merged.get(key), value) if isinstance(value, dict) else value
+    return {key: value for key, value in merged.items() if value is not None}
 
 
-def _with_gate(body: Json, *, wanted: bool) -> Json | None:
+def _template_patch(body: Json, *, wanted: bool) -> Json | None:
+    """Return the StatefulSet patch that adds (`wanted`) or removes our gate; None if none is needed."""
     spec = pod_spec_of(body)
     if is_gated(spec) is wanted:
         return None
@@ -180,16 +206,23 @@ def _with_gate(body: Json, *, wanted: bool) -> Json | None:
     return {"spec": {"template": {"spec": {"schedulingGates": gates or None}}}}
 
 
-def _gating(body: Json) -> Json | None:
-    """A rolling update would stop servers for the new template, and may create pods from the old one."""
-    patch, strategy = _with_gate(body, wanted=True), mapping(body["spec"].get("updateStrategy"))
+def _gating_patch(body: Json) -> Json | None:
+    """Return the StatefulSet patch that sets the gate and turns off rolling updates; None if not needed.
+
+    A rolling update would stop servers because the template has changed, and may create pods from the old
+    template. The former strategy is saved in an annotation.
+    """
+    patch = _template_patch(body, wanted=True)
+    strategy = mapping(body["spec"].get("updateStrategy"))
     if strategy.get("type") != "RollingUpdate":
         return patch
-    spec = {**(patch["spec"] if patch else {}), "updateStrategy": {"type": "OnDelete", "rollingUpdate": None}}
+    spec = patch["spec"] if patch else {}
+    spec["updateStrategy"] = {"type": "OnDelete", "rollingUpdate": None}
     return {"metadata": {"annotations": {FORMER_STRATEGY: json.dumps(strategy)}}, "spec": spec}
 
 
-def _former_strategy(body: Json) -> Json | None:
+def _restore_strategy_patch(body: Json) -> Json | None:
+    """Return the patch that restores the update strategy from before the gate; None if none was saved."""
     former = mapping(body["metadata"].get("annotations")).get(FORMER_STRATEGY)
     if former is None:
         return None

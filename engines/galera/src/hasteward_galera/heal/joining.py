@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import dataclass
 from typing import NamedTuple
 
 from hasteward import Act, ActState, EngineContext, Known, Memo, Record, Warned
@@ -11,6 +12,7 @@ from hasteward_galera.collect import read_cluster
 from hasteward_galera.collect.login import require_password
 from hasteward_galera.evidence import Evidence
 from hasteward_galera.facts.volumes import DONOR_FILE, FORGET_DONOR, TIDY, script
+from hasteward_galera.heal.client import ClusterClient
 from hasteward_galera.heal.data import run_script
 from hasteward_galera.heal.fence import begun
 from hasteward_galera.heal.members import not_joined, others_of, read_now
@@ -28,7 +30,7 @@ class Restart(Step):
     """Deletes a pod; its StatefulSet recreates it on the same volumes."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Refused if nobody else serves, or if the member needs no restart any more."""
+        """Raise Refused if no other member serves, the pod was replaced, or the member has recovered."""
         self.check_others(context, record)
         if self.client.uid(context, act.member) != record.preconditions["pod"]:
             raise self.client.refused("pod_changed", f"pod {act.member} was replaced since the plan was made")
@@ -37,7 +39,7 @@ class Restart(Step):
         return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Deletes only the pod that the plan is about."""
+        """Delete the member's pod, but only if it is still the pod that the plan was made for."""
         del memo
         self.client.delete(context, act.member, record.preconditions["pod"])
 
@@ -46,80 +48,122 @@ class Rejoin(Step):
     """Waits until a member is Synced in one component with the others."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """The timeout is extended while a state transfer makes progress without a restart."""
+        """Wait until the member has joined, and warn if it does not.
+
+        The timeout starts again as long as a state transfer makes progress without a restart.
+        """
         del memo
-        seen: list[Evidence] = []
-        restarted, served = False, context.clock.monotonic()
-
-        def missing() -> str:
-            nonlocal restarted, served
-            seen[:] = [read_now(context, self.client.cluster)]
-            if not is_down(seen[0]):
-                served = context.clock.monotonic()
-            elif context.clock.monotonic() - served > _PATIENCE_SECONDS:
-                text = f"{act.member} cannot join: no server is Primary any more"
-                if begun(record, Kind.START, Kind.LATCH) and not seen[0].cluster.suspended:
-                    text += "; somebody has resumed the MariaDB, so its operator restarts all members"
-                context.reporter.emit(Warned("heal.not_synced", text))
-                return ""
-            if not restarted and (uid := _given_up(seen[0], act.member)):
-                text = f"{act.member} has left the cluster after a failed transfer, and is restarted once"
-                context.reporter.emit(Warned("heal.joiner_restarted", text))
-                self.client.delete(context, act.member, uid)
-                restarted = True
-            why = not_joined(seen[0], act.member, others_of(record))
-            if why and _has_no_room(seen[0], act.member):
-                way = f"the way to a larger one: hasteward triage {self.client.cluster.flags}"
-                text = f"{act.member} cannot join: its volume is full; {way}"
-                context.reporter.emit(Warned("heal.not_synced", text))
-                return ""
-            return why
-
-        before: _Transfer | None = None
-        while why := wait_until_nothing(
-            context, missing, context.tuning.heal_seconds, what=f"{act.member} is not Synced"
-        ):
-            now = _transfer(seen[0], act.member) if seen else None
-            if now is None or (before and (now.restarts != before.restarts or now.used == before.used)):
+        watcher = _JoinWatcher(
+            context, self.client, act.member, record, last_served=context.clock.monotonic()
+        )
+        previous: _TransferProgress | None = None
+        while True:
+            why = wait_until_nothing(
+                context, watcher.poll, context.tuning.heal_seconds, what=f"{act.member} is not Synced"
+            )
+            if not why:
+                return
+            current = _transfer_progress(watcher.evidence, act.member) if watcher.evidence else None
+            if current is None:
                 break
-            before = now
-        if why:
-            waited = f"{context.tuning.heal_seconds:.0f} s (--heal-timeout)"
-            again = f"check again with hasteward triage {self.client.cluster.flags}"
-            text = f"{act.member} is not Synced after {waited}: {why}; {again}"
+            if previous and (current.restarts != previous.restarts or current.used == previous.used):
+                break
+            previous = current
+        waited = f"{context.tuning.heal_seconds:.0f} s (--heal-timeout)"
+        again = f"check again with hasteward triage {self.client.cluster.flags}"
+        text = f"{act.member} is not Synced after {waited}: {why}; {again}"
+        context.reporter.emit(Warned("heal.not_synced", text))
+
+
+@dataclass(slots=True)
+class _JoinWatcher:
+    """Watches a member that is joining the cluster."""
+
+    context: EngineContext
+    client: ClusterClient
+    member: str
+    record: Record
+    #: the monotonic time of the last poll that did not find the cluster down
+    last_served: float
+    #: from the last successful poll
+    evidence: Evidence | None = None
+    has_restarted: bool = False
+
+    def poll(self) -> str:
+        """Return why the member has not joined yet, or "" if the wait is over.
+
+        The wait also ends, with a warning, if it is hopeless: the cluster is down, or the volume is full.
+        """
+        context = self.context
+        evidence = read_now(context, self.client.cluster)
+        self.evidence = evidence
+        if not is_down(evidence):
+            self.last_served = context.clock.monotonic()
+        elif context.clock.monotonic() - self.last_served > _PATIENCE_SECONDS:
+            text = f"{self.member} cannot join: no server is Primary any more"
+            if begun(self.record, Kind.START, Kind.LATCH) and not evidence.cluster.suspended:
+                text += "; somebody has resumed the MariaDB, so its operator restarts all members"
             context.reporter.emit(Warned("heal.not_synced", text))
+            return ""
+        self._restart_after_failed_transfer(evidence)
+        why = not_joined(evidence, self.member, others_of(self.record))
+        if why and _ran_out_of_space(evidence, self.member):
+            way = f"the way to a larger one: hasteward triage {self.client.cluster.flags}"
+            text = f"{self.member} cannot join: its volume is full; {way}"
+            context.reporter.emit(Warned("heal.not_synced", text))
+            return ""
+        return why
+
+    def _restart_after_failed_transfer(self, evidence: Evidence) -> None:
+        """Delete the member's pod, at most once, if its server has given up joining."""
+        if self.has_restarted:
+            return
+        uid = _failed_joiner_uid(evidence, self.member)
+        if uid:
+            text = f"{self.member} has left the cluster after a failed transfer, and is restarted once"
+            self.context.reporter.emit(Warned("heal.joiner_restarted", text))
+            self.client.delete(self.context, self.member, uid)
+            self.has_restarted = True
 
 
-def _has_no_room(evidence: Evidence, member: str) -> bool:
-    """Whether its server has failed to write. A transfer may fill the volume for a moment and succeed."""
-    found = evidence.member(member)
-    return found is not None and found.disk_full and is_full(found)
+def _ran_out_of_space(evidence: Evidence, name: str) -> bool:
+    """Tell whether the member's volume is full and its server has logged a disk-full error.
 
-
-def _given_up(evidence: Evidence, member: str) -> str:
-    """The UID of its pod if its server has left the cluster, without data of its own; else "".
-
-    After a failed IST a server waits for a restart, but no probe ends it while GaleraReady is False.
+    Both are needed, because a transfer may fill the volume for a moment and still succeed.
     """
-    found = evidence.member(member)
-    server = server_of(found)
-    if found is None or server is None or server.size or not isinstance(found.pod, Known):
+    member = evidence.member(name)
+    return member is not None and member.disk_full and is_full(member)
+
+
+def _failed_joiner_uid(evidence: Evidence, name: str) -> str:
+    """Return the pod's UID if the member has left the cluster and has no data of its own, otherwise "".
+
+    After a failed IST a server waits for a restart, but no probe restarts it while GaleraReady is False.
+    """
+    member = evidence.member(name)
+    server = server_of(member)
+    if member is None or server is None or server.size or not isinstance(member.pod, Known):
         return ""
-    return found.pod.value.uid if analyse(evidence).verdict.standings[member] is Standing.CONTAINED else ""
+    return member.pod.value.uid if analyse(evidence).verdict.standings[name] is Standing.CONTAINED else ""
 
 
-class _Transfer(NamedTuple):
+class _TransferProgress(NamedTuple):
     """The progress of a state transfer: the joiner's restart count, and the bytes on its volume."""
 
     restarts: int
     used: int
 
 
-def _transfer(evidence: Evidence, member: str) -> _Transfer | None:
-    """The state transfer that the member is receiving; None if there is none."""
-    found = evidence.member(member)
-    if found and has_no_socket(found) and isinstance(found.pod, Known) and isinstance(found.volume, Known):
-        return _Transfer(found.pod.value.restarts, found.volume.value.used)
+def _transfer_progress(evidence: Evidence, name: str) -> _TransferProgress | None:
+    """Return the progress of the state transfer that the member is receiving; None if there is none."""
+    member = evidence.member(name)
+    if (
+        member
+        and has_no_socket(member)
+        and isinstance(member.pod, Known)
+        and isinstance(member.volume, Known)
+    ):
+        return _TransferProgress(member.pod.value.restarts, member.volume.value.used)
     return None
 
 
@@ -127,15 +171,18 @@ class Tidy(Step):
     """Removes the choice of a donor and the old data, in the member's own container."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> str | None:
-        """Only once the member is Synced."""
+        """Delete the member's old data and its donor setting, once it is Synced.
+
+        If it is not Synced, keep both and return the reason, which postpones the step.
+        """
         del memo
-        late = any(
+        was_postponed = any(
             entry.act.kind == Kind.TIDY and entry.state is ActState.POSTPONED for entry in record.entries
         )
         why = wait_until_nothing(
             context,
             lambda: not_joined(read_now(context, self.client.cluster), act.member, others_of(record)),
-            0 if late else _PATIENCE_SECONDS,
+            0 if was_postponed else _PATIENCE_SECONDS,
             what=f"{act.member} is not Synced",
         )
         if why:

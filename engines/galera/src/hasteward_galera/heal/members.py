@@ -1,4 +1,4 @@
-"""The members as they are now: who serves, and what a member still lacks to be one of them."""
+"""Reads the members' current state during a repair: who serves, and why a member has not joined."""
 
 from __future__ import annotations
 
@@ -6,47 +6,55 @@ from collections.abc import Collection
 from dataclasses import replace
 
 from hasteward import Absent, ClusterRef, Depth, EngineContext, Known, Record, Unread, short
-from hasteward_galera.analyse import cause_of, components, hangs, has_no_socket, server_of, unasked
+from hasteward_galera.analyse import components, hangs, has_no_socket, server_of, unasked
+from hasteward_galera.analyse.members import with_cause
 from hasteward_galera.collect import collect
 from hasteward_galera.evidence import Evidence, MemberEvidence
 from hasteward_galera.facts.formatting import counted, human, listed
 
 
 def read_now(context: EngineContext, cluster: ClusterRef) -> Evidence:
-    """Query all servers; files are not read."""
+    """Collect fresh evidence from all servers, with short timeouts and without reading any volume."""
     return collect(replace(short(context), depth=Depth.PLAIN), cluster)
 
 
 def others_of(record: Record) -> tuple[str, ...]:
-    """The members that served when the plan was made, without the target."""
-    return tuple(filter(None, record.preconditions["others"].split(",")))
+    """Return the members to join, as the plan recorded them: the donors, or the bootstrap member."""
+    return tuple(name for name in record.preconditions["others"].split(",") if name)
 
 
 def serving(evidence: Evidence, record: Record) -> tuple[str, ...]:
-    """Those of them that serve now, with the same history."""
+    """Return the plan's donors that are still Synced, with the history that the plan recorded."""
     history = record.preconditions["history"]
-    found = ((name, server_of(evidence.member(name))) for name in others_of(record))
-    return tuple(
-        name for name, server in found if server is not None and server.synced and server.uuid == history
-    )
+    names = []
+    for name in others_of(record):
+        server = server_of(evidence.member(name))
+        if server is not None and server.synced and server.uuid == history:
+            names.append(name)
+    return tuple(names)
 
 
 def are_gone(evidence: Evidence, record: Record) -> bool:
-    """Whether it is proven that none of them is Primary with that history any more."""
+    """Tell whether it is proven that none of the plan's donors is still Primary with the recorded history."""
     servers = (server_of(evidence.member(name)) for name in others_of(record))
     history = record.preconditions["history"]
-    return not unasked(evidence) and not any(one and one.primary and one.uuid == history for one in servers)
+    return not unasked(evidence) and not any(
+        server and server.primary and server.uuid == history for server in servers
+    )
 
 
-def not_joined(evidence: Evidence, member: str, others: Collection[str]) -> str:
-    """Why a member is not Synced in one component with one of `others`; "" if it is."""
-    found = evidence.member(member)
-    if found is None:
-        return f"{member} is not a member of the cluster"
-    server = server_of(found)
+def not_joined(evidence: Evidence, name: str, others: Collection[str]) -> str:
+    """Return why the member is not Synced in a component with any of `others`, or "" if it is."""
+    member = evidence.member(name)
+    if member is None:
+        return f"{name} is not a member of the cluster"
+    server = server_of(member)
     if server is None:
-        return _why_silent(found)
-    together = any(member in one.members and set(one.members) & set(others) for one in components(evidence))
+        return _why_silent(member)
+    together = any(
+        name in component.members and set(component.members) & set(others)
+        for component in components(evidence)
+    )
     if not server.primary or not together:
         where = f"in a component of {server.size}" if server.primary else "not in a Primary component"
         return f"it runs apart from {listed(others)}: it is {server.state}, {where}"
@@ -56,6 +64,7 @@ def not_joined(evidence: Evidence, member: str, others: Collection[str]) -> str:
 
 
 def _why_silent(member: MemberEvidence) -> str:
+    """Explain why a joining member's server does not answer, from the state of its pod and volume."""
     match member.pod:
         case Absent():
             return "its pod has not been created yet"
@@ -68,12 +77,12 @@ def _why_silent(member: MemberEvidence) -> str:
     if not pod.alive:
         reason = f" ({pod.reason})" if pod.reason else ""
         text = f"its server does not run{reason}, {counted(pod.restarts, 'restart')}"
-        return "; ".join(filter(None, (text, cause_of(member))))
+        return with_cause(text, member)
+    if hangs(member):
+        return "its volume is full"
     if has_no_socket(member):
-        held = ""
+        progress = ""
         if isinstance(member.volume, Known):
-            held = f", {human(member.volume.value.used)} are on its volume"
-        return (
-            "its volume is full" if hangs(member) else f"it receives its data or waits for the others{held}"
-        )
+            progress = f", {human(member.volume.value.used)} are on its volume"
+        return f"it receives its data or waits for the others{progress}"
     return member.server.reason if isinstance(member.server, Unread) else "its server does not answer"

@@ -19,7 +19,7 @@ from hasteward_galera.heal.members import read_now
 from hasteward_galera.plan.kinds import Kind
 from hasteward_galera.resources import JOBS
 
-#: the key in the memo of the step `Idle`
+#: the key in the memo of the step that waits for the operator to be idle
 PASS = "pass"  # noqa: S105  a pass of the operator, no password
 
 
@@ -33,12 +33,17 @@ class HarmlessPass(StrEnum):
 
 
 def disarm(context: EngineContext, client: ClusterClient, act: Act, record: Record) -> HarmlessPass | None:
-    """Return why the running pass is harmless, or None. Deletes recovery Jobs that keep failing."""
+    """Return why the operator's running recovery pass cannot start the wrong member; None if it can.
+
+    The pass is harmless if it has chosen the same member as we have. If it waits for recovery Jobs that keep
+    failing, these are deleted here, so that it can only give up.
+    """
     # A pass remembers the forced member that it has begun with.
     was_forced = any(entry.act.kind == Kind.UNFORCE for entry in record.entries)
     if "position" not in act.args or was_forced:
         return None
-    evidence, namespace = read_now(context, client.cluster), client.cluster.namespace
+    evidence = read_now(context, client.cluster)
+    namespace = client.cluster.namespace
     uuid, _, seqno = act.args["position"].partition(":")
     if operator_agrees(evidence.cluster, act.member, Position(uuid, int(seqno)) if uuid else None):
         context.reporter.emit(StepDone("heal", f"the operator has chosen {act.member} too"))
@@ -58,7 +63,7 @@ def disarm(context: EngineContext, client: ClusterClient, act: Act, record: Reco
 
 
 def running_pass(record: Record) -> HarmlessPass | None:
-    """Return the pass that this repair has not waited for; None if the operator was idle."""
+    """Return why the repair did not wait for the operator's pass to end; None if the operator was idle."""
     for entry in record.entries:
         if entry.act.kind == Kind.IDLE and PASS in entry.memo:
             return HarmlessPass(entry.memo[PASS])
@@ -66,7 +71,10 @@ def running_pass(record: Record) -> HarmlessPass | None:
 
 
 def has_chosen_anew(context: EngineContext, client: ClusterClient, record: Record) -> bool:
-    """Tell whether the pass has gone on unexpectedly, such as after a Job that succeeded at last."""
+    """Tell whether an operator pass that was judged harmless has changed its bootstrap choice since.
+
+    That can happen if a failing recovery Job succeeds at last.
+    """
     harmless = running_pass(record)
     if harmless is None:
         return False
@@ -75,7 +83,10 @@ def has_chosen_anew(context: EngineContext, client: ClusterClient, record: Recor
 
 
 def let_pass_end(context: EngineContext, client: ClusterClient, record: Record) -> None:
-    """Call this once the cluster serves, before the files of the bootstrap are removed for the last time."""
+    """Wait for an operator pass that the repair has overtaken, or warn if that pass is stuck.
+
+    Call this once the cluster serves, before the bootstrap files are removed for the last time.
+    """
     match running_pass(record):
         case HarmlessPass.AGREES:  # it may still write 1-bootstrap.cnf
             client.await_idle(context, lambda: client.keep_suspended(context, record.run))

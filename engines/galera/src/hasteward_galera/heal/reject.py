@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from hasteward import Act, EngineContext, Known, Memo, Record, short
 from hasteward_galera.analyse import server_of
+from hasteward_galera.analyse.components import primary_servers
 from hasteward_galera.collect import read_cluster
 from hasteward_galera.collect.login import require_password
-from hasteward_galera.evidence import Evidence
 from hasteward_galera.facts.shell import sql_argv
 from hasteward_galera.heal.data import run_script
 from hasteward_galera.heal.members import read_now
@@ -27,7 +27,7 @@ class Reject(Step):
     """
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Refused if the chosen member was restarted: a state transfer may have replaced its data."""
+        """Raise Refused if the chosen member was restarted: a state transfer may have replaced its data."""
         del record
         server = server_of(read_now(context, self.client.cluster).member(act.member))
         if (server.node if server is not None else "") != act.args["process"]:
@@ -35,25 +35,30 @@ class Reject(Step):
         return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Wait until no position moves any more."""
+        """Make the servers reject all statements, and wait until running commits have been applied."""
         del record, memo
-        self._set(context, act, "ALL")
-        seen: list[object] = []
+        self._set_reject_queries(context, act, "ALL")
+        previous_seqnos: dict[str, int] | None = None
 
         def moving() -> str:
-            positions, queued = _progress(read_now(context, self.client.cluster))
-            still, seen[:] = seen == [positions] and not queued, [positions]
-            return "" if still else "transactions are still being committed"
+            nonlocal previous_seqnos
+            servers = primary_servers(read_now(context, self.client.cluster))
+            seqnos = {name: server.seqno for name, server in servers.items()}
+            has_queue = any(server.queue for server in servers.values())
+            is_drained = seqnos == previous_seqnos and not has_queue
+            previous_seqnos = seqnos
+            return "" if is_drained else "transactions are still being committed"
 
         if why := wait_until_nothing(context, moving, _DRAIN_SECONDS, what="no server is stopped yet"):
             raise self.client.refused("running", f"no server of {self.client.cluster} is stopped: {why}")
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """They accept statements again."""
+        """Let the servers accept statements again."""
         del record, memo
-        self._set(context, act, "NONE")
+        self._set_reject_queries(context, act, "NONE")
 
-    def _set(self, context: EngineContext, act: Act, value: str) -> None:
+    def _set_reject_queries(self, context: EngineContext, act: Act, value: str) -> None:
+        """Set ``wsrep_reject_queries`` on each of the step's members that is ready or answers."""
         cluster = self.client.cluster
         root_password = require_password(context, cluster, read_cluster(context, cluster))
         feed = option_file(root_password) if root_password else ""
@@ -64,9 +69,3 @@ class Reject(Step):
                 context.check_lease()
                 what = "setting wsrep_reject_queries"
                 run_script(short(context), pod_of(cluster, member.name), argv, what=what, feed=feed)
-
-
-def _progress(evidence: Evidence) -> tuple[dict[str, int], bool]:
-    """The seqno of every server, and whether one has write-sets to apply."""
-    servers = {one.name: server for one in evidence.members if (server := server_of(one)) and server.primary}
-    return {name: one.seqno for name, one in servers.items()}, any(one.queue for one in servers.values())

@@ -1,4 +1,4 @@
-"""Undoes steps after a look at the cluster: it goes back to the operator only if that loses no data."""
+"""Guards the undo of a repair: the cluster goes back to the operator only if that loses no data."""
 
 from __future__ import annotations
 
@@ -30,47 +30,62 @@ from hasteward_galera.heal.members import read_now
 from hasteward_galera.plan.kinds import Kind
 
 #: undoing one of these lets servers start, or the operator act
-_LETS_GO = (Kind.STOP_ALL, Kind.GATE, Kind.ORPHAN, Kind.UNFORCE, Kind.SUSPEND)
+_FENCING_STEPS = (Kind.STOP_ALL, Kind.GATE, Kind.ORPHAN, Kind.UNFORCE, Kind.SUSPEND)
 
 
 @dataclass(slots=True)
 class Rollback:
-    """One rollback. It decides once, because servers that it has let start cannot be read any more."""
+    """The safety checks of one rollback.
+
+    Whether the fence may be lifted is decided only once: after servers have started, their files cannot be
+    read any more.
+    """
 
     client: ClusterClient
     order: HealRequest
     decided: bool = False
 
     def before(self, context: EngineContext, act: Act, record: Record) -> None:
-        """Get ready to undo `act`. Raises Held if the fence has to stay."""
+        """Make it safe to undo `act`. Raise Held if lifting the fence could lose data.
+
+        In an outage, servers are stopped before their files are restored. Before the operator is resumed,
+        GaleraReady is set to True if the operator would otherwise stop a serving cluster.
+        """
         if act.kind in {Kind.JOIN, Kind.FIRST} and is_down(self._read(context)):
-            self._stop(context, record)
-        if act.kind in _LETS_GO and _has_fenced(record) and not self.decided:
+            self._fence_and_stop(context, record)
+        if act.kind in _FENCING_STEPS and _has_fenced(record) and not self.decided:
             if not self.order.force:
-                self._decide(context, record)
+                self._require_safe_release(context, record)
             Gate(self.client).lift(context)
             self.decided = True
         if act.kind == Kind.SUSPEND and would_stop_all(self._read(context)):
             self.client.unlatch(context)
 
-    def _decide(self, context: EngineContext, record: Record) -> None:
-        evidence, cluster = self._read(context), self.client.cluster
+    def _require_safe_release(self, context: EngineContext, record: Record) -> None:
+        """Raise Held, and keep the fence, if letting the stopped members start could lose data.
+
+        The volumes are read for this. A `forceClusterBootstrapInPod` that the undo would restore counts as
+        set. The fence also stays if the cluster is down and a new repair is about to be planned.
+        """
+        evidence = self._read(context)
+        cluster = self.client.cluster
         if is_down(evidence):
-            self._stop(context, record)
+            self._fence_and_stop(context, record)
             if self.order.replans:  # servers that start for a moment can lose their positions
-                raise self._held("it is not repaired yet")
+                raise self._held_error("it is not repaired yet")
         elif not kept_out(evidence):
             return
-        evidence = _proven(collect(replace(context, depth=Depth.DEEP), cluster))
+        evidence = _require_inventory(collect(replace(context, depth=Depth.DEEP), cluster))
         for entry in begun(record, Kind.UNFORCE):
             forced = evidence.cluster.forced_pod or entry.memo["was"]
             evidence = replace(evidence, cluster=replace(evidence.cluster, forced_pod=forced))
         analysis = analyse(evidence)
         if stake := stake_of(evidence, analysis.verdict):
             self._fence(context, record)
-            raise self._held(stake.reason, way_on(cluster, evidence, analysis, stake))
+            raise self._held_error(stake.reason, way_on(cluster, evidence, analysis, stake))
 
-    def _held(self, why: str, hint: str = "") -> Held:
+    def _held_error(self, why: str, hint: str = "") -> Held:
+        """Build the error that says why the rollback leaves the fence in place."""
         return Held(
             f"MariaDB {self.client.cluster} stays suspended, and no new pod starts: {why}",
             hint=hint or f"hasteward repair {self.client.cluster.flags}",
@@ -78,29 +93,35 @@ class Rollback:
         )
 
     def _read(self, context: EngineContext) -> Evidence:
-        return _proven(read_now(context, self.client.cluster))
+        """Collect fresh evidence. Raise RunFailed if the pods cannot be listed."""
+        return _require_inventory(read_now(context, self.client.cluster))
 
     def _fence(self, context: EngineContext, record: Record) -> None:
-        """Whatever the steps were, the next repair finds a suspension and a StatefulSet with the gate."""
+        """Leave the MariaDB suspended and its StatefulSet gated, whichever steps have run.
+
+        That is the fence that the next repair expects. A deleted StatefulSet is recreated with the gate.
+        """
         self.client.suspend_again(context, record.run)
         for entry in begun(record, Kind.ORPHAN):
-            self.client.adopt(context, json.dumps(gated(json.loads(entry.memo["set"]))))
+            stateful_set = json.loads(entry.memo["set"])
+            self.client.adopt(context, json.dumps(gated(stateful_set)))
         Gate(self.client).set(context)
 
-    def _stop(self, context: EngineContext, record: Record) -> None:
-        """Servers that serve nobody are stopped, so that their files can be read and restored."""
+    def _fence_and_stop(self, context: EngineContext, record: Record) -> None:
+        """Fence a cluster that is down and stop its servers, so that their files can be read and restored."""
         self._fence(context, record)
         Gate(self.client).stop_servers(context)
 
 
-def _proven(evidence: Evidence) -> Evidence:
+def _require_inventory(evidence: Evidence) -> Evidence:
+    """Return the evidence. Raise RunFailed if the pods were not listed, since any member might then run."""
     if not isinstance(evidence.inventory, Known):
         raise RunFailed(f"cannot tell which members run: {why_not(evidence.inventory)}", code="undo.unread")
     return evidence
 
 
 def _has_fenced(record: Record) -> bool:
-    """False if the treatment has worked behind a fence that was there before."""
+    """Tell whether this repair has set up a fence itself, instead of working behind an existing fence."""
     scaled = any("replicas" in entry.memo for entry in begun(record, Kind.STOP_ALL))
     return scaled or bool(begun(record, Kind.SUSPEND, Kind.GATE, Kind.ORPHAN))
 
@@ -113,14 +134,14 @@ class Guarded:
     rollback: Rollback
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """As the step does."""
+        """Prepare the wrapped step. Only its undo is guarded."""
         return self.step.prepare(context, act, record)
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> str | None:
-        """As the step does."""
+        """Perform the wrapped step. Only its undo is guarded."""
         return self.step.do(context, act, record, memo)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Only after the rollback's look."""
+        """Undo the wrapped step, after the rollback has checked that this loses no data."""
         self.rollback.before(context, act, record)
         self.step.undo(context, act, record, memo)

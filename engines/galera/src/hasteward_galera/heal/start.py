@@ -6,6 +6,7 @@ import contextlib
 from collections.abc import Iterator
 from dataclasses import dataclass, replace
 from functools import partial
+from typing import NamedTuple
 
 from hasteward import (
     PERSISTENT_VOLUME_CLAIMS,
@@ -27,7 +28,8 @@ from hasteward import (
     helper_pod,
     short,
 )
-from hasteward_galera.analyse import Choice, analyse, confirm, confirm_chosen, positions, server_of
+from hasteward_galera.analyse import Choice, Verdict, analyse, confirm, confirm_chosen, positions
+from hasteward_galera.analyse.components import is_serving
 from hasteward_galera.capture import Stopped, save_datadir
 from hasteward_galera.collect import collect, read_cluster
 from hasteward_galera.collect.fenced_readings import forget_readings
@@ -53,17 +55,18 @@ from hasteward_galera.plan.kinds import Kind
 from hasteward_galera.resources import CONFIG, DATA, claim_of, pod_of
 
 #: attempts to read the positions: one lost answer should not undo the whole repair
-_READS = 3
+_READ_ATTEMPTS = 3
 #: a helper pod that copies all data ends by itself once nobody uses it
-_HELPER_SECONDS, _IDLE_SECONDS = 24 * 3600, 600
+_HELPER_SECONDS = 24 * 3600
+_IDLE_SECONDS = 600
 #: how long to retry what may resolve by itself
 _PATIENCE_SECONDS = 60.0
-#: before a name in the memo of `Positions`: the member must not join with this position
-_CAPTURED = "captured:"
+#: prefix of a member's name among the recorded positions: the member must not join with this position
+_CAPTURED_PREFIX = "captured:"
 
 
 def start_handlers(client: ClusterClient, captures: Captures) -> dict[Kind, StepHandler]:
-    """The handler of each kind of step."""
+    """Return the handler for each kind of step in the bootstrap of a whole cluster."""
     return {
         Kind.SUSPEND: SuspendAtOnce(client),
         Kind.GATE: SetGate(client),
@@ -91,20 +94,28 @@ class Unforce(Step):
     """Unsets `forceClusterBootstrapInPod`: the operator would start from that member without a check."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Record the member."""
+        """Record the value of `forceClusterBootstrapInPod`, for the undo."""
         del act, record
         return {"was": self.client.forced_pod(context)}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Only the field is changed."""
+        """Remove `forceClusterBootstrapInPod`, so that the operator bootstraps no member unchecked."""
         del act, record, memo
         self.client.force_pod(context, "")
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Restore the former value, unless somebody has named a member since."""
+        """Restore `forceClusterBootstrapInPod`, unless somebody has set it since."""
         del act, record
         if not self.client.forced_pod(context):
             self.client.force_pod(context, memo["was"])
+
+
+class OpenVolumes(NamedTuple):
+    """A helper pod with a member's volumes. A directory is "" if its PVC does not exist."""
+
+    pod: PodRef
+    data_directory: str
+    config_directory: str
 
 
 class OfflineStep(Step):
@@ -113,61 +124,65 @@ class OfflineStep(Step):
     @contextlib.contextmanager
     def open(
         self, context: EngineContext, member: str, *, write: bool, beside: str = ""
-    ) -> Iterator[tuple[PodRef, str, str]]:
-        """A helper pod, and in it the directories of the data and of the configuration; "" if missing.
+    ) -> Iterator[OpenVolumes]:
+        """Mount a stopped member's volumes in a helper pod, for the duration of the block.
 
-        Refused if another pod than `beside` has the volumes.
+        Raise Refused if the member has no volume, or if any pod except `beside` uses its volumes.
         """
         cluster = self.client.cluster
         if write:
             forget_readings(context, cluster)
         evidence = read_now(context, cluster)
-        found, facts = evidence.member(member), evidence.cluster
+        member_evidence = evidence.member(member)
+        facts = evidence.cluster
         claims = context.kubernetes.list(PERSISTENT_VOLUME_CLAIMS, cluster.namespace)
         existing = {name_of(body) for body in claims}
-        mounted = [one for one in volumes(facts, member) if one.claim in existing]
-        if found is None or not mounted:
+        mounted = [mount for mount in volumes(facts, member) if mount.claim in existing]
+        if member_evidence is None or not mounted:
             raise self.client.refused("no_volume", f"{member} has no volume any more")
-        self.client.free_volumes(context, {one.claim for one in mounted}, beside)
-        has_data = any(one.claim == claim_of(member) for one in mounted)
-        has_config = facts.shared_volume or len(mounted) > has_data
+        self.client.free_volumes(context, {mount.claim for mount in mounted}, beside)
+        has_data = any(mount.claim == claim_of(member) for mount in mounted)
+        has_config = facts.shared_volume or any(mount.claim != claim_of(member) for mount in mounted)
+        if not write:
+            mounted = [Mount(mount.claim, mount.path) for mount in mounted]  # read-only by default
         helper = helper_on(
             cluster,
             facts,
-            found,
-            tuple(mounted) if write else tuple(Mount(one.claim, one.path) for one in mounted),
+            member_evidence,
+            tuple(mounted),
             name=f"hasteward-start-{member}-{context.run.id[:8]}",
             seconds=_HELPER_SECONDS,
             idle=_IDLE_SECONDS,
             purpose=f"opening the volumes of {member} by a helper pod",
         )
         with helper_pod(context, cluster.namespace, helper) as pod:
-            yield pod, data_folder(facts) if has_data else "", config_folder(facts) if has_config else ""
+            yield OpenVolumes(
+                pod=pod,
+                data_directory=data_folder(facts) if has_data else "",
+                config_directory=config_folder(facts) if has_config else "",
+            )
 
 
 class Positions(Step):
-    """Checks the final positions. The memo has those of the members that can join with their own data.
-
-    Those of the captured members are only for their manifests, under other keys.
-    """
+    """Reads the members' final positions, checks the choice against them, and records them in the memo."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Refused if the cluster must not be started from the target after all."""
+        """Read and record the members' final positions, now that all servers are stopped.
+
+        Raise Refused if they show that the cluster must not be started from the target after all.
+        """
         del act
         Fence(self.client).secure(context, record)
-        why, held = "", any(entry.act.kind == Kind.HOLD for entry in record.entries)
+        was_serving = any(entry.act.kind == Kind.HOLD for entry in record.entries)
+        confirm_target = confirm_chosen if was_serving else confirm
         watch = partial(Fence(self.client).check, context, record)
-        for _ in range(_READS):
+        why = ""
+        for _ in range(_READ_ATTEMPTS):
             evidence = collect(replace(context, depth=Depth.DEEP), self.client.cluster, watch=watch)
-            verdict = analyse(evidence).verdict
-            start = (confirm_chosen if held else confirm)(evidence, verdict, record.target)
+            decision = analyse(evidence).verdict
+            start = confirm_target(evidence, decision, record.target)
             if isinstance(start, Choice):
-                found = positions(verdict, start)
-                for name in start.captures:
-                    data = verdict.holdings[name]
-                    if isinstance(data, Known) and data.value.position is not None:
-                        found[_CAPTURED + name] = data.value.position
-                return {name: f"{at.uuid}:{at.seqno}" for name, at in found.items()}
+                return _positions_memo(decision, start)
             why = start.reason
             context.clock.sleep(POLL_SECONDS)
         text = (
@@ -176,13 +191,27 @@ class Positions(Step):
         raise self.client.refused("changed", text)
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Nothing is changed."""
+        """Do nothing: `prepare` has already checked and recorded the positions."""
 
 
-def _position(record: Record, member: str) -> Position | None:
-    """Where the member was when all were stopped; None if it has to receive all data."""
-    found = next(entry.memo for entry in record.entries if entry.act.kind == Kind.POSITIONS)
-    uuid, _, seqno = found.get(member, "").partition(":")
+def _positions_memo(decision: Verdict, start: Choice) -> Memo:
+    """Return the members' positions as ``UUID:SEQNO``, for the journal.
+
+    The names of captured members get a prefix. Their positions are only for the manifests of the captures,
+    and they must not join with them.
+    """
+    by_member = positions(decision, start)
+    for name in start.captures:
+        data = decision.holdings[name]
+        if isinstance(data, Known) and data.value.position is not None:
+            by_member[_CAPTURED_PREFIX + name] = data.value.position
+    return {name: f"{position.uuid}:{position.seqno}" for name, position in by_member.items()}
+
+
+def _recorded_position(record: Record, member: str) -> Position | None:
+    """Return the member's final position from the journal, or None if it has to receive all data."""
+    memo = next(entry.memo for entry in record.entries if entry.act.kind == Kind.POSITIONS)
+    uuid, _, seqno = memo.get(member, "").partition(":")
     return Position(uuid, int(seqno)) if uuid else None
 
 
@@ -193,10 +222,12 @@ class CaptureStopped(OfflineStep):
     captures: Captures
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Repeated if an earlier run was interrupted: only a proven snapshot counts."""
+        """Capture the member's files. An interrupted capture starts over: only a proven snapshot counts."""
         del memo
         Fence(self.client).secure(context, record)
-        at = _position(record, act.member) or _position(record, _CAPTURED + act.member)
+        position = _recorded_position(record, act.member) or _recorded_position(
+            record, _CAPTURED_PREFIX + act.member
+        )
         evidence = read_now(context, self.client.cluster)
         with self.open(context, act.member, write=False) as (pod, data, _):
             member = Stopped(
@@ -205,7 +236,7 @@ class CaptureStopped(OfflineStep):
                 pod=pod,
                 data=data,
                 image=evidence.cluster.image,
-                position=f"{at.uuid}:{at.seqno}" if at is not None else "",
+                position=f"{position.uuid}:{position.seqno}" if position is not None else "",
             )
             save_datadir(context, self.captures, member, partial(Fence(self.client).check, context, record))
 
@@ -214,21 +245,25 @@ class Prepare(OfflineStep):
     """Changes the files that decide whether a member starts a cluster or joins one."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """The old files are kept."""
+        """Edit the member's files so that it bootstraps the cluster (step `FIRST`) or only joins it.
+
+        Copies of the old files are kept for the undo.
+        """
         del memo
         Fence(self.client).secure(context, record)
         with self.open(context, act.member, write=True) as (pod, data, config):
             context.check_lease()
-            at, first = _position(record, act.member), act.kind == Kind.FIRST
-            argv = prepare_argv(data, config, record.run, at, first=first)
+            position = _recorded_position(record, act.member)
+            is_first = act.kind == Kind.FIRST
+            argv = prepare_argv(data, config, record.run, position, first=is_first)
             run_script(context, pod, argv, what=f"preparing {act.member}")
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Restore the old files. If a server runs on them, they are outdated, and are only removed."""
+        """Restore the member's old files. If its server runs by now, just delete the outdated copies."""
         del memo
         body = self.client.pod(context, act.member)
         if body is not None and parse_pod(body).alive:
-            _settle(context, self.client, act.member, record.run)
+            _remove_bootstrap_files(context, self.client, act.member, record.run)
             return
         with self.open(context, act.member, write=True, beside=act.member) as (pod, data, config):
             context.check_lease()
@@ -240,7 +275,7 @@ class ClearStopped(OfflineStep):
     """Deletes files that are captured, and on which no server starts."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """The member then receives all data."""
+        """Delete the member's damaged, already captured files, so that it receives a full state transfer."""
         del memo
         Fence(self.client).secure(context, record)
         with self.open(context, act.member, write=True) as (pod, data, _):
@@ -253,15 +288,19 @@ class Start(Step):
     """Lets the StatefulSet create all pods."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Only if no server has run since the positions were read."""
+        """Verify the fence: no server may have run since the positions were read."""
         del act
         Fence(self.client).secure(context, record)
         return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """As long as GaleraReady is False, no probe kills a member that receives its data."""
+        """Remove the scheduling gate and scale up, so that all pods start.
+
+        GaleraReady is set to False first, so that no probe kills a member during its state transfer. Raise
+        Overtaken if a cluster already runs without the bootstrap member.
+        """
         del memo
-        if not self.client.server_uid(context, act.member) and not _down_again(context, self.client):
+        if not self.client.server_uid(context, act.member) and not _why_down(context, self.client):
             raise Overtaken(
                 f"somebody has started the cluster without {act.member}, which would start a second one",
                 hint=f"hasteward repair {self.client.cluster.flags}",
@@ -272,27 +311,30 @@ class Start(Step):
         self.client.scale(context, int(act.args["replicas"]))
 
 
-def _not_leading(evidence: Evidence, record: Record) -> str:
-    """Why the first member does not serve; "" if it does."""
+def _why_not_bootstrapped(evidence: Evidence, record: Record) -> str:
+    """Return why the bootstrap member does not serve yet, or "" if it does."""
     name = record.target.member
     return not_joined(evidence, name, (name,))
 
 
-def _down_again(context: EngineContext, client: ClusterClient) -> str:
-    """A message if the cluster has no Primary component any more; "" if it has one."""
-    found = analyse(read_now(context, client.cluster))
-    return "" if found.verdict.components else "no server is Primary any more"
+def _why_down(context: EngineContext, client: ClusterClient) -> str:
+    """Return a message if the cluster has no Primary component now, or "" if it has one."""
+    analysis = analyse(read_now(context, client.cluster))
+    return "" if analysis.verdict.components else "no server is Primary any more"
 
 
 class Lead(Step):
-    """Waits until the first member serves."""
+    """Waits until the bootstrap member serves."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """On a timeout the first run fails. A later run only warns, so that a new start can be planned."""
+        """Wait until the bootstrap member is Synced in a Primary component.
+
+        On a timeout the original run fails. A resumed run only warns, so that a new start can be planned.
+        """
         del memo
         why = wait_until_nothing(
             context,
-            lambda: _not_leading(read_now(context, self.client.cluster), record),
+            lambda: _why_not_bootstrapped(read_now(context, self.client.cluster), record),
             context.tuning.heal_seconds,
             what=f"{act.member} does not serve yet",
         )
@@ -307,9 +349,13 @@ class Lead(Step):
 
 
 def _advise_on_primary_service(context: EngineContext, cluster: ClusterRef, record: Record) -> None:
-    """The suspended operator does not move the Service away from a member that needs a full transfer."""
-    first, primary = record.target.member, read_cluster(context, cluster).primary
-    if primary in {"", first} or _position(record, primary) is not None:
+    """Tell the user how to redirect the primary Service, if its member needs a full transfer first.
+
+    The suspended operator does not move the Service by itself.
+    """
+    first = record.target.member
+    primary = read_cluster(context, cluster).primary
+    if primary in {"", first} or _recorded_position(record, primary) is not None:
         return
     text = (
         f"Service {cluster.name}-primary leads to {primary}, which has to receive all data first;"
@@ -319,13 +365,16 @@ def _advise_on_primary_service(context: EngineContext, cluster: ClusterRef, reco
 
 
 class JoinFirst(Rejoin):
-    """Waits until another member is Synced with the first one."""
+    """Waits until another member is Synced with the bootstrap member."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """A pod that cannot be scheduled only causes a warning: the cluster serves without it."""
+        """Wait until the member has joined the bootstrapped cluster.
+
+        Only warn if the cluster is down again or the pod cannot be scheduled: a cluster serves without it.
+        """
         why = wait_until_nothing(
             context,
-            lambda: self._unscheduled(context, act.member) or _down_again(context, self.client),
+            lambda: self._why_unscheduled(context, act.member) or _why_down(context, self.client),
             _PATIENCE_SECONDS,
             what=f"{act.member} cannot join",
         )
@@ -334,7 +383,8 @@ class JoinFirst(Rejoin):
             return
         super().do(context, act, record, memo)
 
-    def _unscheduled(self, context: EngineContext, member: str) -> str:
+    def _why_unscheduled(self, context: EngineContext, member: str) -> str:
+        """Return why the member has no pod on a node, or "" if it has one."""
         body = self.client.pod(context, member)
         if body is None:
             return f"pod {member} has not been created yet"
@@ -342,17 +392,20 @@ class JoinFirst(Rejoin):
 
 
 class Settle(Step):
-    """Removes what was only for the start, in the containers of the running servers."""
+    """Removes the files that were only needed for the bootstrap, in the containers of the running servers."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """A member that cannot be reached keeps its files; triage finds one that matters."""
+        """Remove the bootstrap file and the saved copies from every running member.
+
+        A member that cannot be reached only causes a warning: triage reports a leftover file that matters.
+        """
         del memo
         evidence = read_now(context, self.client.cluster)
         for member in evidence.members:
             if member.alive:
                 why = wait_until_nothing(
                     context,
-                    partial(_settle, context, self.client, member.name, record.run),
+                    partial(_remove_bootstrap_files, context, self.client, member.name, record.run),
                     _PATIENCE_SECONDS if member.name == act.member else 0,
                     what=f"1-bootstrap.cnf is still on {member.name}",
                 )
@@ -361,7 +414,11 @@ class Settle(Step):
                     context.reporter.emit(Warned("heal.not_tidied", text))
 
 
-def _settle(context: EngineContext, client: ClusterClient, member: str, run: str) -> str:
+def _remove_bootstrap_files(context: EngineContext, client: ClusterClient, member: str, run: str) -> str:
+    """Remove the bootstrap file and this run's saved copies in the member's own container.
+
+    Return "", so that the polling loop can retry this function until it no longer raises.
+    """
     context.check_lease()
     pod = pod_of(client.cluster, member)
     run_script(short(context), pod, settle_argv(DATA, CONFIG, run), what="removing files")
@@ -369,10 +426,13 @@ def _settle(context: EngineContext, client: ClusterClient, member: str, run: str
 
 
 class TidyAll(OfflineStep):
-    """Repeats `Settle` after all had time to join, also for members whose pods cannot be scheduled."""
+    """Removes the bootstrap files once more after all members had time to join."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """No server reads the old files, so they can be removed even if the pod starts meanwhile."""
+        """Remove the bootstrap files from all members, through a helper pod where a pod is not scheduled.
+
+        No server reads the saved copies, so they can be removed even if the pod starts meanwhile.
+        """
         let_pass_end(context, self.client, record)
         Settle(self.client).do(context, act, record, memo)
         for member in read_now(context, self.client.cluster).members:
@@ -391,13 +451,16 @@ class UnlatchStarted(Step):
     """Sets GaleraReady to True, because a resumed operator would otherwise stop all members."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Only if a member serves: else the cluster needs the operator's recovery, or another repair."""
+        """Set GaleraReady to True once the pods are ready, so that the operator leaves them running.
+
+        If no member serves, it stays False: the cluster needs the operator's recovery or another repair.
+        """
         del act, record, memo
         if not self.client.is_latched(context):
             return
         why = wait_until_nothing(
             context,
-            lambda: _down_again(context, self.client),
+            lambda: _why_down(context, self.client),
             _PATIENCE_SECONDS,
             what="GaleraReady stays False",
         )
@@ -409,13 +472,15 @@ class UnlatchStarted(Step):
         self.client.unlatch(context)
 
     def _await_ready(self, context: EngineContext) -> None:
-        """Probes begin late. Until then the Services have no endpoints, and after 30 s without a ready pod
-        the operator stops all members again.
+        """Wait until the pods of all serving members are ready, and warn on a timeout.
+
+        Probes begin late. Until then the Services have no endpoints, and after 30 s without a ready pod the
+        operator stops all members again.
         """
         seconds = context.tuning.heal_seconds
         why = wait_until_nothing(
             context,
-            lambda: _not_ready(read_now(context, self.client.cluster)),
+            lambda: _why_not_ready(read_now(context, self.client.cluster)),
             seconds,
             what="clients cannot connect yet",
         )
@@ -424,12 +489,11 @@ class UnlatchStarted(Step):
             context.reporter.emit(Warned("heal.not_ready", text))
 
 
-def _not_ready(evidence: Evidence) -> str:
-    """The members that serve, but whose pods do not say so; "" if there are none."""
+def _why_not_ready(evidence: Evidence) -> str:
+    """Return a message naming the members that serve but whose pods are not ready; "" if there are none."""
     names = [
-        one.name
-        for one in evidence.members
-        if (server := server_of(one)) and server.serves
-        if isinstance(one.pod, Known) and not one.pod.value.ready
+        member.name
+        for member in evidence.members
+        if is_serving(member) and isinstance(member.pod, Known) and not member.pod.value.ready
     ]
     return f"the readiness probe of {listed(names)} has not succeeded" if names else ""

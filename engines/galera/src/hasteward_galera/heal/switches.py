@@ -30,16 +30,19 @@ _RETURN_SECONDS = 30.0
 
 @dataclass(frozen=True, slots=True)
 class Step(StepHandler):
-    """A step that needs no preparation and cannot be undone, unless it says otherwise."""
+    """Base of all repair steps. By default, a step has no preparation and no undo."""
 
     client: ClusterClient
 
     def has_joined(self, context: EngineContext, act: Act, record: Record) -> bool:
-        """Whether the act's member is Synced in one component with the others."""
+        """Tell whether the act's member is Synced in one component with the others."""
         return not not_joined(read_now(context, self.client.cluster), act.member, others_of(record))
 
     def check_others(self, context: EngineContext, record: Record) -> None:
-        """Refused unless another member serves: it is the source of the data, and keeps the cluster up."""
+        """Raise Refused unless another member still serves, to be the donor and to keep the cluster up.
+
+        Past the point of no return, raise Overtaken instead if the donors are proven to be gone.
+        """
         evidence = read_now(context, self.client.cluster)
         if serving(evidence, record):
             return
@@ -53,15 +56,15 @@ class Step(StepHandler):
 
 
 class SwitchPrimary(Step):
-    """Makes another member the primary, so that its clients are not interrupted for longer."""
+    """Makes another member the primary, so that clients are not interrupted for the whole repair."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Wait until the operator has switched."""
+        """Make another member the primary, and wait until the operator has switched."""
         del record, memo
         self.client.switch_primary(context, int(act.args["from"]), int(act.args["to"]))
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Name the former primary again, unless it has served before and does not now."""
+        """Make the member the primary again, unless it served before the repair and does not serve now."""
         del memo
         served = record.preconditions["synced"] == "yes"
         if served and not self.has_joined(context, act, record):
@@ -73,41 +76,44 @@ class Suspend(Step):
     """Suspends the MariaDB, so that the operator does not recreate or fail over anything."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Record whether the field was there."""
+        """Record the current value of `spec.suspend`, for the undo."""
         del act, record
         return {"was": json.dumps(mapping(self.client.mariadb(context)["spec"]).get("suspend"))}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Wait until the operator is idle: a recovery that is under way goes on until then."""
+        """Suspend the MariaDB and wait until the operator is idle: a running recovery goes on until then."""
         del act, memo
         self.client.suspend(context, record.run)
-        self.client.await_idle(context, partial(self._watch, context, record))
+        self.client.await_idle(context, partial(self._watch_recovery, context, record))
 
-    def _watch(self, context: EngineContext, record: Record) -> None:
-        """If that recovery stops all members, the rollback keeps it from starting the wrong one."""
+    def _watch_recovery(self, context: EngineContext, record: Record) -> None:
+        """Keep the MariaDB suspended, and abort if the operator's recovery has stopped all members.
+
+        The rollback then keeps the operator from starting the wrong member.
+        """
         self.client.suspend_again(context, record.run)
         if self.client.is_latched(context) and is_down(read_now(context, self.client.cluster)):
             self.check_others(context, record)
 
     def undo(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Resume it, unless the suspension is somebody else's."""
+        """Resume the MariaDB, unless somebody else has suspended it."""
         del act, record
         self.client.resume(context, json.loads(memo.get("was", "null")))
 
 
 class Orphan(Step):
-    """Deletes the StatefulSet but not its pods: then a single pod can be deleted, whatever its number."""
+    """Deletes the StatefulSet but not its pods, so that any single pod can be kept stopped."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Record the StatefulSet."""
+        """Record the StatefulSet's manifest, so that it can be recreated. Raise Refused if it is missing."""
         del record
-        found = self.client.stateful_set(context)
-        if found is None:
+        stateful_set = self.client.stateful_set(context)
+        if stateful_set is None:
             raise self.client.refused("no_set", f"there is no StatefulSet that would recreate {act.member}")
-        return {"set": manifest_of(ungated(found))}
+        return {"set": manifest_of(ungated(stateful_set))}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """The pods keep running."""
+        """Delete the StatefulSet, so that it recreates no pod. The existing pods keep running."""
         del act, memo
         self.client.keep_suspended(context, record.run)
         self.client.orphan(context)
@@ -129,7 +135,7 @@ class Stop(Step):
     """Deletes a member's pod, which nothing recreates now."""
 
     def prepare(self, context: EngineContext, act: Act, record: Record) -> Memo:
-        """Refused if the member has changed since the plan, or if the others would not go on serving."""
+        """Raise Refused if the member has changed since the plan, or if no other member serves."""
         self.check_others(context, record)
         if self.client.server_uid(context, act.member) != record.preconditions["pod"]:
             raise self.client.refused("pod_changed", f"pod {act.member} was replaced since the plan was made")
@@ -138,20 +144,26 @@ class Stop(Step):
         return {}
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Wait until it is gone, with its server. Later steps repeat this, in case it has come back."""
+        """Delete the member's pod, make sure that nothing recreates it, and wait until it is gone.
+
+        Later steps repeat this, in case the pod has come back.
+        """
         del memo
         if uid := self.client.server_uid(context, act.member):
-            again = any(entry.act == act and entry.over for entry in record.entries)
-            if again or uid != record.preconditions["pod"]:
-                self._came_back(context, act.member)
+            was_stopped_before = any(entry.act == act and entry.over for entry in record.entries)
+            if was_stopped_before or uid != record.preconditions["pod"]:
+                self._check_recreated_pod(context, act.member)
             elif record.run != context.run.id:
                 self.check_others(context, record)
         self.client.keep_suspended(context, record.run)
         self.client.orphan(context)
         self.client.delete(context, act.member, self.client.uid(context, act.member))
 
-    def _came_back(self, context: EngineContext, member: str) -> None:
-        """If it serves, its data is no longer what the plan was about."""
+    def _check_recreated_pod(self, context: EngineContext, member: str) -> None:
+        """Warn that somebody has recreated the member's pod, or raise Overtaken if it serves with data.
+
+        In that case its data is no longer what the plan was made for.
+        """
         server = server_of(read_now(context, self.client.cluster).member(member))
         text = f"the fence around {member} is broken: somebody has created its pod"
         if server is not None and server.primary and not server.empty:
@@ -164,7 +176,7 @@ class Unlatch(Step):
     """Sets GaleraReady to True, because a resumed operator would otherwise stop all members."""
 
     def do(self, context: EngineContext, act: Act, record: Record, memo: Memo) -> None:
-        """Only if the others serve: else the operator's recovery is what they need."""
+        """Set GaleraReady to True. Refuse if no other member serves: then the operator must recover them."""
         del act, memo
         if self.client.is_latched(context):
             self.check_others(context, record)

@@ -13,15 +13,18 @@ from hasteward_galera.plan.kinds import Kind
 
 
 def can_unpause(context: EngineContext, client: ClusterClient, record: Record) -> bool:
-    """Whether the repair only waits for the member to join others that serve.
+    """Tell whether the operator may be resumed: the repair only waits for the member to join the others.
 
-    Before that, the operator would start the member on files that are not captured, or half deleted.
+    Any earlier, the operator would start the member on files that are not captured, or half deleted.
     """
     waits = begun(record, Kind.REJOIN) and begun(record, Kind.SUSPEND)
     return bool(waits and components(read_now(context, client.cluster)))
 
 
 def unpause(context: EngineContext, record: Record, handlers: Mapping[Kind, StepHandler]) -> None:
-    """Hand the cluster back, as the repair itself does when its wait for the member times out."""
+    """Hand the cluster back to the operator: reset GaleraReady, then resume the MariaDB.
+
+    The repair itself does the same when its wait for the member times out.
+    """
     for entry in reversed(begun(record, Kind.SUSPEND, Kind.LATCH)):
         handlers[Kind(entry.act.kind)].undo(context, entry.act, record, entry.memo)

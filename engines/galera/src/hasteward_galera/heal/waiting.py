@@ -1,4 +1,4 @@
-"""Waits until something is as it should be, and says what is missing."""
+"""The polling loop of the repair steps, which reports what it is waiting for."""
 
 from __future__ import annotations
 
@@ -14,17 +14,17 @@ _REPORT_SECONDS = 15.0
 
 
 def wait_until_nothing(
-    context: EngineContext, missing: Callable[[], str], seconds: float, *, what: str
+    context: EngineContext, why_waiting: Callable[[], str], seconds: float, *, what: str
 ) -> str:
-    """Poll `missing` until it returns "". After `seconds`, returns what is still missing.
+    """Poll `why_waiting` until it returns "". Return "" on success, or its last reason after `seconds`.
 
-    An error of a poll is a reason like any other, except a refusal. `what` begins the messages that say every
-    15 seconds what is missing.
+    An error in a poll counts as a reason to keep waiting, except for Refused. Every 15 seconds the reason is
+    reported in a message that begins with `what`.
     """
-    begun = reported = context.clock.monotonic()
+    started = reported = context.clock.monotonic()
     while True:
         try:
-            why = missing()
+            why = why_waiting()
         except Refused:
             raise
         except HastewardError as error:
@@ -32,10 +32,11 @@ def wait_until_nothing(
         if not why:
             return ""
         now = context.clock.monotonic()
-        if now - begun > seconds:
+        if now - started > seconds:
             return why
         if now - reported > _REPORT_SECONDS:
             reported = now
-            context.reporter.emit(StepDone("heal", f"{what} after {now - begun:.0f} s: {why}"))
-        # every poll queries all servers, which a long state transfer should not feel
-        context.clock.sleep(min(max(POLL_SECONDS, (now - begun) / 20), _SLOWEST_SECONDS))
+            context.reporter.emit(StepDone("heal", f"{what} after {now - started:.0f} s: {why}"))
+        # Poll less often over time: each poll queries all servers, which should not slow a long transfer.
+        interval = max(POLL_SECONDS, (now - started) / 20)
+        context.clock.sleep(min(interval, _SLOWEST_SECONDS))

@@ -15,14 +15,15 @@ __all__ = ["Kind", "repair_plan", "stop_outage"]
 def repair_plan(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis, targets: tuple[Target, ...], run: str
 ) -> RepairPlan:
-    """The plan of run `run` for these targets. Refused if a repair could make things worse."""
-    treatments = tuple(_treat(cluster, evidence, analysis, target, run) for target in targets)
+    """Plan the repair of these targets for the run with ID `run`. Raise Refused if it could do harm."""
+    treatments = tuple(_plan_target(cluster, evidence, analysis, target, run) for target in targets)
     return RepairPlan(treatments, notes=notes(evidence, treatments))
 
 
-def _treat(
+def _plan_target(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis, target: Target, run: str
 ) -> Treatment:
+    """Plan one target: a bootstrap, the removal of a threat to a healthy cluster, or a member's repair."""
     match target.remediation:
         case Remediation.BOOTSTRAP | Remediation.PROMOTE:
             return treat_outage(cluster, evidence, analysis, target, run)

@@ -23,6 +23,7 @@ from hasteward import (
     Unread,
 )
 from hasteward_galera.analyse import Analysis, Component, Standing, fits, server_of
+from hasteward_galera.analyse.components import is_serving, members_by_load
 from hasteward_galera.evidence import Evidence, MemberEvidence
 from hasteward_galera.facts.formatting import human
 from hasteward_galera.facts.helpers import (
@@ -37,7 +38,9 @@ from hasteward_galera.facts.volumes import donor_config, old_data_folder
 from hasteward_galera.plan.kinds import Kind
 from hasteward_galera.resources import claim_of
 
-_READ, _BACK, _FORWARD = Reversal.READ_ONLY, Reversal.REVERSIBLE, Reversal.FORWARD_ONLY
+_READ_ONLY = Reversal.READ_ONLY
+_REVERSIBLE = Reversal.REVERSIBLE
+_FORWARD_ONLY = Reversal.FORWARD_ONLY
 #: an abandoned helper pod ends after this time; a capture may take hours
 _HELPER_SECONDS = 24 * 3600
 
@@ -45,11 +48,14 @@ _HELPER_SECONDS = 24 * 3600
 def treat_member(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis, target: Target, run: str
 ) -> Treatment:
-    """The steps for one target. Refused if they could make things worse."""
+    """Plan the steps that bring one member back into a running cluster.
+
+    Raise Refused if there is no donor, or if the steps would overwrite the surviving side of a split.
+    """
     member = evidence.member(target.member)
-    kept = _component_without(evidence, analysis, target.member)
-    others = _donors(evidence, kept, target.member) if kept is not None else []
-    if member is None or kept is None or not others:
+    component = _component_to_join(evidence, analysis, target.member)
+    donors = _donors(evidence, component, target.member) if component is not None else []
+    if member is None or component is None or not donors:
         raise Refused(
             f"{target.member} cannot be repaired: no other member is Synced in a Primary component",
             hint=f"hasteward triage {cluster.flags} --deep",
@@ -62,45 +68,44 @@ def treat_member(
             hint=f"hasteward repair {cluster.flags}",
             code="plan.kept_side",
         )
-    plan = _MemberPlan(cluster, evidence, member, target, tuple(others), run)
-    return Treatment(target, plan.acts(standing), _preconditions(analysis, member, kept, others))
+    plan = _MemberPlan(cluster, evidence, member, target, tuple(donors), run)
+    return Treatment(target, plan.acts(standing), _preconditions(analysis, member, component, donors))
 
 
-def _component_without(evidence: Evidence, analysis: Analysis, member: str) -> Component | None:
-    """The component that the member joins; if there are several, the one that clients are directed to."""
-    verdict = analysis.verdict
-    if verdict.component is not None:
-        return verdict.component
-    left = [one for one in verdict.components if member not in one.members]
-    return next((one for one in left if evidence.cluster.primary in one.members), next(iter(left), None))
+def _component_to_join(evidence: Evidence, analysis: Analysis, member: str) -> Component | None:
+    """Return the Primary component that the member should join, or None if there is none.
+
+    In a split, that is one of the other sides, preferably the side that clients are directed to.
+    """
+    decision = analysis.verdict
+    if decision.component is not None:
+        return decision.component
+    other_sides = [component for component in decision.components if member not in component.members]
+    with_clients = [component for component in other_sides if evidence.cluster.primary in component.members]
+    candidates = with_clients or other_sides
+    return candidates[0] if candidates else None
 
 
 def _donors(evidence: Evidence, component: Component, member: str) -> list[str]:
-    """The other Synced members, the best donor first: not the primary, and with the shortest queue."""
-    ranked = []
-    for one in evidence.members:
-        server = server_of(one)
-        if one.name != member and one.name in component.members and server is not None and server.serves:
-            busy = one.name == evidence.cluster.primary
-            ranked.append((server.desynced, busy, server.queue, -one.ordinal, one.name))
-    return [name for *_, name in sorted(ranked)]
+    """Return the serving members that could send their data to `member`, the least loaded first."""
+    candidates = members_by_load(evidence, component)
+    return [name for name in candidates if name != member and is_serving(evidence.member(name))]
 
 
 def _preconditions(
-    analysis: Analysis, member: MemberEvidence, kept: Component, others: list[str]
+    analysis: Analysis, member: MemberEvidence, component: Component, donors: list[str]
 ) -> dict[str, str]:
-    """What is compared again before anything is destroyed."""
-    held = analysis.verdict.holdings[member.name]
-    at = held.value.position if isinstance(held, Known) else None
-    server = server_of(member)
-    inside = member.name in kept.members and server is not None and server.serves
+    """Return the facts that the plan rests on. The steps check them again before they destroy anything."""
+    data = analysis.verdict.holdings[member.name]
+    position = data.value.position if isinstance(data, Known) else None
+    is_synced = member.name in component.members and is_serving(member)
     return {
         "pod": member.pod.value.uid if isinstance(member.pod, Known) else "",
         "claim": member.claim.value.uid if isinstance(member.claim, Known) else "",
-        "position": f"{at.uuid}:{at.seqno}" if at is not None else "",
-        "history": kept.uuid,
-        "others": ",".join(others),
-        "synced": "yes" if inside else "no",
+        "position": f"{position.uuid}:{position.seqno}" if position is not None else "",
+        "history": component.uuid,
+        "others": ",".join(donors),
+        "synced": "yes" if is_synced else "no",
     }
 
 
@@ -116,30 +121,35 @@ class _MemberPlan:
     run: str
 
     def _act(self, kind: Kind, text: str, reversal: Reversal, **args: str) -> Act:
+        """Build a step on this member, with its kind as its ID."""
         return Act(kind.value, kind, self.member.name, text, reversal, args)
 
     def acts(self, standing: Standing) -> tuple[Act, ...]:
-        """The least that works: a restart, a return with its data (IST), or new data (SST)."""
+        """Return the steps of the least invasive repair that works.
+
+        That is a restart, a rejoin with the member's own data (IST), or a full copy from a donor (SST).
+        """
         name = self.member.name
-        first = self._switch_primary()
+        switchover = self._switch_primary()
         if not self.target.remediation.overwrites and not self.member.stale_bootstrap:
             text = f"delete pod {name}; its StatefulSet recreates it on the same volume"
-            restart, server = self._act(Kind.RESTART, text, _FORWARD), server_of(self.member)
+            restart = self._act(Kind.RESTART, text, _FORWARD_ONLY)
+            server = server_of(self.member)
             if server is not None and server.stalled:  # it will have to be killed, and then needs an SST
-                return (*first, *self._suspend(), *self._rejoin_undisturbed(restart))
-            return (*first, restart, self._rejoin())
+                return (*switchover, *self._suspend(), *self._rejoin_undisturbed(restart))
+            return (*switchover, restart, self._rejoin())
         self._check_volume()
-        aside, steps = "", []
+        aside = ""
         if self.target.remediation.overwrites:
             aside, clear = self._clear(standing)
-            steps = [*self._look(standing), self._helper(), *self._capture(), clear]
+            volume_steps = [*self._recheck_position(standing), self._helper(), *self._capture(), clear]
         else:
-            steps = [*self._look(standing), self._helper(), self._save_position()]
+            volume_steps = [*self._recheck_position(standing), self._helper(), self._save_position()]
         adopt = "recreate the StatefulSet, which adopts the pods and creates the missing one"
         return (
-            *first,
+            *switchover,
             *self._isolate(),
-            *steps,
+            *volume_steps,
             self._join_only(aside),
             self._release_of(Kind.HELPER, f"delete the helper pod on the volumes of {name}"),
             *self._rejoin_undisturbed(self._release_of(Kind.ORPHAN, adopt)),
@@ -147,62 +157,72 @@ class _MemberPlan:
         )
 
     def _switch_primary(self) -> list[Act]:
-        """Make another member the primary, if this one is: preferably not the donor.
+        """Plan a switchover if this member is the primary. The new primary is preferably not the donor.
 
-        Where the operator would not switch, the gates have let only a member pass that serves nobody.
+        There is no step if the operator would not switch. The repair's safety checks then admit only a member
+        that serves no clients.
         """
-        name, facts = self.member.name, self.evidence.cluster
+        name = self.member.name
+        facts = self.evidence.cluster
         if facts.primary != name or not facts.would_switch:
             return []
         new = self.others[-1]
         text = f"make {new} the primary instead of {name}: writes pause for about a second"
         args = {"from": str(self.member.ordinal), "to": str(self._ordinal(new))}
-        return [self._act(Kind.SWITCH_PRIMARY, text, _BACK, **args)]
+        return [self._act(Kind.SWITCH_PRIMARY, text, _REVERSIBLE, **args)]
 
     def _ordinal(self, name: str) -> int:
-        return next(one.ordinal for one in self.evidence.members if one.name == name)
+        return next(member.ordinal for member in self.evidence.members if member.name == name)
 
     # -- keep everybody else away --------------------------------------------------------------------------
 
     def _suspend(self) -> list[Act]:
+        """Plan to suspend the MariaDB, unless it is suspended already."""
         text = "suspend the MariaDB and wait until the operator is idle"
-        return [] if self.evidence.cluster.suspended else [self._act(Kind.SUSPEND, text, _BACK)]
+        return [] if self.evidence.cluster.suspended else [self._act(Kind.SUSPEND, text, _REVERSIBLE)]
 
     def _isolate(self) -> list[Act]:
-        name, acts = self.member.name, self._suspend()
+        """Plan to stop the member so that neither the operator nor the StatefulSet starts it again.
+
+        If its data is to be captured, the stop cannot be undone, because a restart could overwrite the data.
+        """
+        name = self.member.name
+        acts = self._suspend()
         text = "delete the StatefulSet and keep all pods running (--cascade=orphan)"
-        acts.append(self._act(Kind.ORPHAN, text, _BACK))
+        acts.append(self._act(Kind.ORPHAN, text, _REVERSIBLE))
         if self.target.capture:
             text = f"delete pod {name}; it stays down until its data is captured, or a restart could lose it"
-            acts.append(self._act(Kind.HOLD, text, _FORWARD))
+            acts.append(self._act(Kind.HOLD, text, _FORWARD_ONLY))
         else:
-            acts.append(self._act(Kind.STOP, f"delete pod {name}; the others go on serving", _BACK))
+            acts.append(self._act(Kind.STOP, f"delete pod {name}; the others go on serving", _REVERSIBLE))
         return acts
 
     def _helper(self) -> Act:
-        name, facts = self.member.name, self.evidence.cluster
+        """Plan the helper pod on the member's volumes, with scratch space if it must recover a position."""
+        name = self.member.name
+        facts = self.evidence.cluster
         scratch = () if self.target.remediation.overwrites else (RECOVERY_SCRATCH,)
         helper = writer(self.cluster, facts, self.member, self.run, seconds=_HELPER_SECONDS, scratch=scratch)
         body = as_argument(self.cluster, helper, self.run)
         text = f"start a helper pod on the volumes of {name}, once no other pod uses them"
-        return self._act(Kind.HELPER, text, _BACK, **{MANIFEST: body})
+        return self._act(Kind.HELPER, text, _REVERSIBLE, **{MANIFEST: body})
 
     def _rejoin_undisturbed(self, start: Act) -> list[Act]:
-        """`start` the member again, and let the operator work once it is Synced.
+        """Surround `start`, the step that starts the member, with steps that protect its state transfer.
 
         A startup probe allows 50 s by default and would restart the member in the middle of any longer
         transfer, again and again. While GaleraReady is False the probes let it live, and the suspended
         operator does not recover anything.
         """
         name = self.member.name
-        serves = ""
+        sole_donor = ""
         if len(self.others) == 1 and self.evidence.cluster.sst == "mariabackup":
-            serves = self.others[0]
+            sole_donor = self.others[0]
         text = f"set GaleraReady to False until {name} is Synced, so that probes do not end a long transfer"
-        if serves:
-            text += f"; keep {serves} in service while it sends (availableWhenDonor)"
+        if sole_donor:
+            text += f"; keep {sole_donor} in service while it sends (availableWhenDonor)"
         acts = [
-            self._act(Kind.LATCH, text, _BACK, serves=serves),
+            self._act(Kind.LATCH, text, _REVERSIBLE, serves=sole_donor),
             start,
             self._rejoin(),
             self._release_of(
@@ -214,74 +234,99 @@ class _MemberPlan:
         return acts
 
     def _release_of(self, kind: Kind, text: str) -> Act:
-        return Act(f"release-{kind}", Kind.RELEASE, self.member.name, text, _READ, {"of": kind.value})
+        """Plan a step that reverses the earlier, temporary step of this `kind`."""
+        return Act(f"release-{kind}", Kind.RELEASE, self.member.name, text, _READ_ONLY, {"of": kind.value})
 
     # -- the data ------------------------------------------------------------------------------------------
 
-    def _look(self, standing: Standing) -> list[Act]:
+    def _recheck_position(self, standing: Standing) -> list[Act]:
+        """Plan to verify again, once the member is stopped, that it has no data of its own.
+
+        That is unnecessary if its data is captured or given up.
+        """
         if self.target.capture or self.target.gives_up:
             return []
         text = f"read the position of {self.member.name} again while its server is stopped"
         empty = "yes" if standing is Standing.EMPTY else "no"
         helper = reader(self.cluster, self.evidence.cluster, self.member, self.run)
-        tried = {MANIFEST: as_argument(self.cluster, helper, self.run)}
-        return [self._act(Kind.RECOVER, text, _READ, empty=empty, **tried)]
+        manifest = {MANIFEST: as_argument(self.cluster, helper, self.run)}
+        return [self._act(Kind.RECOVER, text, _READ_ONLY, empty=empty, **manifest)]
 
     def _save_position(self) -> Act:
-        """A crash leaves no position in grastate.dat and the image recovers none, which forces an SST."""
+        """Plan to write the member's recovered position into ``grastate.dat``, to avoid a full transfer.
+
+        A crash leaves no position in the file, and the image recovers none, which would force an SST.
+        """
         facts = self.evidence.cluster
         text = f"write the position of {self.member.name} into its grastate.dat"
-        return self._act(Kind.SAVE_POSITION, text, _FORWARD, data=data_folder(facts), library=facts.library)
+        return self._act(
+            Kind.SAVE_POSITION, text, _FORWARD_ONLY, data=data_folder(facts), library=facts.library
+        )
 
     def _capture(self) -> list[Act]:
+        """Plan to capture the member's files, if the target asks for that."""
         if not self.target.capture:
             return []
         facts = self.evidence.cluster
         args = {"data": data_folder(facts), "ordinal": str(self.member.ordinal), "image": facts.image}
         return [
-            self._act(Kind.CAPTURE, f"capture the files of {self.member.name} and verify them", _READ, **args)
+            self._act(
+                Kind.CAPTURE, f"capture the files of {self.member.name} and verify them", _READ_ONLY, **args
+            )
         ]
 
     def _clear(self, standing: Standing) -> tuple[str, Act]:
-        """Make room for the new data. The old data stays beside it if there is enough space."""
-        name, facts = self.member.name, self.evidence.cluster
-        free = self._room()
+        """Plan to empty the data directory. If there is enough space, the old data is only moved aside.
+
+        Return the folder for the old data ("" if it is deleted), and the step.
+        """
+        name = self.member.name
+        facts = self.evidence.cluster
+        free = self._space_beside_old_data()
         if standing is Standing.EMPTY:
-            aside, text = "", f"empty the volume of {name}, which has no data of the cluster"
+            aside = ""
+            text = f"empty the volume of {name}, which has no data of the cluster"
         elif free:
             aside = old_data_folder(facts.sst, self.run)
             text = f"move the data of {name} aside on its volume ({free} free) until it is Synced"
         else:
             aside = ""
             text = f"delete the data of {name}: there may be no space to keep it beside the new"
-        return aside, self._act(Kind.CLEAR, text, _FORWARD, data=data_folder(facts), aside=aside)
+        return aside, self._act(Kind.CLEAR, text, _FORWARD_ONLY, data=data_folder(facts), aside=aside)
 
-    def _room(self) -> str:
-        """How much space is free, if the donor's data fits beside the old; "" if not, or if unknown."""
+    def _space_beside_old_data(self) -> str:
+        """Return the free space as text if the donor's data is known to fit beside the old data, else ""."""
         free = self.member.volume.value.free if isinstance(self.member.volume, Known) else 0
         return human(free) if fits(self.evidence.member(self.others[0]), free) else ""
 
     def _join_only(self, aside: str) -> Act:
-        name, donor = self.member.name, self.others[0]
+        """Plan to configure the member so that it joins from the best donor and cannot bootstrap.
+
+        `aside` is the folder with its old data, or "".
+        """
+        name = self.member.name
+        donor = self.others[0]
         sent = "all its data, an SST" if self.target.remediation.overwrites else "what it lacks, an IST"
         text = f"let {name} only join (no 1-bootstrap.cnf), and {donor} send it {sent} (9-donor.cnf)"
         args = {"config": config_folder(self.evidence.cluster), "donor": donor_config(donor, aside)}
-        return self._act(Kind.JOIN_ONLY, text, _FORWARD, **args)
+        return self._act(Kind.JOIN_ONLY, text, _FORWARD_ONLY, **args)
 
     def _rejoin(self) -> Act:
         name = self.member.name
         return self._act(
-            Kind.REJOIN, f"wait until {name} is Synced in the same component as the others", _READ
+            Kind.REJOIN, f"wait until {name} is Synced in the same component as the others", _READ_ONLY
         )
 
     def _tidy(self, aside: str) -> Act:
+        """Plan the final cleanup of the donor setting and of the old data in the folder `aside`, if any."""
         old = "its old data and " if aside else ""
         text = f"delete {old}9-donor.cnf from the volumes of {self.member.name}, once it is Synced"
-        return self._act(Kind.TIDY, text, _FORWARD, aside=aside)
+        return self._act(Kind.TIDY, text, _FORWARD_ONLY, aside=aside)
 
     def _check_volume(self) -> None:
-        """Refused if its volume cannot be used, or if the operator might delete it."""
-        name, stateful_set = self.member.name, self.evidence.stateful_set
+        """Raise Refused if the member's PVC is in use or unreadable, or if a scale-down would delete it."""
+        name = self.member.name
+        stateful_set = self.evidence.stateful_set
         match self.member.claim:
             case Known(claim) if claim.users:
                 raise Refused(
@@ -307,10 +352,10 @@ class _MemberPlan:
 
 
 def notes(evidence: Evidence, treatments: tuple[Treatment, ...]) -> tuple[str, ...]:
-    """What the user should know before agreeing."""
-    found = []
+    """Return the side effects that the user should know of before confirming the repair."""
+    lines = []
     if any(treatment.target.remediation.overwrites for treatment in treatments):
-        found.append("a donor sends all its data; it stays in the cluster but may be slow meanwhile")
+        lines.append("a donor sends all its data; it stays in the cluster but may be slow meanwhile")
     if evidence.cluster.suspended and not evidence.cluster.held:
-        found.append("the MariaDB stays suspended, as it was before")
-    return tuple(found)
+        lines.append("the MariaDB stays suspended, as it was before")
+    return tuple(lines)

@@ -35,6 +35,7 @@ from hasteward_galera.analyse import (
     serves_without_history,
     unasked,
 )
+from hasteward_galera.analyse.components import primary_servers
 from hasteward_galera.diagnose.commands import logs_of, patch_of, repair_of
 from hasteward_galera.diagnose.outage import await_recovery
 from hasteward_galera.diagnose.space import more_space
@@ -43,22 +44,26 @@ from hasteward_galera.facts.formatting import listed
 from hasteward_galera.facts.helpers import as_argument, reader, writer
 from hasteward_galera.plan.kinds import Kind
 
-_READ, _BACK, _FORWARD = Reversal.READ_ONLY, Reversal.REVERSIBLE, Reversal.FORWARD_ONLY
+_READ_ONLY = Reversal.READ_ONLY
+_REVERSIBLE = Reversal.REVERSIBLE
+_FORWARD_ONLY = Reversal.FORWARD_ONLY
 
 
 def treat_outage(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis, target: Target, run: str
 ) -> Treatment:
-    """The steps that start the cluster from the target. Refused if that could lose data."""
-    serving = [one.name for one in evidence.members if (server := server_of(one)) and server.primary]
+    """Plan the steps that bootstrap the cluster from the target. Raise Refused if that could lose data."""
+    serving = list(primary_servers(evidence))
     if serving:
-        _check_serving(cluster, evidence, analysis, target)
-    elif isinstance(start := confirm(evidence, analysis.verdict, target), NoChoice):
-        raise Refused(
-            f"the cluster is not started from {target.member}: {start.reason}",
-            hint=repair_of(cluster),
-            code="plan.no_start",
-        )
+        _check_may_stop_serving(cluster, evidence, analysis, target)
+    else:
+        start = confirm(evidence, analysis.verdict, target)
+        if isinstance(start, NoChoice):
+            raise Refused(
+                f"the cluster is not started from {target.member}: {start.reason}",
+                hint=repair_of(cluster),
+                code="plan.no_start",
+            )
     member = evidence.member(target.member)
     if member is not None and is_full(member):
         raise Refused(
@@ -66,28 +71,38 @@ def treat_outage(
             hint=more_space(cluster, evidence, analysis, member),
             code="plan.full",
         )
-    _check_set(cluster, evidence, target)
+    _check_stateful_set(cluster, evidence, target)
     acts = _StartPlan(cluster, evidence, analysis, target, tuple(serving), run).acts()
     return Treatment(target, acts, _preconditions(analysis, target))
 
 
-def _check_serving(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, target: Target) -> None:
-    """Servers that accept writes are stopped only if nothing else keeps the data that a person has chosen:
-    that of the other side of a split, or of one member under the zero UUID.
+def _check_may_stop_serving(
+    cluster: ClusterRef, evidence: Evidence, analysis: Analysis, target: Target
+) -> None:
+    """Raise Refused unless servers that accept writes may be stopped to bootstrap from the target.
+
+    That is allowed only if the user has chosen data (PROMOTE) that cannot be kept in any other way: the other
+    side of a split, or one of the members that serve under the zero UUID.
     """
-    verdict, member = analysis.verdict, evidence.member(target.member)
-    apart = analysis.authority is Authority.DIVERGED and verdict.standings[target.member] is Standing.OWN
-    chosen = member is not None and not member.damaged and (apart or serves_without_history(member))
-    if not chosen or target.remediation is not Remediation.PROMOTE:
+    decision = analysis.verdict
+    member = evidence.member(target.member)
+    is_other_side = (
+        analysis.authority is Authority.DIVERGED and decision.standings[target.member] is Standing.OWN
+    )
+    needs_bootstrap = (
+        member is not None and not member.damaged and (is_other_side or serves_without_history(member))
+    )
+    if not needs_bootstrap or target.remediation is not Remediation.PROMOTE:
         raise Refused(
             f"the cluster serves, so it is not stopped to be started from {target.member}",
             hint=repair_of(cluster),
             code="plan.serving",
         )
-    _check_answers(cluster, evidence)
+    _check_all_answered(cluster, evidence)
 
 
-def _check_answers(cluster: ClusterRef, evidence: Evidence) -> None:
+def _check_all_answered(cluster: ClusterRef, evidence: Evidence) -> None:
+    """Raise Refused if a server did not answer, because it may be accepting writes."""
     if silent := unasked(evidence):
         raise Refused(
             f"{listed(silent)} did not answer and may accept writes",
@@ -97,45 +112,56 @@ def _check_answers(cluster: ClusterRef, evidence: Evidence) -> None:
 
 
 def treat_threat(evidence: Evidence, analysis: Analysis, target: Target) -> Treatment:
-    """The steps for a cluster that serves, but that its operator or a restart would stop or damage."""
-    name, facts = target.member, evidence.cluster
-    acts = [_unforce(evidence, name)] if facts.forced_pod else []
+    """Plan to remove whatever would make the operator, or a restart, stop or damage a serving cluster."""
+    name = target.member
+    facts = evidence.cluster
+    acts = [_unforce_step(evidence, name)] if facts.forced_pod else []
     stale = [member.name for member in evidence.members if member.stale_bootstrap]
     if stale:
         text = (
             f"remove 1-bootstrap.cnf from {listed(stale)}, or the next restart would start a second cluster"
         )
-        acts.append(Act("settle", Kind.SETTLE, name, text, _FORWARD))
+        acts.append(Act("settle", Kind.SETTLE, name, text, _FORWARD_ONLY))
     if facts.latched:
-        acts.append(_unlatch(name))
+        acts.append(_galera_ready_step(name))
     return Treatment(target, tuple(acts), _preconditions(analysis, target))
 
 
-def _unforce(evidence: Evidence, name: str) -> Act:
+def _unforce_step(evidence: Evidence, name: str) -> Act:
+    """Plan to remove `forceClusterBootstrapInPod`, which makes the operator bootstrap a member unchecked."""
     text = f"remove forceClusterBootstrapInPod ({evidence.cluster.forced_pod}) from the MariaDB"
-    return Act("unforce", Kind.UNFORCE, name, text, _BACK)
+    return Act("unforce", Kind.UNFORCE, name, text, _REVERSIBLE)
 
 
-def _unlatch(name: str) -> Act:
+def _galera_ready_step(name: str) -> Act:
     text = "set GaleraReady to True once the pods are ready, or the resumed operator would stop all members"
-    return Act("unlatch", Kind.UNLATCH, name, text, _FORWARD)
+    return Act("unlatch", Kind.UNLATCH, name, text, _FORWARD_ONLY)
 
 
 def _preconditions(analysis: Analysis, target: Target) -> dict[str, str]:
-    """The others join the target, which serves first. Data without a position gets a new history."""
-    held = analysis.verdict.holdings[target.member]
-    at = held.value.position if isinstance(held, Known) else None
-    return {"others": target.member, "history": at.uuid if at is not None else ""}
+    """Return what the steps need to know: the member that the others join, and its history's UUID.
+
+    The UUID is "" for data without a position, which gets a new history.
+    """
+    data = analysis.verdict.holdings[target.member]
+    position = data.value.position if isinstance(data, Known) else None
+    return {"others": target.member, "history": position.uuid if position is not None else ""}
 
 
 def stop_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, run: str = "") -> RepairPlan:
-    """Stop servers that wait for a Primary component, or are started again and again: until then, their files
-    cannot be read.
+    """Plan to stop all servers during an outage, before it is decided how to repair it.
 
-    Refused while the operator recovers the cluster correctly. Nobody is stopped who might serve.
+    This is needed to read the files of servers that wait or keep restarting, and to keep the operator from
+    overwriting diverged members. Otherwise the plan is empty.
+
+    Raise Refused while the operator is recovering the cluster correctly, or if a server might be serving.
     """
     outage = analysis.outage
-    unread = [m for m in evidence.members if isinstance(m.files, Unread) and BY_STOP in m.files.reason]
+    unread = [
+        member
+        for member in evidence.members
+        if isinstance(member.files, Unread) and BY_STOP in member.files.reason
+    ]
     must_read = bool(unread) and analysis.authority is Authority.UNDETERMINABLE
     # A person has to choose between diverged members, and the operator would not wait for that.
     must_hold = bool(analysis.hazard) and analysis.authority is Authority.DIVERGED
@@ -147,31 +173,40 @@ def stop_outage(cluster: ClusterRef, evidence: Evidence, analysis: Analysis, run
             hint=await_recovery(cluster, evidence),
             code="plan.recovering",
         )
-    _check_answers(cluster, evidence)
-    first, why = evidence.members[0], "the operator's recovery would overwrite diverged members"
+    _check_all_answered(cluster, evidence)
+    first = evidence.members[0]
+    why = "the operator's recovery would overwrite diverged members"
     if must_read:
-        first, why = unread[0], f"{listed([member.name for member in unread])} can be read only while stopped"
+        first = unread[0]
+        why = f"{listed([member.name for member in unread])} can be read only while stopped"
     target = Target(first.name, first.ordinal, Remediation.NONE, f"no server is Primary, and {why}")
-    _check_set(cluster, evidence, target)
-    hold = replace(suspend(first.name), id="hold-suspend", args={"release": "resume the MariaDB"})
-    args = {"release": "leave all members running"}
-    gate = [replace(act, id="hold-gate", args=args) for act in _gate(evidence, first.name)]
-    args = {"release": "keep the new pods", **_helpers(cluster, evidence, run)}
-    stop = replace(stop_all(first.name), id="hold-stop", args=args)
+    _check_stateful_set(cluster, evidence, target)
+    treatment = Treatment(target, _hold_steps(cluster, evidence, first.name, run))
     notes = ["clients are not affected: no server accepts connections"]
     if doubt := outage.recovery.reason or analysis.hazard:
         notes.append(f"the cluster is not left to mariadb-operator: {doubt}")
-    return RepairPlan(
-        (Treatment(target, (*([] if evidence.cluster.suspended else [hold]), *gate, stop)),),
-        notes=tuple(notes),
-        harmless=True,
-    )
+    return RepairPlan((treatment,), notes=tuple(notes), harmless=True)
 
 
-def _check_set(cluster: ClusterRef, evidence: Evidence, target: Target) -> None:
-    """The volumes must survive a scale-down, and the scale-up must include the target."""
+def _hold_steps(cluster: ClusterRef, evidence: Evidence, name: str, run: str) -> tuple[Act, ...]:
+    """Plan to suspend the MariaDB, set the gate and stop all servers, omitting what is already in place.
+
+    The argument "release" describes what happens to each step when the hold ends.
+    """
+    acts = []
+    if not evidence.cluster.suspended:
+        acts.append(replace(suspend(name), id="hold-suspend", args={"release": "resume the MariaDB"}))
+    for gate in _gate_steps(evidence, name):
+        acts.append(replace(gate, id="hold-gate", args={"release": "leave all members running"}))
+    stop_args = {"release": "keep the new pods", **_helper_manifests(cluster, evidence, run)}
+    acts.append(replace(stop_all(name), id="hold-stop", args=stop_args))
+    return tuple(acts)
+
+
+def _check_stateful_set(cluster: ClusterRef, evidence: Evidence, target: Target) -> None:
+    """Raise Refused unless the StatefulSet keeps its PVCs on a scale-down and will start the target."""
     match evidence.stateful_set:
-        case Known(found) if found.deletes_claims:
+        case Known(stateful_set) if stateful_set.deletes_claims:
             raise Refused(
                 "the servers have to be stopped, and scaling down deletes volumes here"
                 " (persistentVolumeClaimRetentionPolicy.whenScaled is Delete)",
@@ -187,11 +222,11 @@ def _check_set(cluster: ClusterRef, evidence: Evidence, target: Target) -> None:
                 code="plan.no_set",
             )
     if target.ordinal >= evidence.cluster.replicas:
-        wanted = f'{{"spec":{{"replicas":{target.ordinal + 1}}}}}'
+        patch = f'{{"spec":{{"replicas":{target.ordinal + 1}}}}}'
         raise Refused(
             f"{target.member} is not part of the cluster any more (spec.replicas is"
             f" {evidence.cluster.replicas}), but its volume has the latest data",
-            hint=patch_of(cluster, wanted),
+            hint=patch_of(cluster, patch),
             code="plan.scaled_down",
         )
 
@@ -209,40 +244,54 @@ class _StartPlan:
 
     @property
     def _captured(self) -> tuple[str, ...]:
+        """The members to capture, each once: the members that the target lists, and all that serve now."""
         own = (self.target.member,) if self.target.capture else ()
         return tuple(dict.fromkeys((*own, *self.target.captures, *self.serving)))
 
     @property
     def _others(self) -> list[MemberEvidence]:
+        """The members that will join the target. Members beyond `spec.replicas` are left out."""
         members = self.evidence.members
         replicas = self.evidence.cluster.replicas
-        return [one for one in members if one.ordinal < replicas and one.name != self.target.member]
+        return [
+            member for member in members if member.ordinal < replicas and member.name != self.target.member
+        ]
 
     def acts(self) -> tuple[Act, ...]:
-        """Stop, capture, prepare, start, and hand the cluster back."""
-        name, facts = self.target.member, self.evidence.cluster
+        """Return all steps of the bootstrap: stop, capture, prepare, start, and resume the operator."""
+        name = self.target.member
+        facts = self.evidence.cluster
         acts = [] if facts.suspended else [suspend(name)]
-        acts += [_unforce(self.evidence, name)] if facts.forced_pod else []
-        acts += [*self._stop(), *map(_capture, self._captured), *self._prepare(), *self._clear()]
+        if facts.forced_pod:
+            acts.append(_unforce_step(self.evidence, name))
+        acts += self._stop()
+        acts += [_capture_step(member) for member in self._captured]
+        acts += self._prepare()
+        acts += self._clear()
         text = (
             f"remove the scheduling gate: {name} starts the cluster, and the others join it;"
             " GaleraReady is False meanwhile, so that no probe ends a long transfer"
         )
-        acts.append(Act("start", Kind.START, name, text, _FORWARD, {"replicas": str(facts.replicas)}))
+        acts.append(Act("start", Kind.START, name, text, _FORWARD_ONLY, {"replicas": str(facts.replicas)}))
         text = f"wait until {name} is Synced in a Primary component"
-        acts.append(Act("lead", Kind.LEAD, name, text, _READ))
+        acts.append(Act("lead", Kind.LEAD, name, text, _READ_ONLY))
         # with the file, a restart of that member would fail, and the others would wait for it
         text = f"remove 1-bootstrap.cnf from {name}, so that it only joins after its next restart"
-        acts.append(Act("settle", Kind.SETTLE, name, text, _FORWARD))
+        acts.append(Act("settle", Kind.SETTLE, name, text, _FORWARD_ONLY))
         acts += self._rejoin()
         text = "remove the copies of the files that were changed"
-        acts += [Act("tidy", Kind.TIDY, name, text, _FORWARD), _unlatch(name)]
+        acts += [Act("tidy", Kind.TIDY, name, text, _FORWARD_ONLY), _galera_ready_step(name)]
         if not facts.suspended:
-            acts.append(Act("resume", Kind.RELEASE, name, "resume the MariaDB", _FORWARD, {"of": "suspend"}))
+            acts.append(
+                Act("resume", Kind.RELEASE, name, "resume the MariaDB", _FORWARD_ONLY, {"of": "suspend"})
+            )
         return tuple(acts)
 
     def _rejoin(self) -> list[Act]:
-        """Galera chooses the donors. One that is not ready would be a second outage for its clients."""
+        """Plan to wait for each other member to join, while donors are kept in service.
+
+        Galera chooses the donors. A donor that became unready would be a second outage for its clients.
+        """
         name = self.target.member
         waits = [_rejoin(other.name, name) for other in self._others]
         # Any transfer can turn out to be a full one, if the donor's cache lacks a write-set.
@@ -250,23 +299,33 @@ class _StartPlan:
             return waits
         text = "keep members in service while they send their data (availableWhenDonor)"
         return [
-            Act("donors", Kind.DONORS, name, text, _BACK, {"serves": name}),
+            Act("donors", Kind.DONORS, name, text, _REVERSIBLE, {"serves": name}),
             *waits,
-            Act("release-donors", Kind.RELEASE, name, "set availableWhenDonor back", _READ, {"of": "donors"}),
+            Act(
+                "release-donors",
+                Kind.RELEASE,
+                name,
+                "set availableWhenDonor back",
+                _READ_ONLY,
+                {"of": "donors"},
+            ),
         ]
 
     def _stop(self) -> list[Act]:
-        """Servers that accept writes cannot be started again as they were: one side would overwrite the
-        other. So their stop cannot be undone.
+        """Plan to stop all servers, wait for the operator, and read the final positions.
+
+        Servers that accept writes first reject new statements. Their stop cannot be undone: if they were
+        started again as they were, one side would overwrite the other.
         """
-        name, tried = self.target.member, _helpers(self.cluster, self.evidence, self.run)
+        name = self.target.member
+        manifests = _helper_manifests(self.cluster, self.evidence, self.run)
         text = "read the position of every member, unless it was read since they are stopped"
-        positions = Act("positions", Kind.POSITIONS, name, text, _READ, tried)
-        gate = _gate(self.evidence, name)
-        idle = Act("idle", Kind.IDLE, name, "wait until the operator is idle", _READ)
+        positions = Act("positions", Kind.POSITIONS, name, text, _READ_ONLY, manifests)
+        gate = _gate_steps(self.evidence, name)
+        idle = Act("idle", Kind.IDLE, name, "wait until the operator is idle", _READ_ONLY)
         if not self.serving:
-            held = self.analysis.verdict.holdings[name]
-            start = held.value.position if isinstance(held, Known) else None
+            data = self.analysis.verdict.holdings[name]
+            start = data.value.position if isinstance(data, Known) else None
             text = "wait until the operator is idle, or cannot start another member"
             args = {"position": f"{start.uuid}:{start.seqno}" if start is not None else ""}
             return [*gate, stop_all(name), replace(idle, text=text, args=args), positions]
@@ -277,68 +336,80 @@ class _StartPlan:
         return [
             idle,
             *gate,
-            Act("reject", Kind.REJECT, name, reject, _BACK, args),
-            Act("stop", Kind.HOLD, name, hold, _FORWARD),
+            Act("reject", Kind.REJECT, name, reject, _REVERSIBLE, args),
+            Act("stop", Kind.HOLD, name, hold, _FORWARD_ONLY),
             positions,
         ]
 
     def _prepare(self) -> list[Act]:
-        name, acts = self.target.member, []
-        for other in (one.name for one in self._others):
+        """Plan to edit the members' files, so that only the target bootstraps and all others join."""
+        name = self.target.member
+        acts = []
+        for other in (member.name for member in self._others):
             fate = "receives all data (SST)" if other in self._captured or self.serving else "can only join"
             text = f"remove bootstrap flags and the last view from {other}, so that it {fate}"
-            acts.append(Act(f"join-{other}", Kind.JOIN, other, text, _BACK))
+            acts.append(Act(f"join-{other}", Kind.JOIN, other, text, _REVERSIBLE))
         text = f"write 1-bootstrap.cnf and safe_to_bootstrap: 1 on {name}"
-        return [*acts, Act("first", Kind.FIRST, name, text, _BACK)]
+        return [*acts, Act("first", Kind.FIRST, name, text, _REVERSIBLE)]
 
     def _clear(self) -> list[Act]:
-        """On damaged files, the image may end before it asks for a state transfer. They stay if it is not
-        known that a server starts on those of the target.
+        """Plan to delete the damaged files of joining members, provided they are captured.
+
+        On damaged files, a container may exit before it asks for a state transfer. Nothing is deleted if
+        the target's own files failed to open too.
         """
-        first = self.evidence.member(self.target.member)
-        if first is None or first.damaged:
+        target = self.evidence.member(self.target.member)
+        if target is None or target.damaged:
             return []
-        text = "delete the files of {}, which are captured and on which no server starts ({})"
-        return [
-            Act(f"clear-{one.name}", Kind.CLEAR, one.name, text.format(one.name, cause_of(one)), _FORWARD)
-            for one in self._others
-            if one.damaged and one.name in self._captured
-        ]
+        acts = []
+        for member in self._others:
+            if member.damaged and member.name in self._captured:
+                text = (
+                    f"delete the files of {member.name}, which are captured and on which no server starts"
+                    f" ({cause_of(member)})"
+                )
+                acts.append(Act(f"clear-{member.name}", Kind.CLEAR, member.name, text, _FORWARD_ONLY))
+        return acts
 
 
-def _helpers(cluster: ClusterRef, evidence: Evidence, run: str) -> dict[str, str]:
-    """The pods that read and prepare the members, to be tried before the first change."""
-    return {
-        f"{MANIFEST} {helper.name}": as_argument(cluster, helper, run)
-        for member in evidence.members
-        if isinstance(member.claim, Known)
-        for helper in (make(cluster, evidence.cluster, member, run) for make in (reader, writer))
-    }
+def _helper_manifests(cluster: ClusterRef, evidence: Evidence, run: str) -> dict[str, str]:
+    """Return the manifests of the helper pods that read and prepare the members, as arguments of a step.
+
+    With them, the repair tests whether the pods can be created before it changes anything.
+    """
+    manifests = {}
+    with_pvc = [member for member in evidence.members if isinstance(member.claim, Known)]
+    for member in with_pvc:
+        for make_helper in (reader, writer):
+            helper = make_helper(cluster, evidence.cluster, member, run)
+            manifests[f"{MANIFEST} {helper.name}"] = as_argument(cluster, helper, run)
+    return manifests
 
 
 def suspend(name: str) -> Act:
-    """The operator begins no new pass from then on."""
-    return Act("suspend", Kind.SUSPEND, name, "suspend the MariaDB", _BACK)
+    """Plan to suspend the MariaDB, so that the operator begins no new reconciliation pass."""
+    return Act("suspend", Kind.SUSPEND, name, "suspend the MariaDB", _REVERSIBLE)
 
 
-def _gate(evidence: Evidence, name: str) -> list[Act]:
+def _gate_steps(evidence: Evidence, name: str) -> list[Act]:
+    """Plan to set the scheduling gate, unless the StatefulSet has it already."""
     if isinstance(evidence.stateful_set, Known) and evidence.stateful_set.value.gated:
         return []
     text = "keep new pods from starting, by a scheduling gate in the StatefulSet"
-    return [Act("gate", Kind.GATE, name, text, _BACK)]
+    return [Act("gate", Kind.GATE, name, text, _REVERSIBLE)]
 
 
 def stop_all(name: str) -> Act:
-    """No server runs from then on."""
+    """Plan to stop all servers. `name` is the member under which the step is recorded."""
     text = "delete all pods and wait until no server runs"
-    return Act("stop", Kind.STOP_ALL, name, text, _BACK)
+    return Act("stop", Kind.STOP_ALL, name, text, _REVERSIBLE)
 
 
-def _capture(name: str) -> Act:
+def _capture_step(name: str) -> Act:
     text = f"capture the files of {name} and verify them"
-    return Act(f"capture-{name}", Kind.CAPTURE, name, text, _READ)
+    return Act(f"capture-{name}", Kind.CAPTURE, name, text, _READ_ONLY)
 
 
 def _rejoin(name: str, first: str) -> Act:
     text = f"wait until {name} is Synced in the same component as {first}"
-    return Act(f"rejoin-{name}", Kind.REJOIN, name, text, _READ)
+    return Act(f"rejoin-{name}", Kind.REJOIN, name, text, _READ_ONLY)
