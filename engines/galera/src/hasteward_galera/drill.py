@@ -22,9 +22,10 @@ from hasteward_sql.mysql.scratch import MYSQL
 def drill(
     context: EngineContext, cluster: ClusterRef, manifest: Manifest, options: DrillOptions
 ) -> AbstractContextManager[ScratchServer | None]:
-    """Start the server on this machine with ``--programs``, otherwise in a pod."""
+    """Start the scratch server of a restore test: on this machine with ``--programs``, else in a pod."""
     if options.programs:
         return on_this_machine(MYSQL, context, cluster, manifest, options)
     pods = member_pods(context, cluster)
-    helper = helper_like(next(iter(pods), None), CONTAINER, options)
+    member_pod = pods[0] if pods else None
+    helper = helper_like(member_pod, CONTAINER, options)
     return in_a_pod(MYSQL, context, cluster, manifest, options, helper=helper, pods=pods)

@@ -49,7 +49,7 @@ if TYPE_CHECKING:
 
 #: For `collect`, and for the client programs in the members' pods. Root's Secret is read too, but access to a
 #: single Secret cannot be checked in advance.
-_RIGHTS = (
+_BASE_PERMISSIONS = (
     Right("get", "k8s.mariadb.com", "mariadbs"),
     Right("get", "apps", "statefulsets"),
     Right("list", "", "pods"),
@@ -59,7 +59,7 @@ _RIGHTS = (
     Right("create", "", "pods", "exec"),
 )
 #: a repair suspends the MariaDB, takes its StatefulSet away or scales it for a moment, and runs helper pods
-_REPAIR = (
+_REPAIR_PERMISSIONS = (
     Right("patch", "k8s.mariadb.com", "mariadbs"),
     # the condition GaleraReady
     Right("patch", "k8s.mariadb.com", "mariadbs", "status"),
@@ -71,7 +71,7 @@ _REPAIR = (
     Right("delete", "", "pods"),
 )
 #: the pod of the scratch server, and the settings of a member
-_EXTRACT = (
+_EXTRACT_PERMISSIONS = (
     Right("get", "k8s.mariadb.com", "mariadbs"),
     Right("list", "", "pods"),
     Right("get", "", "pods"),
@@ -87,7 +87,7 @@ class GaleraEngine(EngineSpec):
 
     @hookimpl
     def info(self) -> EngineInfo:
-        """Name, capabilities and permissions of the engine."""
+        """Return the engine's name, its capabilities and the Kubernetes permissions that each needs."""
         return EngineInfo(
             name="galera",
             title="MariaDB Galera under mariadb-operator",
@@ -107,11 +107,12 @@ class GaleraEngine(EngineSpec):
                 )
             },
             rights={
-                **dict.fromkeys(
-                    (Capability.TRIAGE, Capability.DUMP, Capability.RESTORE, Capability.CHECKS), _RIGHTS
-                ),
-                Capability.HEAL: (*_RIGHTS, *_REPAIR),
-                Capability.EXTRACT: _EXTRACT,
+                Capability.TRIAGE: _BASE_PERMISSIONS,
+                Capability.DUMP: _BASE_PERMISSIONS,
+                Capability.RESTORE: _BASE_PERMISSIONS,
+                Capability.CHECKS: _BASE_PERMISSIONS,
+                Capability.HEAL: (*_BASE_PERMISSIONS, *_REPAIR_PERMISSIONS),
+                Capability.EXTRACT: _EXTRACT_PERMISSIONS,
                 Capability.DISCOVER: (Right("list", "k8s.mariadb.com", "mariadbs"),),
                 Capability.DRILL: (Right("list", "", "pods"),),
             },
@@ -119,21 +120,21 @@ class GaleraEngine(EngineSpec):
 
     @hookimpl
     def discover(self, context: EngineContext, namespace: str) -> Reading[tuple[FoundCluster, ...]]:
-        """Every MariaDB object."""
+        """List the MariaDB objects in the namespace."""
         from hasteward_galera.collect.clusters import discover
 
         return discover(context, namespace)
 
     @hookimpl
     def checks(self, context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
-        """The operator, volumes that a scale-down would delete, root's password and the client programs."""
+        """Check the operator, the retention of PVCs, root's password and the client programs."""
         from hasteward_galera.collect.checks import checks
 
         return checks(context, cluster)
 
     @hookimpl
     def identify(self, context: EngineContext, cluster: ClusterRef) -> Identity:
-        """The MariaDB object's UID, and the UUID of the cluster's history."""
+        """Identify the cluster by the MariaDB object's UID and the UUID of its Galera history."""
         from hasteward_galera.collect.identity import identify
 
         return identify(context, cluster)
@@ -146,7 +147,8 @@ class GaleraEngine(EngineSpec):
         from hasteward_galera.diagnose import report
         from hasteward_galera.diagnose.events import with_event_findings
 
-        if (facts := read_cluster(context, cluster)).replication:
+        facts = read_cluster(context, cluster)
+        if facts.replication:
             from hasteward_galera.collect.replication import collect_replication
             from hasteward_galera.diagnose.replication import replication_report
 
@@ -170,7 +172,7 @@ class GaleraEngine(EngineSpec):
 
     @hookimpl
     def plan_stop(self, context: EngineContext, cluster: ClusterRef, report: TriageReport) -> RepairPlan:
-        """Stop servers that wait for a Primary component, because only then can their files be read."""
+        """Plan to stop servers that wait for a Primary component, so that their files can be read."""
         from hasteward_galera.analyse import analyse
         from hasteward_galera.evidence import Evidence
         from hasteward_galera.plan import stop_outage
@@ -182,7 +184,7 @@ class GaleraEngine(EngineSpec):
 
     @hookimpl
     def heal(self, context: EngineContext, cluster: ClusterRef, order: HealRequest) -> None:
-        """Perform the steps, or undo them."""
+        """Perform the steps of a repair, or undo them."""
         from hasteward_galera.heal import heal
 
         heal(context, cluster, order)
@@ -200,7 +202,7 @@ class GaleraEngine(EngineSpec):
     def restore(
         self, context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: RestoreOptions
     ) -> RestoreOutcome:
-        """Load beside the live schemas, compare on every member, then swap."""
+        """Load a dump beside the live schemas, compare it on every member, then swap the schemas."""
         from hasteward_galera.restore import restore
 
         return restore(context, cluster, source, options)
@@ -225,7 +227,7 @@ class GaleraEngine(EngineSpec):
 
     @hookimpl
     def contents(self, source: RestoreSource, place: tuple[str, ...], recursive: bool) -> Contents | None:
-        """Schemas and their tables."""
+        """List the schemas and tables in a backup."""
         from hasteward_sql.mysql.contents import contents
 
         return contents(source, place, recursive=recursive)
@@ -234,7 +236,7 @@ class GaleraEngine(EngineSpec):
     def export(
         self, context: EngineContext, source: RestoreSource, sink: DumpSink, options: ExportOptions
     ) -> bool:
-        """Some schemas, or one table."""
+        """Write the selected schemas, or one table, of a backup to `sink`."""
         del context
         from hasteward_sql.mysql import export
 
@@ -244,7 +246,7 @@ class GaleraEngine(EngineSpec):
     def drill(
         self, context: EngineContext, cluster: ClusterRef, manifest: Manifest, options: DrillOptions
     ) -> AbstractContextManager[ScratchServer | None]:
-        """An empty MariaDB of the cluster's image."""
+        """Start an empty MariaDB with the cluster's image, for a restore test."""
         from hasteward_galera.drill import drill
 
         return drill(context, cluster, manifest, options)
@@ -258,7 +260,7 @@ class GaleraEngine(EngineSpec):
 
     @hookimpl
     def kept(self, context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
-        """The schemas that restores and undos have left."""
+        """List the schemas that restores and undos have left on the cluster."""
         from hasteward_galera.restore.undo import list_kept
 
         return list_kept(context, cluster)
@@ -267,14 +269,14 @@ class GaleraEngine(EngineSpec):
     def kept_in_use(
         self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]
     ) -> Mapping[str, str]:
-        """The kept data that somebody has gone on using."""
+        """Find out which of the `chosen` kept schemas clients are still using."""
         from hasteward_galera.restore.undo import kept_in_use
 
         return kept_in_use(context, cluster, chosen)
 
     @hookimpl
     def discard(self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
-        """Drop them on all members."""
+        """Drop the `chosen` kept schemas on all members."""
         from hasteward_galera.restore.undo import discard
 
         discard(context, cluster, chosen)

@@ -1,4 +1,4 @@
-"""Names of mariadb-operator, and our own."""
+"""The names of the Kubernetes objects, annotations and paths that mariadb-operator and hasteward use."""
 
 from __future__ import annotations
 
@@ -42,15 +42,15 @@ ZERO: Final = "00000000-0000-0000-0000-000000000000"
 
 
 def claim_of(member: str) -> str:
-    """The volume claim for a member's data."""
+    """Return the name of the PVC that holds a member's data."""
     return f"storage-{member}"
 
 
 def config_claim_of(member: str, *, shared: bool) -> str:
-    """The volume claim for a member's configuration."""
+    """Return the name of the PVC with a member's configuration, which is the data PVC if `shared`."""
     return claim_of(member) if shared else f"galera-{member}"
 
 
 def pod_of(cluster: ClusterRef, member: str) -> PodRef:
-    """The container of a member's server; pod and member have the same name."""
+    """Return a reference to a member's server container. The pod has the member's name."""
     return PodRef(cluster.namespace, member, CONTAINER)

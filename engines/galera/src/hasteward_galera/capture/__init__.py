@@ -47,23 +47,26 @@ class Stopped:
     position: str = ""
 
 
-class _Watched:
+class _CheckingSink:
     """A sink that calls `check` every few seconds."""
 
     def __init__(self, context: EngineContext, sink: DumpSink, check: Callable[[], None]) -> None:
-        self._clock, self._sink, self._check = context.clock, sink, check
-        self._checked = self._clock.monotonic()
+        self._clock = context.clock
+        self._sink = sink
+        self._check = check
+        self._checked_at = self._clock.monotonic()
 
     @property
     def position(self) -> int:
         return self._sink.position
 
     def write(self, data: bytes | memoryview) -> None:
+        """Write the data, and run the check if it is due. A check that cannot be made is skipped."""
         self._sink.write(data)
-        if self._clock.monotonic() - self._checked > _CHECK_SECONDS:
-            with contextlib.suppress(DependencyError):  # a lost answer does not end hours of work
+        if self._clock.monotonic() - self._checked_at > _CHECK_SECONDS:
+            with contextlib.suppress(DependencyError):  # a failed request must not waste hours of work
                 self._check()
-            self._checked = self._clock.monotonic()
+            self._checked_at = self._clock.monotonic()
 
 
 def save_datadir(
@@ -82,8 +85,9 @@ def save_datadir(
     size = int(answer.stdout) * 1024
 
     def produce(sink: DumpSink) -> DumpProof:
+        """Stream the data directory to `sink` as a tar, and check that no server has started meanwhile."""
         context.reporter.emit(Progress("dump", 0, about=size))
-        writer = SectionWriter(context, _Watched(context, sink, check), answer.algorithm)
+        writer = SectionWriter(context, _CheckingSink(context, sink, check), answer.algorithm)
         writer.stream("files", "", member.pod, script(TAR, member.data), end_marker=_END_MARKER)
         check()
         catalog = {

@@ -34,14 +34,18 @@ from hasteward_sql.mysql.events import read_events
 from hasteward_sql.mysql.manifest import may_have_events
 from hasteward_sql.mysql.sequences import read_next_values
 
-#: a server answers so while it is outside of the Primary component
+#: a server's error for any query while it is outside the Primary component
 _NOT_READY = "WSREP has not yet prepared node"
 
 
 def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: DumpOptions) -> DumpProof:
-    """Show the plan, dump, and verify that the member stayed in one component."""
-    if not (facts := read_cluster(context, cluster)).galera:
-        return _without_galera(context, cluster, facts, sink, options)
+    """Dump one member to `sink`, and record its Galera position before and after.
+
+    Raise SourceLost if the member left its Primary component meanwhile.
+    """
+    facts = read_cluster(context, cluster)
+    if not facts.galera:
+        return _dump_without_galera(context, cluster, facts, sink, options)
     evidence = collect(context, cluster)
     chosen = choose_member(cluster, evidence, analyse(evidence), options.instance)
     root_password = require_password(context, cluster, evidence.cluster)
@@ -58,30 +62,31 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
             flag_incomplete=options.flag_incomplete,
             announce=options.announce,
         )
-        proof = _with_others(context, proof, server, other_members(cluster, facts, server))
+        proof = _add_cluster_wide_state(context, proof, server, other_members(cluster, facts, server))
     except (RunFailed, Unproven) as error:
-        # a member that leaves ends the dump with any error, which is then not the cause
+        # If the member has left its component, the error is only a symptom of that.
         now = read_server(context, cluster, chosen.member, root_password)
         refused = "it refused queries" if _NOT_READY in error.message else ""
         if isinstance(now, Known):
-            how = _change(chosen.server, now.value) or refused
+            how = _membership_change(chosen.server, now.value) or refused
         else:
             how = "its server no longer answers"
         if not how:
             raise
-        raise _left(cluster, chosen.member, how) from error
+        raise _left_component_error(cluster, chosen.member, how) from error
     proof = replace(proof, member=chosen.member)
     if proof.planned_only:
         return proof
-    before, after = chosen.server, _after(context, cluster, chosen, root_password)
+    before = chosen.server
+    after = _read_state_after_dump(context, cluster, chosen, root_password)
     positions = {"uuid": before.uuid, "first": before.seqno, "last": after.seqno}
     return replace(proof, catalog=proof.catalog | {"wsrep": positions})
 
 
-def _without_galera(
+def _dump_without_galera(
     context: EngineContext, cluster: ClusterRef, facts: ClusterFacts, sink: DumpSink, options: DumpOptions
 ) -> DumpProof:
-    """Dump the primary. A replica may be behind."""
+    """Dump a MariaDB without Galera: the requested member, or else the primary, since replicas may lag."""
     if options.instance is None:
         context, server = on_primary(context, cluster, facts, writes=False)
     else:
@@ -95,42 +100,51 @@ def _without_galera(
         flag_incomplete=options.flag_incomplete,
         announce=options.announce,
     )
-    proof = _with_others(context, proof, server, other_members(cluster, facts, server))
+    proof = _add_cluster_wide_state(context, proof, server, other_members(cluster, facts, server))
     if not proof.planned_only:
         context.check_lease()
     return replace(proof, member=proof.member.rpartition("/")[2])
 
 
-def _with_others(
+def _add_cluster_wide_state(
     context: EngineContext, proof: DumpProof, server: mysql.Server, others: list[mysql.Server]
 ) -> DumpProof:
-    """The dump of one member tells neither which events are enabled nor how far the sequences have got."""
-    catalog, entries = dict(proof.catalog), proof.catalog.get("schemas", {}).items()
-    if names := [name for name, entry in entries if may_have_events(entry)]:
+    """Add to the proof's catalog which events are enabled and how far the sequences have advanced.
+
+    The dump of one member shows neither, so the `others` are queried too.
+    """
+    catalog = dict(proof.catalog)
+    schemas = proof.catalog.get("schemas", {})
+    with_events = [schema for schema, entry in schemas.items() if may_have_events(entry)]
+    if with_events:
         enabled = read_events(context, server, others).enabled
-        catalog["events"] = {name: enabled.get(name, {}) for name in names}
-    sequences = [(schema, name) for schema, entry in entries for name in entry.get("sequences", ())]
+        catalog["events"] = {schema: enabled.get(schema, {}) for schema in with_events}
+    sequences = []
+    for schema, entry in schemas.items():
+        sequences += [(schema, name) for name in entry.get("sequences", ())]
     if server.galera and sequences:
         catalog["next_values"] = read_next_values(context, [server, *others], sequences)
     return replace(proof, catalog=catalog)
 
 
-def _after(context: EngineContext, cluster: ClusterRef, chosen: Chosen, root_password: str) -> ServerFacts:
-    """The server after the dump. Raises SourceLost if it left its component or joined another."""
-    found = read_server(context, cluster, chosen.member, root_password)
-    if not isinstance(found, Known):
+def _read_state_after_dump(
+    context: EngineContext, cluster: ClusterRef, chosen: Chosen, root_password: str
+) -> ServerFacts:
+    """Read the server's state after the dump. Raise SourceLost unless it has stayed in its component."""
+    server = read_server(context, cluster, chosen.member, root_password)
+    if not isinstance(server, Known):
         raise SourceLost(
-            f"the position of {chosen.member} after the dump could not be read: {why_not(found)}",
+            f"the position of {chosen.member} after the dump could not be read: {why_not(server)}",
             hint="nothing was saved; run the same command again",
             code="dump.position",
         )
-    if how := _change(chosen.server, found.value):
-        raise _left(cluster, chosen.member, how)
-    return found.value
+    if how := _membership_change(chosen.server, server.value):
+        raise _left_component_error(cluster, chosen.member, how)
+    return server.value
 
 
-def _change(before: ServerFacts, after: ServerFacts) -> str:
-    """What shows that a server is no longer where it was; "" if nothing does."""
+def _membership_change(before: ServerFacts, after: ServerFacts) -> str:
+    """Describe how two states of a server show that it left its component in between; "" if they do not."""
     if after.primary != before.primary:
         return f"it is {'Primary' if after.primary else 'non-Primary'} now"
     if after.uuid != before.uuid or after.seqno < before.seqno:
@@ -138,7 +152,7 @@ def _change(before: ServerFacts, after: ServerFacts) -> str:
     return "its server has joined anew" if after.node != before.node else ""
 
 
-def _left(cluster: ClusterRef, member: str, how: str) -> SourceLost:
+def _left_component_error(cluster: ClusterRef, member: str, how: str) -> SourceLost:
     return SourceLost(
         f"{member} left its component while it was dumped ({how})", hint=f"hasteward triage {cluster.flags}"
     )

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 
 from hasteward import Authority, ClusterRef, InvalidInput, Refused
 from hasteward_galera.analyse import Analysis, server_of
+from hasteward_galera.analyse.components import answering_servers, members_by_load, primary_servers
 from hasteward_galera.diagnose.login import require_login
 from hasteward_galera.evidence import Evidence, ServerFacts
 from hasteward_galera.facts.formatting import listed
@@ -24,39 +25,42 @@ class Chosen:
 def choose_member(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis, instance: int | None
 ) -> Chosen:
-    """The requested member, or the Synced member with the shortest queue, preferably not the primary."""
+    """Choose the member to dump: the requested `instance`, or else the least loaded Synced member.
+
+    The operator's primary is avoided if possible. Raise Refused if there is no single Primary component.
+    """
     require_login(cluster, evidence.cluster, evidence.members)
     if instance is not None:
-        return _wanted(cluster, evidence, instance)
+        return _requested_member(cluster, evidence, instance)
     component = analysis.verdict.component
     if component is None:
-        if not analysis.verdict.components and (chosen := _without_history(cluster, evidence)):
+        chosen = None if analysis.verdict.components else _choose_without_history(cluster, evidence)
+        if chosen is not None:
             return chosen
         raise Refused(
             f"there is no single Primary component to dump from: {analysis.verdict.reason}",
             hint=f"hasteward triage {cluster.flags} --deep   (or choose a member with -i N)",
             code="dump.no_component",
         )
-    ranked = []
-    for member in evidence.members:
-        server = server_of(member)
-        if server is not None and server.synced and member.name in component.members:
-            busy = member.name == evidence.cluster.primary
-            ranked.append(((server.desynced, busy, server.queue, -member.ordinal), member.name, server))
-    if not ranked:
-        raise _none_synced(cluster, component.members)
-    _, name, server = min(ranked, key=lambda one: one[0])
+    servers = answering_servers(evidence)
+    candidates = [name for name in members_by_load(evidence, component) if servers[name].synced]
+    if not candidates:
+        raise _none_synced_error(cluster, component.members)
+    name = candidates[0]
+    server = servers[name]
     notes = [f"{name} is Synced and least loaded ({server.queue} write-sets queued)"]
     if analysis.authority is not Authority.PROVABLE:
         notes.append(f"it is not proven that {name} has the latest data: {analysis.verdict.reason}")
     return Chosen(name, server, tuple(notes))
 
 
-def _without_history(cluster: ClusterRef, evidence: Evidence) -> Chosen | None:
-    """Servers can be Primary under the zero UUID, and accept writes. Galera has not compared their data then,
-    so the member that clients use is preferred. None if no server is Primary.
+def _choose_without_history(cluster: ClusterRef, evidence: Evidence) -> Chosen | None:
+    """Choose among servers that are Primary under the zero UUID. Return None if no server is Primary.
+
+    Such servers accept writes, but Galera has not compared their data. So the member that clients use is
+    preferred, and the choice carries a warning.
     """
-    servers = {one.name: server for one in evidence.members if (server := server_of(one)) and server.primary}
+    servers = primary_servers(evidence)
     if not servers:
         return None
     views = {server.view.nodes for server in servers.values() if server.view is not None}
@@ -68,7 +72,7 @@ def _without_history(cluster: ClusterRef, evidence: Evidence) -> Chosen | None:
         )
     synced = [name for name, server in servers.items() if server.synced]
     if not synced:
-        raise _none_synced(cluster, tuple(servers))
+        raise _none_synced_error(cluster, tuple(servers))
     name = evidence.cluster.primary if evidence.cluster.primary in synced else synced[0]
     doubt = (
         f"the servers are Primary without a position (zero UUID), so their data was never compared: {name}"
@@ -77,7 +81,7 @@ def _without_history(cluster: ClusterRef, evidence: Evidence) -> Chosen | None:
     return Chosen(name, servers[name], (), doubt)
 
 
-def _none_synced(cluster: ClusterRef, members: tuple[str, ...]) -> Refused:
+def _none_synced_error(cluster: ClusterRef, members: tuple[str, ...]) -> Refused:
     return Refused(
         f"no member of {listed(members)} is Synced",
         hint=f"hasteward triage {cluster.flags}",
@@ -85,10 +89,11 @@ def _none_synced(cluster: ClusterRef, members: tuple[str, ...]) -> Refused:
     )
 
 
-def _wanted(cluster: ClusterRef, evidence: Evidence, instance: int) -> Chosen:
-    member = next((one for one in evidence.members if one.ordinal == instance), None)
+def _requested_member(cluster: ClusterRef, evidence: Evidence, instance: int) -> Chosen:
+    """Return the member that was requested with ``-i``, provided it exists and answers queries."""
+    member = next((other for other in evidence.members if other.ordinal == instance), None)
     if member is None:
-        known = ", ".join(str(one.ordinal) for one in evidence.members)
+        known = ", ".join(str(other.ordinal) for other in evidence.members)
         raise InvalidInput(
             f"there is no member {instance}, only {known}",
             hint=f"hasteward triage {cluster.flags}",

@@ -13,7 +13,8 @@ from hasteward import (
     RowComparison,
     Selection,
 )
-from hasteward_galera.analyse import analyse, server_of
+from hasteward_galera.analyse import analyse
+from hasteward_galera.analyse.components import synced_members
 from hasteward_galera.collect import collect, read_cluster
 from hasteward_galera.collect.login import require_password
 from hasteward_galera.collect.replication import on_primary
@@ -27,7 +28,10 @@ from hasteward_sql.mysql.comparison.compare import compare_backups, compare_with
 def compare_rows(
     context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: CompareOptions
 ) -> RowComparison:
-    """The live rows come from the member that a backup would read."""
+    """Compare a backup's rows with a second backup (`options.against`) or with the live cluster.
+
+    The live rows come from the member that a backup would read.
+    """
     if options.against is not None:
         return compare_backups(context, source, options)
 
@@ -38,15 +42,19 @@ def compare_rows(
 
 
 def _server_for_script(context: EngineContext, cluster: ClusterRef) -> mysql.Server:
-    """The primary, if it is healthy. On another member, the application's writes could abort the script."""
+    """Connect to the server that the comparison's SQL script is meant for: the primary, if it is healthy.
+
+    On another member, the application's writes could abort the script.
+    """
     facts = read_cluster(context, cluster)
     if not facts.galera:
-        return on_primary(context, cluster, facts, writes=False)[1]
+        _, server = on_primary(context, cluster, facts, writes=False)
+        return server
     evidence = collect(context, cluster, facts)
     analysis = analyse(evidence)
     name = choose_member(cluster, evidence, analysis, None).member
     component = analysis.verdict.component
-    synced = [member.name for member in evidence.members if (state := server_of(member)) and state.synced]
+    synced = synced_members(evidence)
     if component and facts.primary in component.members and facts.primary in synced:
         name = facts.primary
     password = require_password(context, cluster, facts)

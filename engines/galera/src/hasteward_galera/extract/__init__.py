@@ -32,13 +32,13 @@ from hasteward_sql import mysql
 from hasteward_sql.formatting import human
 
 #: space beside the files: a new redo log, temporary tables, file system overhead
-_SPARE = 1024**3
+_SPARE_BYTES = 1024**3
 
 
 def extract(context: EngineContext, cluster: ClusterRef, source: RestoreSource, sink: DumpSink) -> DumpProof:
     """Show the plan, recover the files in a scratch server, and write its dump to `sink`."""
     member = source.manifest.member
-    helper = _helper(context, cluster, source.manifest)
+    helper = _scratch_pod(context, cluster, source.manifest)
     if not context.approve(_plan(cluster, source, helper)):
         return DumpProof(member, source.manifest.server_version, (), planned_only=True)
     approved = replace(context, approve=lambda _plan: True)
@@ -48,14 +48,17 @@ def extract(context: EngineContext, cluster: ClusterRef, source: RestoreSource, 
             server = start_on_files(context, pod, member, settings)
             proof = mysql.dump(approved, cluster, server, sink)
         except RunFailed as error:
-            error.add_hint(_raw_export(cluster, source))
+            error.add_hint(_raw_export_command(cluster, source))
             raise
     catalog = {**proof.catalog, **settings, "galera": True, "extracted_from": source.snapshot_id}
     return replace(proof, member=member, catalog=catalog)
 
 
-def _helper(context: EngineContext, cluster: ClusterRef, manifest: Manifest) -> Helper:
-    """Describe the pod. It has the captured image, because a newer MariaDB may not replay the redo log."""
+def _scratch_pod(context: EngineContext, cluster: ClusterRef, manifest: Manifest) -> Helper:
+    """Describe the pod of the scratch server, with enough space for the captured files.
+
+    It uses the image of the capture, because a newer MariaDB may not replay the redo log.
+    """
     pods = member_pods(context, cluster)
     member_pod = pods[0] if pods else {}
     image = str(manifest.catalog.get("image") or "")
@@ -64,13 +67,14 @@ def _helper(context: EngineContext, cluster: ClusterRef, manifest: Manifest) -> 
         helper_like(member_pod, CONTAINER, DrillOptions(image=image)),
         name=f"hasteward-{cluster.name}-scratch-{context.run.id[-8:]}",
         account=member_pod.get("spec", {}).get("serviceAccountName", ""),
-        scratch=(Scratch(SCRATCH, size + size // 4 + _SPARE),),
+        scratch=(Scratch(SCRATCH, size + size // 4 + _SPARE_BYTES),),
         # the clients find the server's socket in an option file there
         environment={"HOME": SCRATCH},
     )
 
 
 def _plan(cluster: ClusterRef, source: RestoreSource, helper: Helper) -> Plan:
+    """Return the plan of the extraction, for the user to approve."""
     space = human(helper.scratch[0].size)
     create = f"create pod {helper.name} in {cluster.namespace} from {helper.image}, with a volume of {space}"
     return Plan(
@@ -85,7 +89,8 @@ def _plan(cluster: ClusterRef, source: RestoreSource, helper: Helper) -> Plan:
     )
 
 
-def _raw_export(cluster: ClusterRef, source: RestoreSource) -> str:
+def _raw_export_command(cluster: ClusterRef, source: RestoreSource) -> str:
+    """Return the command that exports the captured files as they are, for when they cannot be dumped."""
     ordinal = source.manifest.member.rpartition("-")[2]
     return (
         f"hasteward export {cluster.flags} -i {ordinal} --snapshot {source.snapshot_id[:8]} --raw"

@@ -70,10 +70,13 @@ _ENCRYPTED: Final = r"\[(ERROR|Warning)\].*(encryption|is encrypted|encrypted pa
 
 
 def start_on_files(context: EngineContext, pod: PodRef, member: str, settings: Catalog) -> mysql.Server:
-    """Return the server after its crash recovery. Raises RunFailed unless it can open every table."""
+    """Start a server on the captured files in `pod`, and return it after its crash recovery.
+
+    Raise RunFailed unless it can open every table.
+    """
     context.reporter.emit(PhaseStarted("extract", f"recovering the files of {member} in {pod.name}"))
     try:
-        server = _start(context, pod, member, settings)
+        server = _start_server(context, pod, member, settings)
         _require_all_tables(context, server, member)
     except RunFailed as error:
         if _lacks_keys(context, pod):
@@ -86,7 +89,8 @@ def start_on_files(context: EngineContext, pod: PodRef, member: str, settings: C
     return server
 
 
-def _start(context: EngineContext, pod: PodRef, member: str, settings: Catalog) -> mysql.Server:
+def _start_server(context: EngineContext, pod: PodRef, member: str, settings: Catalog) -> mysql.Server:
+    """Start the scratch server and connect to it. Warn if the files were captured during a state transfer."""
     options = [*server_options(settings, ()), *_OPTIONS]
     answer = capture(context, pod, script(_START, SCRATCH, _ADD_ACCOUNT, *options))
     if answer.exit_status != 0:
@@ -101,7 +105,10 @@ def _start(context: EngineContext, pod: PodRef, member: str, settings: Catalog) 
 
 
 def _require_all_tables(context: EngineContext, server: mysql.Server, member: str) -> None:
-    """The dump would leave out unreadable tables, and then pass for all that the member had."""
+    """Raise RunFailed if the scratch server cannot read one of the member's tables.
+
+    The dump would leave such tables out, and would then be mistaken for all the data that the member had.
+    """
     schemas, _ = read_all(context, server)
     unread: list[str] = []
     for name, schema in schemas.items():
@@ -113,4 +120,5 @@ def _require_all_tables(context: EngineContext, server: mysql.Server, member: st
 
 
 def _lacks_keys(context: EngineContext, pod: PodRef) -> bool:
+    """Tell whether the scratch server's log shows that it lacks the keys for encrypted files."""
     return bool(capture(context, pod, ["grep", "-iE", "-m", "1", _ENCRYPTED, f"{SCRATCH}/log"]).stdout)

@@ -17,11 +17,14 @@ from hasteward_sql.mysql.setup import read_setup
 
 
 def read_settings(context: EngineContext, cluster: ClusterRef) -> Catalog:
-    """Return the settings as a dump's catalog has them; none, with a warning, if no member answers."""
+    """Read the server settings from the first member that answers, in the format of a dump's catalog.
+
+    If no member answers, warn and return no settings.
+    """
     cause = "it has no pod"
     for pod in member_pods(context, cluster):
         member = name_of(pod)
-        settings = attempt(member, partial(_ask, short(context), cluster, member))
+        settings = attempt(member, partial(_read_member_settings, short(context), cluster, member))
         if isinstance(settings, Known):
             return settings.value
         cause = why_not(settings)
@@ -30,7 +33,7 @@ def read_settings(context: EngineContext, cluster: ClusterRef) -> Catalog:
     return cast("Catalog", {})
 
 
-def _ask(context: EngineContext, cluster: ClusterRef, member: str) -> Catalog:
+def _read_member_settings(context: EngineContext, cluster: ClusterRef, member: str) -> Catalog:
     password = require_password(context, cluster, read_cluster(context, cluster))
     server = mysql.connect(context, pod_of(cluster, member), user="root", password=password)
     return cast("Catalog", {"setup": read_setup(context, server), "time_zone": server.zone})

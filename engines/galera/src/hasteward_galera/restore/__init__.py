@@ -33,8 +33,8 @@ from hasteward_sql.mysql.catalog import read_schemas
 from hasteward_sql.mysql.quoting import qualified
 
 #: wait until the member has applied what was written through another one
-_WAIT = "SET SESSION wsrep_sync_wait = 15"
-_SEQUENCE = (
+_SYNC_WAIT = "SET SESSION wsrep_sync_wait = 15"
+_SEQUENCE_QUERY = (
     "SELECT next_not_cached_value, cycle_count, IF(increment, 1, @@global.auto_increment_increment) FROM "
 )
 
@@ -42,8 +42,12 @@ _SEQUENCE = (
 def restore(
     context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: RestoreOptions
 ) -> RestoreOutcome:
-    """Check, show the plan, load, compare on all members, swap, and verify that they are still Synced."""
-    if not (facts := read_cluster(context, cluster)).galera:
+    """Restore a dump into the running cluster, after checking its health and its free space.
+
+    The dump is loaded beside the live schemas, compared on all Galera members, and only then swapped in.
+    """
+    facts = read_cluster(context, cluster)
+    if not facts.galera:
         context, primary = on_primary(context, cluster, facts, writes=True)
         replicas = other_members(cluster, facts, primary)
         outcome = mysql.restore(context, cluster, primary, source, options, replicas=replicas)
@@ -53,13 +57,16 @@ def restore(
     check_space(cluster, evidence, target, source.manifest, options)
     root_password = require_password(context, cluster, evidence.cluster)
     server = mysql.connect(context, pod_of(cluster, target.member), user="root", password=root_password)
-    members, replicas = _Members(cluster, target, server), other_members(cluster, facts, server)
+    members = _Members(cluster, target, server)
+    replicas = other_members(cluster, facts, server)
     outcome = mysql.restore(
         noted(context, target.notes), cluster, server, source, options, group=members, replicas=replicas
     )
     if outcome.planned_only:
         return outcome
-    return replace(outcome, checks=(*outcome.checks, *_afterwards(context, cluster, target, root_password)))
+    return replace(
+        outcome, checks=(*outcome.checks, *_check_still_synced(context, cluster, target, root_password))
+    )
 
 
 @dataclass(frozen=True, slots=True)
@@ -71,21 +78,25 @@ class _Members:
     server: mysql.Server
 
     def agree(self, context: EngineContext, schemas: Sequence[str]) -> list[str]:
-        """Raise Unproven unless all members have equal checksums of the tables, and their sequences in step.
+        """Raise Unproven unless all members have equal table checksums and sequences in these schemas.
 
-        They compute in parallel; a missing table counts as a difference.
+        A missing table counts as a difference. Return a description of the check, for the report.
         """
-        found = read_schemas(context, self.server)
-        sequences = [qualified(schema, name) for schema in schemas for name in found[schema].sequences]
-        everything = [qualified(schema, name) for schema in schemas for name in sorted(found[schema].content)]
+        catalog = read_schemas(context, self.server)
+        sequences = []
+        everything = []
+        for schema in schemas:
+            sequences += [qualified(schema, name) for name in catalog[schema].sequences]
+            everything += [qualified(schema, name) for name in sorted(catalog[schema].content)]
         tables = mysql.batches(name for name in everything if name not in sequences)
-        sums = self._ask(context, (f"CHECKSUM TABLE {', '.join(batch)}" for batch in tables))
-        states = self._ask(context, map("; ".join, mysql.batches(_SEQUENCE + name for name in sequences)))
+        sums = self._query_all(context, (f"CHECKSUM TABLE {', '.join(batch)}" for batch in tables))
+        sequence_queries = mysql.batches(_SEQUENCE_QUERY + name for name in sequences)
+        states = self._query_all(context, ("; ".join(batch) for batch in sequence_queries))
         first = self.target.member
         for name in self.target.others:
             pairs = zip(sequences, states[name], states[first], strict=True)
             differ = sorted(set(sums[name]) ^ set(sums[first]))
-            differ += [sequence for sequence, own, other in pairs if not _in_step(own, other)]
+            differ += [sequence for sequence, own, other in pairs if not _sequences_agree(own, other)]
             if differ:
                 raise Unproven(
                     f"{name} differs from {first} in the loaded tables: {', '.join(differ[:4])}",
@@ -93,33 +104,42 @@ class _Members:
                     code="restore.members_differ",
                 )
         text = f"{listed(tuple(sums))} have equal checksums of {counted(len(sums[first]), 'table')}"
-        text += f", and agree on {counted(len(sequences), 'sequence')}" if sequences else ""
+        if sequences:
+            text += f", and agree on {counted(len(sequences), 'sequence')}"
         context.reporter.emit(StepDone("restore", text))
         return [text]
 
-    def _ask(self, context: EngineContext, queries: Iterable[str]) -> dict[str, list[str]]:
+    def _query_all(self, context: EngineContext, queries: Iterable[str]) -> dict[str, list[str]]:
+        """Run each query on all members in parallel, once they have caught up. Return the lines by member."""
         names = (self.target.member, *self.target.others)
         servers = [replace(self.server, place=pod_of(self.cluster, name)) for name in names]
-        found: dict[str, list[str]] = {name: [] for name in names}
+        lines: dict[str, list[str]] = {name: [] for name in names}
         for query in queries:
-            answers = mysql.plain_each(context, servers, f"{_WAIT}; {query}")
+            answers = mysql.plain_each(context, servers, f"{_SYNC_WAIT}; {query}")
             for name, answer in zip(names, answers, strict=True):
-                found[name] += answer.splitlines()
-        return found
+                lines[name] += answer.splitlines()
+        return lines
 
 
-def _in_step(own: str, other: str) -> bool:
-    """With INCREMENT BY 0, each member rounds the next value up to one that only it gives out."""
-    (value, cycle, step), (other_value, other_cycle, _) = (map(int, row.split()) for row in (own, other))
+def _sequences_agree(own: str, other: str) -> bool:
+    """Tell whether two members agree on a sequence. Each row is next value, cycle and step: ``1001 0 3``.
+
+    The values may differ by less than one step: with INCREMENT BY 0, each member rounds the next value up
+    to a number that only it gives out.
+    """
+    value, cycle, step = map(int, own.split())
+    other_value, other_cycle, _ = map(int, other.split())
     return cycle == other_cycle and abs(value - other_value) < step
 
 
-def _afterwards(context: EngineContext, cluster: ClusterRef, target: Target, root_password: str) -> list[str]:
-    """Verify that every member is still Synced after the swap, and warn about those that are not."""
-    found = read_servers(context, cluster, (target.member, *target.others), root_password)
+def _check_still_synced(
+    context: EngineContext, cluster: ClusterRef, target: Target, root_password: str
+) -> list[str]:
+    """Check that every member is still Synced after the swap. Return the passed check, or warn."""
+    servers = read_servers(context, cluster, (target.member, *target.others), root_password)
     gone = [
         name
-        for name, server in found.items()
+        for name, server in servers.items()
         if not isinstance(server, Known) or not server.value.synced or server.value.uuid != target.uuid
     ]
     if gone:

@@ -5,12 +5,14 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from hasteward import Authority, ClusterRef, Known, Manifest, Refused, RestoreOptions
-from hasteward_galera.analyse import Analysis, Component, server_of
+from hasteward_galera.analyse import Analysis, Component
+from hasteward_galera.analyse.components import synced_members
 from hasteward_galera.diagnose.login import require_login
 from hasteward_galera.evidence import Evidence
 from hasteward_galera.facts.formatting import human, listed
 from hasteward_sql.mysql.gates import entries_of
 
+#: the free space that a restore needs, as a multiple of the size of its schemas
 _SPACE_FACTOR = 1.3
 
 
@@ -27,7 +29,11 @@ class Target:
 def find_target(
     cluster: ClusterRef, evidence: Evidence, analysis: Analysis, options: RestoreOptions
 ) -> Target:
-    """The primary. Refused unless the state of the cluster allows a restore."""
+    """Choose the member to restore through: the operator's primary, or else the first Synced member.
+
+    Raise Refused unless a single Primary component provably has the latest data. Without --force, also refuse
+    if the operator is recovering the cluster or a member is not Synced.
+    """
     require_login(cluster, evidence.cluster, evidence.members)
     component = analysis.verdict.component
     if component is None or analysis.authority is not Authority.PROVABLE:
@@ -37,14 +43,10 @@ def find_target(
             code="restore.not_proven",
         )
     notes = [
-        *_operator_notes(cluster, evidence, options),
-        *_absent_notes(cluster, evidence, component, options),
+        *_check_operator(cluster, evidence, options),
+        *_check_all_synced(cluster, evidence, component, options),
     ]
-    synced = [
-        member.name
-        for member in evidence.members
-        if member.name in component.members and (server := server_of(member)) is not None and server.synced
-    ]
+    synced = [name for name in synced_members(evidence) if name in component.members]
     if not synced:
         raise Refused(
             f"no member of {component} is Synced",
@@ -57,8 +59,8 @@ def find_target(
     return Target(first, others, component.uuid, tuple(notes))
 
 
-def _operator_notes(cluster: ClusterRef, evidence: Evidence, options: RestoreOptions) -> list[str]:
-    """During a recovery the operator stops every member."""
+def _check_operator(cluster: ClusterRef, evidence: Evidence, options: RestoreOptions) -> list[str]:
+    """Raise Refused during the operator's recovery, which stops every member. If forced, return a note."""
     if not evidence.cluster.latched or evidence.cluster.suspended:
         return []
     if options.force:
@@ -70,17 +72,18 @@ def _operator_notes(cluster: ClusterRef, evidence: Evidence, options: RestoreOpt
     )
 
 
-def _absent_notes(
+def _check_all_synced(
     cluster: ClusterRef, evidence: Evidence, component: Component, options: RestoreOptions
 ) -> list[str]:
-    """A member outside the component receives the data later by state transfer. It may also be one that did
-    not answer.
+    """Raise Refused if a member is not Synced or did not answer. If forced, return a note instead.
+
+    Such a member receives the restored data only later, by a state transfer.
     """
+    synced = synced_members(evidence)
     out = [
         member.name
         for member in evidence.members
-        if member.ordinal < evidence.cluster.replicas
-        and not ((server := server_of(member)) is not None and server.synced)
+        if member.ordinal < evidence.cluster.replicas and member.name not in synced
     ]
     if not out:
         return []
@@ -98,7 +101,10 @@ def _absent_notes(
 def check_space(
     cluster: ClusterRef, evidence: Evidence, target: Target, manifest: Manifest, options: RestoreOptions
 ) -> None:
-    """Every member needs space for the restored schemas beside the live ones."""
+    """Raise Refused unless each other member has space for the restored schemas beside the live schemas.
+
+    With --force, a member whose free space could not be read is skipped.
+    """
     wanted = entries_of(manifest, options).values()
     needed = round(sum(int(entry.get("bytes") or 0) for entry in wanted) * _SPACE_FACTOR)
     for name in target.others:

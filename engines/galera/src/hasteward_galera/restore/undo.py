@@ -19,7 +19,7 @@ from hasteward_sql.mysql.kept_use import in_use
 
 
 def undo_restore(context: EngineContext, cluster: ClusterRef, run: str) -> PutBack:
-    """Run the same checks of the cluster as for a restore, then swap back."""
+    """Swap back the schemas that the restore `run` replaced, after the same checks as for a restore."""
     writer = find_writer(context, cluster, force=False)
     back = mysql.undo_restore(
         writer.context, cluster, writer.server, run, grouped=writer.grouped, replicas=writer.replicas
@@ -28,26 +28,32 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, run: str) -> PutBa
 
 
 def list_kept(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
-    """Ask the member that a restore would use; others may be down."""
+    """List the schemas that restores have kept. This also works while some members are down."""
     writer = find_writer(context, cluster, force=True)
     return mysql.list_kept(writer.context, writer.server)
 
 
 def kept_in_use(context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> dict[str, str]:
-    """Ask the member that a restore would use. It sees all writes, but only its own sessions."""
+    """Find out which of the `chosen` kept schemas are still in use.
+
+    Only the member that a restore would use is asked. It sees all writes, but only its own sessions.
+    """
     writer = find_writer(context, cluster, force=True)
     return in_use(writer.context, writer.server, chosen)
 
 
 def discard(context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
-    """A member that is down, perhaps for lack of space, follows when it joins."""
+    """Drop the `chosen` kept schemas, even if some members are down.
+
+    A member that is down, perhaps for lack of space, drops them when it rejoins.
+    """
     writer = find_writer(context, cluster, force=True)
     mysql.discard(writer.context, writer.server, chosen, grouped=writer.grouped)
 
 
 @dataclass(frozen=True, slots=True)
 class Writer:
-    """`server` takes the writes, and `replicas` follow: by Galera, if they are `grouped`."""
+    """The `server` that takes writes, and the `replicas` that follow it: through Galera if `grouped`."""
 
     context: EngineContext
     server: mysql.Server
@@ -56,8 +62,9 @@ class Writer:
 
 
 def find_writer(context: EngineContext, cluster: ClusterRef, *, force: bool) -> Writer:
-    """Run the same checks of the cluster as for a restore."""
-    if (facts := read_cluster(context, cluster)).galera:
+    """Connect to the member that takes writes, after the same checks of the cluster as for a restore."""
+    facts = read_cluster(context, cluster)
+    if facts.galera:
         evidence = collect(context, cluster)
         target = find_target(cluster, evidence, analyse(evidence), RestoreOptions(force=force))
         password = require_password(context, cluster, evidence.cluster)
