@@ -43,4 +43,4 @@ def _read_schemas(source: RestoreSource, names: list[str]) -> Chunks:
 def _read_table(source: RestoreSource, schema: str, table: str) -> Iterator[bytes]:
     """Yield the definition and the rows of one table from the dump of its schema."""
     for _, chunks in source.read([f"tables:{schema}"]):
-        yield from only_table(checked_head(chunks, mend=True), table)
+        yield from only_table(checked_head(chunks, strip=True), table)

@@ -241,7 +241,7 @@ class _Loader:
         if not is_small or waiting_bytes + section.length > self.batch_bytes:
             self.flush()
         if is_small:
-            data = _join_chunks(adapt(checked_head(chunks, mend=self.plain)))
+            data = _join_chunks(adapt(checked_head(chunks, strip=self.plain)))
             self.waiting.append((item, data))
             return
         pieces = self._begin([item], adapt, exclusive=exclusive)
@@ -249,9 +249,9 @@ class _Loader:
             pieces.cut(chunks, item.entry["head"], spans, length=section.length)
         elif self.server.algorithm == section.algorithm and not adapters:
             # the bytes are sent unchanged, so the manifest has their digest already
-            pieces.whole(checked_head(chunks.fed(), mend=False), known=section.fed_digest)
+            pieces.whole(checked_head(chunks.fed(), strip=False), known=section.fed_digest)
         else:
-            pieces.whole(checked_head(chunks, mend=self.plain), known="")
+            pieces.whole(checked_head(chunks, strip=self.plain), known="")
 
     def flush(self) -> None:
         """Start loading the small schemas that are waiting, together in one session."""
@@ -289,7 +289,7 @@ class _Loader:
     def _read_again(self, item: Item) -> Generator[bytes | memoryview]:
         """Read a schema's tables from the snapshot a second time, adapted as for the first load."""
         for _, stored in self.source.read([f"tables:{item.name}"]):
-            chunks = checked_head(stored, mend=True)
+            chunks = checked_head(stored, strip=True)
             adapters = _adapters(self.server, self.source, item, plain=self.plain)
             yield from _apply_adapters(adapters, chunks)
 

@@ -20,10 +20,10 @@ class SelectsSchemaError(Exception):
     """The dump would drop, create or select its own schema. Nothing of it has been sent to the server."""
 
 
-def checked_head(chunks: Chunks, *, mend: bool) -> Iterator[bytes | memoryview]:
+def checked_head(chunks: Chunks, *, strip: bool) -> Iterator[bytes | memoryview]:
     """Return the dump, after checking its beginning for DROP DATABASE, CREATE DATABASE and USE.
 
-    These statements would make the load overwrite the live schema. With `mend` they are removed; otherwise
+    These statements would make the load overwrite the live schema. With `strip` they are removed; otherwise
     they raise SelectsSchemaError. The beginning is read during this call, before anything is sent.
     """
     rest = iter(chunks)
@@ -34,7 +34,7 @@ def checked_head(chunks: Chunks, *, mend: bool) -> Iterator[bytes | memoryview]:
             break
     units = list(scan([bytes(head[:_HEAD_BYTES])]))
     kept = [unit.data for unit in units if not _is_schema_statement(unit)]
-    if len(kept) < len(units) and not mend:
+    if len(kept) < len(units) and not strip:
         raise SelectsSchemaError
     beginning = b"".join([*kept, head[_HEAD_BYTES:]])
     return chain([beginning], rest)
