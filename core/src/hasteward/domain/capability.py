@@ -76,19 +76,25 @@ class Right:
 
     def __str__(self) -> str:
         name = f"{self.resource}.{self.group}" if self.group else self.resource
-        return f"{self.verb} {name}{'/' + self.subresource if self.subresource else ''}"
+        if self.subresource:
+            name += f"/{self.subresource}"
+        return f"{self.verb} {name}"
 
 
 @dataclass(frozen=True, slots=True)
 class DumpLayout:
     """The last part of a dump's path in the repository, and a stable name for its format.
 
-    `selection` names what the dump holds if that is not the whole cluster, such as directories. One thing
+    `selection` names what the dump holds if that is not the whole cluster, such as directories. The same data
     MUST always have the same name. Retention counts the backups of each selection separately, and ``latest``
-    is the newest backup that holds all that is selected. `excluded` names what the dump leaves out, and is
-    part of the selection. `tree_format` is the format if `dump` uses `DumpOptions.trees`. `features` are
-    the options that the engine offers for such dumps. `recovers` are the fields of `RecoveryTarget` that the
-    console offers for this data if the engine has the hooks; in a pod only if it `recovers_in_pods`.
+    is the newest backup that holds everything selected. `excluded` names what the dump leaves out, and is
+    part of the selection.
+
+    `tree_format` is the format if `dump` uses `DumpOptions.trees`. `features` are the options that the engine
+    offers for such dumps.
+
+    `recovers` are the fields of `RecoveryTarget` that the console offers for this data, provided that the
+    engine has the recovery hooks. For data in a pod they are offered only if `recovers_in_pods` is set.
     """
 
     file: str
@@ -101,42 +107,49 @@ class DumpLayout:
     recovers_in_pods: bool = True
 
     def tag(self, selected: Selection) -> str:
-        """The tag `selection` of a backup of what is `selected`."""
+        """Return the `selection` tag of a backup: this layout's selection combined with `selected`."""
         from hasteward.domain.tags import selection_tag
 
         return selection_tag(self.selection + selected.included, self.excluded + selected.excluded)
 
     def reads(self, stored_format: str) -> bool:
-        """Whether a snapshot of this format can be restored."""
+        """Return whether a snapshot of `stored_format` can be restored with this layout."""
         return stored_format in {self.format, self.tree_format or self.format}
 
 
 @dataclass(frozen=True, slots=True)
 class EngineInfo:
-    """How an engine describes itself.
+    """An engine's description of itself.
 
-    Capabilities follow from the hooks; `capabilities` is for giving the reason why one is `Unsupported`.
-    `rights` are what the engine's hooks need for each capability; core checks them before the run begins.
-    `dump_file` is the last part of the snapshot's path (``pgdumpall.sql``) and `dump_format` a stable name
-    for the format; both are empty if the engine does not dump. `via` means that the engine can also dump and
-    restore without Kubernetes, on a host (``--via``); a repair always needs the cluster, because its journal
-    is stored there. `capture` is the layout of a member's captured files, if the engine captures them.
-    `ignores` names settings of core that have no meaning for the engine (``as_superuser``): such an option is
-    refused on the command line. `selections` is for backups from before the engine gave a selection: by
-    format, a function that finds it in the manifest. `features` is as in `DumpLayout`, for an engine without
-    the hook `layout`. `local` tells from the engine's options that a run without ``--via`` is meant for this
-    machine, and not for Kubernetes; `remote` that they may name a server on another machine. `locks` means
-    that without Kubernetes the engine locks its target itself, so that a run need not keep those of other
-    clusters off the whole host. `dropped_tables` means that it takes `RestoreOptions.table` without `rename`.
-    That is no `Feature`, because engines that declare all features would get it unawares. `services` are the
-    systemd units of its servers, which the timer waits for at boot. `kind` is what people call its clusters
-    (``PostgreSQL``), or a function that tells it from the options, or else from the format of a backup.
-    `options_of` reverses the hook `layout`, so that a snapshot's id stands for the options that it was made
-    with. `new_host_restores` gets the table and the last backup of a cluster of a lost host. It returns the
-    engine's options for each restore that ``config init`` prints; by default there is one, without options.
-    `shares` means that `put_back` and `kept` stay within `EngineContext.share`; for other engines, core
-    goes by `KeptData.database`. `prefers_dump` is for a repair that saved both a dump and the files of a
-    member: ``export -i`` and ``restore -i`` then take the dump, which needs no scratch server.
+    Capabilities follow from the hooks; `capabilities` only gives the reason why a capability is
+    `Unsupported`. `rights` are the Kubernetes permissions that the hooks need for each capability; core
+    checks them before the run begins. `features` is as in `DumpLayout`, for an engine without the hook
+    `layout`. `ignores` names settings of core that have no meaning for the engine (``as_superuser``); they
+    are refused on the command line. `kind` is what people call the engine's clusters (``PostgreSQL``), or a
+    function that derives this name from the options, or else from the format of a backup.
+
+    Backups: `dump_file` is the last part of the snapshot's path (``pgdumpall.sql``) and `dump_format` a
+    stable name for the format; both are empty if the engine does not dump. `capture` is the layout of a
+    member's captured files, if the engine captures them. `selections` is for backups made before the engine
+    declared a selection: it maps a format to a function that finds the selection in the manifest.
+    `options_of` reverses the hook `layout`, so that a snapshot's id implies the options that the snapshot was
+    made with.
+
+    Without Kubernetes: `via` means that the engine can also dump and restore on a host (``--via``). A repair
+    always needs Kubernetes, because its journal is stored there. `local` decides from the engine's options
+    whether a run without ``--via`` is meant for this machine instead of Kubernetes. `remote` decides whether
+    the options may name a server on another machine. `locks` means that the engine locks its target itself,
+    so that a run need not lock the whole host against runs for other clusters. `services` are the systemd
+    units of the engine's servers, which the timer waits for at boot.
+
+    Restores: `dropped_tables` means that the engine accepts `RestoreOptions.table` without `rename`. It is
+    not a `Feature`, because engines that declare all features would get it unintentionally.
+    `new_host_restores` is called with the configuration table and the last backup of a cluster on a lost
+    host. It returns the engine's options for each restore that ``config init`` prints; the default is one
+    restore without options. `shares` means that `put_back` and `kept` stay within `EngineContext.share`; for
+    other engines, core filters by `KeptData.database`. `prefers_dump` applies if a repair saved both a dump
+    and the files of a member: ``export -i`` and ``restore -i`` then use the dump, which needs no scratch
+    server.
     """
 
     name: str
@@ -162,5 +175,8 @@ class EngineInfo:
     prefers_dump: bool = False
 
     def capability(self, wanted: Capability) -> Supported | Unsupported:
-        """What is declared for `wanted`. When core loads an engine, it adds what follows from the hooks."""
+        """Return whether the engine supports `wanted`, according to `capabilities`.
+
+        When core loads an engine, it adds the capabilities that follow from the engine's hooks.
+        """
         return self.capabilities.get(wanted, Unsupported("the engine does not declare it"))

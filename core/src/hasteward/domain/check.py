@@ -24,8 +24,10 @@ class Verdict(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Check:
-    """The result of one check. `id` is stable (``programs``), `what` describes what was found, and `remedy`
-    is the next command or an instruction.
+    """The result of one check of ``doctor``.
+
+    `id` is stable (``programs``), `what` describes the finding, and `remedy` is the next command or an
+    instruction.
     """
 
     id: str
@@ -35,12 +37,12 @@ class Check:
 
     @classmethod
     def diagnosed(cls, name: str, found: Diagnosis) -> Self:
-        """A check that reports a diagnosis of triage."""
+        """Turn a diagnosis of triage into a check: a problem if it is critical, otherwise a warning."""
         verdict = Verdict.PROBLEM if found.severity is Severity.CRITICAL else Verdict.WARNING
         return cls(name, "; ".join((found.summary, *found.evidence)), verdict, found.remedy)
 
     @classmethod
     def failed(cls, name: str, error: HastewardError) -> Self:
-        """A check that raised `error`: skipped if a retry may succeed, otherwise a problem."""
+        """Return the result of a check that raised `error`: skipped if a retry may help, else a problem."""
         verdict = Verdict.SKIPPED if error.retryable else Verdict.PROBLEM
         return cls(name, error.message, verdict, error.hint)

@@ -20,9 +20,9 @@ class ClusterRef:
 
     def __post_init__(self) -> None:
         """Refuse names that are invalid in Kubernetes, because they become paths and tags."""
-        for what, value in (("engine", self.engine), ("namespace", self.namespace), ("cluster", self.name)):
+        for label, value in (("engine", self.engine), ("namespace", self.namespace), ("cluster", self.name)):
             if not _DNS_LABEL.fullmatch(value):
-                raise InvalidInput(f"{what} {value!r} is not a Kubernetes name")
+                raise InvalidInput(f"{label} {value!r} is not a Kubernetes name")
 
     @classmethod
     def parse(cls, text: str, engine: str) -> ClusterRef:
@@ -30,8 +30,8 @@ class ClusterRef:
         match text.split("/"):
             case [namespace, name]:
                 return cls(engine, namespace, name)
-            case [named, namespace, name]:
-                return cls(named.lower(), namespace, name)
+            case [given_engine, namespace, name]:
+                return cls(given_engine.lower(), namespace, name)
             case _:
                 raise InvalidInput(f"{text!r} is not [ENGINE/]NAMESPACE/CLUSTER", code="setting.invalid")
 

@@ -11,49 +11,58 @@ from hasteward.domain.saved import without_passwords
 
 _MASK = "***"
 #: how the name of a variable or option for a secret ends: PGPASSWORD, but not PGPASSFILE
-_NAME = r"(?:pass(?:word|wd|phrase)?|pwd?|secret|token|key|auth|sig)"
+_SENSITIVE_SUFFIX = r"(?:pass(?:word|wd|phrase)?|pwd?|secret|token|key|auth|sig)"
 #: NAME=VALUE and HTTP headers
-_ASSIGNMENT = re.compile(rf"(?:{_NAME}=|(?:authorization|-key|-token): )(.+)", re.IGNORECASE | re.DOTALL)
+_ASSIGNMENT = re.compile(
+    rf"(?:{_SENSITIVE_SUFFIX}=|(?:authorization|-key|-token): )(.+)", re.IGNORECASE | re.DOTALL
+)
 #: the word after these is a secret
-_ANNOUNCEMENT = re.compile(r"--(?!no-|ask-)(?:\w+-)*(?:pass(?:word|phrase)?|secret|token)|<<<")
+_PRECEDES_SECRET = re.compile(r"--(?!no-|ask-)(?:\w+-)*(?:pass(?:word|phrase)?|secret|token)|<<<")
 #: by program, the option that takes a password; ssh ends the options of sshpass
-_OPTIONS = {"sshpass": "-p", "redis-cli": "-a", "curl": "-u", "ssh": None}
+_PASSWORD_OPTIONS = {"sshpass": "-p", "redis-cli": "-a", "curl": "-u", "ssh": None}
 #: -pPASSWORD of database clients, but neither a port nor a few options in one word
-_ATTACHED = re.compile(r"-p(?!\d+$)(.{4,})")
+_ATTACHED_PASSWORD = re.compile(r"-p(?!\d+$)(.{4,})")
 
 
 def secrets_in(command: str | Sequence[str]) -> set[str]:
-    """The values that the command seems to pass on as secrets, also inside ``sh -c``."""
+    """Return the values in the command that look like secrets, including those inside ``sh -c``."""
     words = _split(command) if isinstance(command, str) else command
-    return {secret for position in range(len(words)) for secret in _secrets_at(words, position)}
+    secrets: set[str] = set()
+    for position in range(len(words)):
+        secrets |= _secrets_at(words, position)
+    return secrets
 
 
 def masked_words(words: Sequence[str]) -> tuple[str, ...]:
-    """The command with ``***`` for its secrets."""
+    """Return the words of a command with each secret replaced by ``***``."""
     masked = []
     for position, word in enumerate(words):
         shown = word
         for secret in sorted(_secrets_at(words, position), key=len, reverse=True):
-            # in a script, quotes can spell the secret differently
+            # Quoting in a script can spell the secret differently. Then the whole word is masked.
             shown = shown.replace(secret, _MASK) if secret in word else _MASK
         masked.append(without_passwords(shown))
     return tuple(masked)
 
 
 def masked_text(command: str) -> str:
-    """`masked_words` for a command in one text. A command without secrets keeps its spelling."""
+    """Return the command line with its secrets replaced by ``***``, or unchanged if it has none."""
     words = _split(command)
     masked = masked_words(words)
     return command if masked == words else " ".join(map(_quoted, masked))
 
 
 def _quoted(word: str) -> str:
-    """The mask alone gets no quotes: quoted again as the value of a flag, they would be hard to read."""
+    """Quote a word for the shell, unless only the ``***`` in it would need quotes.
+
+    The command may be quoted again as the value of a flag, and nested quotes are hard to read.
+    """
     unmasked = word.replace(_MASK, "x")
     return word if shlex.quote(unmasked) == unmasked else shlex.quote(word)
 
 
 def _split(command: str) -> tuple[str, ...]:
+    """Split a command like a shell does, or at whitespace if its quoting is invalid."""
     try:
         return tuple(shlex.split(command))
     except ValueError:
@@ -61,6 +70,7 @@ def _split(command: str) -> tuple[str, ...]:
 
 
 def _secrets_at(words: Sequence[str], position: int) -> set[str]:
+    """Return the secrets in the word at `position`. A word that is itself a script is searched too."""
     word = words[position]
     secrets = set(_ASSIGNMENT.findall(word))
     secrets.update(_secret_arguments(words, position))
@@ -70,18 +80,24 @@ def _secrets_at(words: Sequence[str], position: int) -> set[str]:
 
 
 def _secret_arguments(words: Sequence[str], position: int) -> Iterator[str]:
-    """The word, or its end, if the words around it show that it is a secret."""
+    """Yield the secret in the word at `position`, if the surrounding words show that it holds one.
+
+    Examples: ``echo SECRET | ...``, ``-u USER -p SECRET``, ``sshpass -p SECRET``, ``--token SECRET`` and
+    ``mysql -pSECRET``. In ``docker compose -pNAME``, the value is a project name.
+    """
     word = words[position]
     earlier = [PurePosixPath(before).name for before in words[:position]]
     if not earlier:
         return
+    previous = earlier[-1]
     is_piped = "|" in words[position + 1 : position + 2] and not {"echo", "printf"}.isdisjoint(earlier)
-    follows_user = earlier[-3:-2] == ["-u"] and earlier[-1] == "-p"
-    programs = [name for name in earlier if name in _OPTIONS]
-    option = _OPTIONS[programs[-1]] if programs else None
-    if is_piped or follows_user or earlier[-1] == option or _ANNOUNCEMENT.fullmatch(earlier[-1]):
+    follows_user = earlier[-3:-2] == ["-u"] and previous == "-p"
+    attached = _ATTACHED_PASSWORD.fullmatch(word)
+    programs = [name for name in earlier if name in _PASSWORD_OPTIONS]
+    password_option = _PASSWORD_OPTIONS[programs[-1]] if programs else None
+    if is_piped or follows_user or previous == password_option or _PRECEDES_SECRET.fullmatch(previous):
         yield word
-    elif option and word.startswith(option):
-        yield word.removeprefix(option)
-    elif earlier[-1] != "compose" and (attached := _ATTACHED.fullmatch(word)):
+    elif password_option and word.startswith(password_option):
+        yield word.removeprefix(password_option)
+    elif attached and previous != "compose":
         yield attached[1]

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 
 from hasteward.domain.option import Value
 
-#: of our labels, as of our annotations
+#: the prefix of hasteward's container labels; its Kubernetes annotations have the same
 LABEL_PREFIX = "clinic.hasteward.prplanit.com/"
 _COMPOSE = "com.docker.compose."
 _LONGEST_NAME = 63
@@ -18,9 +18,9 @@ _LONGEST_NAME = 63
 class Container:
     """A container of Docker or podman, as the hook `in_container` sees it.
 
-    `variables` are only the names: their values may be secrets. `volumes` are the paths at which named
-    volumes are mounted for writing. `mounts` has these and all other paths at which it can write lasting
-    data, each with its directory on the host.
+    `variables` holds only the names of the environment variables, because their values may be secrets.
+    `volumes` are the paths at which named volumes are mounted for writing. `mounts` maps these paths, and all
+    others at which the container can write persistent data, to their directories on the host.
     """
 
     name: str
@@ -32,21 +32,25 @@ class Container:
     mounts: Mapping[str, str] = field(default_factory=dict)
 
     def label(self, name: str) -> str:
-        """The value of one of our labels, "" if it is not set."""
+        """Return the value of hasteward's label `name` (given without prefix), or "" if it is not set."""
         return self.labels.get(LABEL_PREFIX + name, "").strip()
 
     def items(self, name: str) -> tuple[str, ...]:
-        """The value of one of our labels, split at commas."""
-        return tuple(filter(None, map(str.strip, self.label(name).split(","))))
+        """Return the comma-separated items of hasteward's label `name`, without empty items."""
+        items = [item.strip() for item in self.label(name).split(",")]
+        return tuple(item for item in items if item)
 
     @property
     def is_one_off(self) -> bool:
-        """Whether ``compose run`` has made it. It has the labels of its service, but is not the service."""
+        """Whether ``compose run`` created the container.
+
+        Such a container has the labels of its service, but is not the service.
+        """
         return self.labels.get(f"{_COMPOSE}oneoff", "").lower() == "true"
 
     @property
     def service(self) -> str:
-        """Its name in a file of Compose, or ""."""
+        """The name of the container's service in the Compose file, or "" without Compose."""
         return self.labels.get(f"{_COMPOSE}service", "")
 
     @property
@@ -56,23 +60,34 @@ class Container:
 
     @property
     def cluster_name(self) -> str:
-        """``PROJECT-SERVICE``, which outlives the container; without Compose or Swarm, its own name."""
-        project, service, number = (
-            self.labels.get(_COMPOSE + name, "") for name in ("project", "service", "container-number")
-        )
-        name = f"{project}-{service}-{'' if number == '1' else number}" if project and service else self.name
+        """The cluster name under which the container is backed up, as a valid Kubernetes name.
+
+        It is ``PROJECT-SERVICE``, which stays the same when the container is recreated. Without Compose or
+        Swarm, it is the container's own name.
+        """
+        name = re.sub("[^a-z0-9]+", "-", self._stable_name().lower()).lstrip("-")
+        return name[:_LONGEST_NAME].rstrip("-") or "container"
+
+    def _stable_name(self) -> str:
+        """Return the Swarm or Compose service, with the replica's number unless it is 1; else `name`."""
         if self.slot:
             service, _, number = self.slot.rpartition(".")
-            name = f"{service}-{number}" if number.isdigit() and number != "1" else service
-        return re.sub("[^a-z0-9]+", "-", name.lower()).lstrip("-")[:_LONGEST_NAME].rstrip("-") or "container"
+            return f"{service}-{number}" if number.isdigit() and number != "1" else service
+        project = self.labels.get(f"{_COMPOSE}project", "")
+        if not project or not self.service:
+            return self.name
+        number = self.labels.get(f"{_COMPOSE}container-number", "")
+        replica = "" if number == "1" else number
+        return f"{project}-{self.service}-{replica}"
 
 
 @dataclass(frozen=True, slots=True)
 class ContainerUse:
-    """How an engine backs up a container. `what` is one word for a list, and `options` are its own.
+    """An engine's instructions for backing up a container.
 
-    `labels` are the names of those that it reads. Commands run as `user`; by default as the container's.
-    The text options in `unshared` are not taken from the environment or the top of the configuration file.
+    `what` describes the data in one word, for listings. `options` are the engine's options, and `labels` the
+    names of the labels that the engine reads. Commands run as `user`; by default as the container's user. The
+    text options in `unshared` are not taken from the environment or the top of the configuration file.
     """
 
     what: str

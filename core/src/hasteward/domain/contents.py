@@ -10,22 +10,22 @@ from typing import Any
 
 from hasteward.domain.manifest import MAX_PARTS, Manifest
 
-#: so many backups are all read; each takes a start of restic
-_FEW = 12
-#: of a longer history, so many of the largest losses of size are read
-_LOSSES = 4
+#: a history of up to this many backups is read completely; each read starts restic once
+_SHORT_HISTORY = 12
+#: in a longer history, this many of the largest drops in size are examined
+_DROPS_EXAMINED = 4
 
 
 @dataclass(frozen=True, slots=True)
 class Item:
-    """A database, a table, a directory, a file or another `kind` of thing in a backup.
+    """A database, a table, a directory, a file or another `kind` of object in a backup.
 
-    `place` are the arguments with which ``hasteward ls`` lists it; it `opens` if it can hold others. `size`
-    is None if it is unknown. Otherwise `size_of` says what these bytes are: ``dump`` (in the backup, before
-    compression), ``disk`` (at the source) or ``file`` (its length).
+    `place` holds the arguments with which ``hasteward ls`` lists the item. `opens` means that it can contain
+    other items. `size` is None if it is unknown. Otherwise `size_of` says what was measured: ``dump`` (bytes
+    in the backup, before compression), ``disk`` (at the source) or ``file`` (the file's length).
 
-    `restore` are the settings of ``hasteward restore`` that bring back only this, None if there are none, and
-    `offers` those that may be added to them: ``as`` or ``into``.
+    `restore` holds the settings with which ``hasteward restore`` restores only this item, or None if it
+    cannot. `offers` are the settings that may be added: ``as`` or ``into``.
     """
 
     name: str
@@ -43,12 +43,12 @@ class Item:
 
 @dataclass(frozen=True, slots=True)
 class Contents:
-    """What the hook `contents` has found at `place`, which is spelled as its `Item` has it.
+    """The result of the hook `contents` for `place`, which is spelled as in its `Item`.
 
-    `items` are that item, those above it and those in it; the place of each begins with that of the one
-    above. They are read once, and sorted unless they are `ordered`. `kind` is ``databases`` or ``files``.
-    `offers` are the settings with which ``hasteward restore`` takes a part of such a backup. `incomplete`
-    says why there may be more.
+    `items` are the item at `place`, its ancestors and the items in it; the place of an item begins with its
+    parent's place. They are iterated once, and sorted unless `ordered` is set. `kind` is ``databases`` or
+    ``files``. `offers` are the settings with which ``hasteward restore`` selects a part of such a backup.
+    `incomplete` gives the reason if there may be more items.
     """
 
     kind: str
@@ -60,13 +60,16 @@ class Contents:
 
 
 def databases_in(catalog: Mapping[str, Any]) -> frozenset[str] | None:
-    """The databases that the catalog of a manifest names; None if its engine has none."""
-    named = catalog.get("databases", catalog.get("schemas"))
-    return frozenset(map(str, named)) if isinstance(named, dict | list) else None
+    """Return the database names in a manifest's catalog, or None if its engine has no databases."""
+    databases = catalog.get("databases", catalog.get("schemas"))
+    return frozenset(map(str, databases)) if isinstance(databases, dict | list) else None
 
 
 def holds(manifest: Manifest, databases: Sequence[str], table: str) -> bool | None:
-    """Whether it has these databases, and `table` in the first; None if the manifest does not tell."""
+    """Return whether the backup contains all `databases`, and `table` in the first of them.
+
+    `table` may be "" to ask only for the databases. Returns None if the manifest does not say.
+    """
     catalog = manifest.catalog.get("databases", manifest.catalog.get("schemas"))
     if not isinstance(catalog, dict | list):
         return None
@@ -78,19 +81,29 @@ def holds(manifest: Manifest, databases: Sequence[str], table: str) -> bool | No
     match described:
         case {"tables": dict() | list() as tables}:
             # after a migration, the catalog of an earlier version may lack what was dumped
-            return table in tables or f"table {table}" in _parts(manifest, databases[0])
+            return table in tables or f"table {table}" in _part_names(manifest, databases[0])
         case {"counts": {"tables": 0}}:
             return False
         case _:
-            return _has_part(manifest, databases[0], table)
+            return _has_table_part(manifest, databases[0], table)
 
 
-def _parts(manifest: Manifest, database: str) -> list[str]:
-    return [name for section in manifest.sections if section.name == database for name, *_ in section.parts]
+def _part_names(manifest: Manifest, database: str) -> list[str]:
+    """Return the names of the objects recorded for a database's dump, such as ``table public.orders``."""
+    names: list[str] = []
+    for section in manifest.sections:
+        if section.name == database:
+            names.extend(name for name, *_ in section.parts)
+    return names
 
 
-def _has_part(manifest: Manifest, database: str, table: str) -> bool | None:
-    parts = _parts(manifest, database)
+def _has_table_part(manifest: Manifest, database: str, table: str) -> bool | None:
+    """Return whether `table` is among the recorded parts of a database's dump.
+
+    Quotes are ignored, and `table` may lack its schema. Returns None if the table is not found but the
+    manifest may not have recorded every part.
+    """
+    parts = _part_names(manifest, database)
     tables = (name.removeprefix("table ").replace('"', "") for name in parts if name.startswith("table "))
     if any(table.replace('"', "") in {name, name.partition(".")[2]} for name in tables):
         return True
@@ -99,18 +112,19 @@ def _has_part(manifest: Manifest, database: str, table: str) -> bool | None:
 
 
 def probes(sizes: Sequence[int | None]) -> list[int]:
-    """Which backups to read for something that the first lacks. `sizes` are theirs, newest first.
+    """Return the indexes of the backups to search for a database or table that the newest backup lacks.
 
-    A misspelt name must not cost a read of each. So the steps double, and those are added after which the
-    size fell most: they find what has existed only for a short time.
+    `sizes` are the sizes of the backups, newest first. A misspelt name must not cost a read of every backup,
+    so a long history is sampled at 1, 2, 4, 8, ... and at its end. The backups just before the largest drops
+    in size are added, to find data that existed only for a short time.
     """
-    if len(sizes) <= _FEW:
+    if len(sizes) <= _SHORT_HISTORY:
         return list(range(1, len(sizes)))
-    last = len(sizes) - 1
-    losses = sorted(
-        (newer - older, place)
-        for place, (newer, older) in enumerate(pairwise(sizes), 1)
-        if newer is not None and older is not None and newer < older
-    )
-    doubling = (2**power for power in range(last.bit_length()))
-    return sorted({*doubling, last, *(place for _, place in losses[:_LOSSES])})
+    oldest = len(sizes) - 1
+    drops = []
+    for index, (newer, older) in enumerate(pairwise(sizes), 1):
+        if newer is not None and older is not None and newer < older:
+            drops.append((newer - older, index))
+    before_largest_drops = {index for _, index in sorted(drops)[:_DROPS_EXAMINED]}
+    powers_of_two = {2**power for power in range(oldest.bit_length())}
+    return sorted(powers_of_two | before_largest_drops | {oldest})

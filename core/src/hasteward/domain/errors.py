@@ -84,15 +84,19 @@ class HastewardError(Exception):
         return self.message  # callers may have added to it
 
     def forcible(self, flag: str = "--force") -> Self:
-        """Mark an error of a restore that `flag` gets past. Core adds that command to the hint."""
+        """Mark this restore error as one that `flag` overrides, and return it.
+
+        Core adds the command with that flag to the hint.
+        """
         self.is_forcible = True
         self.forcing_flag = flag
         return self
 
     def of_existing_table(self) -> Self:
-        """Mark the refusal of a table that the engine replaces with `RestoreOptions.may_replace_table`.
+        """Mark this error as the refusal to overwrite an existing table, and return it.
 
-        Core replaces the hint by the commands for ``diff --rows``, ``--as`` and ``--force``.
+        Use it if the engine would replace the table with `RestoreOptions.may_replace_table`. Core replaces
+        the hint by the commands for ``diff --rows``, ``--as`` and ``--force``.
         """
         self.is_of_existing_table = True
         return self
@@ -129,7 +133,10 @@ class PermissionDenied(DependencyError):
 
 
 class Untried(DependencyError):
-    """A drill was stopped by its surroundings, so there is no verdict. The hint says what to provide."""
+    """A restore test could not run in this environment, so there is no verdict on the backup.
+
+    The hint says what to provide.
+    """
 
     code = "verify.untried"
     retryable = False
@@ -165,7 +172,7 @@ class Refused(HastewardError):
 
 
 class Held(Refused):
-    """Raised by the undo of a fence or a pause: without it, data that is not captured could be overwritten.
+    """A fence or pause cannot be undone, because uncaptured data could be overwritten without it.
 
     The journal stays. The next repair works behind this fence, and lifts it at its end.
     """
@@ -174,9 +181,10 @@ class Held(Refused):
 
 
 class Overtaken(Refused):
-    """Raised by an act: others have changed the cluster so that its treatment must not be finished.
+    """Raised by an act if others have changed the cluster so that the treatment must not be finished.
 
-    Its reversible acts are undone, also past its point of no return, and the next repair plans anew.
+    The treatment's reversible acts are undone, even past its point of no return. The next repair makes a new
+    plan.
     """
 
     code = "heal.overtaken"

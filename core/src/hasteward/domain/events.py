@@ -17,8 +17,10 @@ class PhaseStarted:
 
 @dataclass(frozen=True, slots=True)
 class Progress:
-    """Bytes transferred so far in a phase. `about` is the estimated total, None if unknown. If there is
-    other work too, such as building indexes, `share` estimates how much of all is done, from 0 to 1.
+    """The number of bytes transferred so far in a phase.
+
+    `about` is the estimated total, or None if it is unknown. If there is other work too, such as building
+    indexes, `share` estimates the finished fraction of all the work, from 0 to 1.
     """
 
     phase: str
@@ -45,12 +47,14 @@ class Warned:
 
 @dataclass(frozen=True, slots=True)
 class Gap(Warned):
-    """User data that this dump lacks, or holds inconsistently, though nobody excluded it. Emit it in `dump`
-    like a warning. It is stored with the backup, and needs attention until it ends or a person accepts it.
+    """User data that this dump lacks, or holds inconsistently, though nobody excluded it.
 
-    `code` and `subject` tell it from other gaps, and MUST be the same in each backup that has it. `subject`
-    is a database, a table or a path; "" for the whole server. With `missing`, the subject exists but is not
-    in the dump. `database` is the one that it concerns, if any. `hint` says how to close it.
+    Emit it in `dump` like a warning. The gap is stored with the backup, and needs attention until it ends or
+    a person accepts it.
+
+    `code` and `subject` identify the gap, and MUST be the same in each backup that has it. `subject` is a
+    database, a table or a path, or "" for the whole server. `missing` means that the subject exists but is
+    not in the dump. `database` is the affected database, if any. `hint` says how to close the gap.
     """
 
     subject: str = ""
@@ -66,5 +70,5 @@ class Planned:
     plan: Plan
 
 
-#: What a run reports while it works. An engine emits all but the plan, which `approve` does.
+#: What a run reports while it works. An engine emits every type except `Planned`, which `approve` emits.
 Event = PhaseStarted | Progress | StepDone | Warned | Planned

@@ -1,4 +1,7 @@
-"""The series in a listing, and their gaps. `domain.series` defines a series. All lists are newest first."""
+"""Group a listing of backups into series, and find the gaps that are still open.
+
+The module `series` defines what a series is. All lists are sorted newest first.
+"""
 
 from __future__ import annotations
 
@@ -10,87 +13,126 @@ from hasteward.domain.series import lineages, source_of
 from hasteward.domain.snapshot import SnapshotEntry, SnapshotType
 
 
-def own_backups(found: Sequence[SnapshotEntry], identity: str) -> list[SnapshotEntry]:
-    """Of the backups under one name, return those of the cluster that has the tag `identity` now."""
-    clusters = _lineages([identity, *(entry.snapshot.tags.identity for entry in found)])
-    (own,) = (identities for identities in clusters if identity in identities)
-    return [entry for entry in found if entry.snapshot.tags.identity in own]
+def own_backups(entries: Sequence[SnapshotEntry], identity: str) -> list[SnapshotEntry]:
+    """Return the backups of the cluster whose current identity tag is `identity`.
+
+    `entries` all have the same cluster name, but some may belong to another cluster of that name.
+    """
+    stored_identities = [entry.snapshot.tags.identity for entry in entries]
+    clusters = _lineages([identity, *stored_identities])
+    (own_identities,) = (identities for identities in clusters if identity in identities)
+    return [entry for entry in entries if entry.snapshot.tags.identity in own_identities]
 
 
-def by_cluster(found: Iterable[SnapshotEntry]) -> Iterator[list[SnapshotEntry]]:
-    """Group backups by their cluster. Namesakes and clones are clusters of their own."""
-    named: dict[Hashable, list[SnapshotEntry]] = defaultdict(list)
-    for entry in found:
-        named[source_of(entry.snapshot)].append(entry)
-    for backups in named.values():
+def by_cluster(entries: Iterable[SnapshotEntry]) -> Iterator[list[SnapshotEntry]]:
+    """Group backups by cluster. Clones, and clusters that only share a name, get separate groups."""
+    by_source: dict[Hashable, list[SnapshotEntry]] = defaultdict(list)
+    for entry in entries:
+        by_source[source_of(entry.snapshot)].append(entry)
+    for backups in by_source.values():
         for identities in _lineages([entry.snapshot.tags.identity for entry in backups]):
             yield [entry for entry in backups if entry.snapshot.tags.identity in identities]
 
 
 def _lineages(identities: Sequence[str]) -> list[set[str]]:
-    """The order of the listing counts, not the dates, because a clock may have been wrong."""
+    """Group identity tags, given newest first, into one set for each cluster.
+
+    They are ordered by their position instead of a date, because a clock may have been wrong.
+    """
     return lineages(enumerate(reversed(identities)))
 
 
-def by_selection(own: Iterable[SnapshotEntry]) -> dict[str, list[SnapshotEntry]]:
-    """The series of one cluster, by the tag `selection`."""
+def by_selection(backups: Iterable[SnapshotEntry]) -> dict[str, list[SnapshotEntry]]:
+    """Split the backups of one cluster into series, keyed by the tag `selection`."""
     series = defaultdict(list)
-    for entry in own:
+    for entry in backups:
         series[entry.snapshot.tags.selection].append(entry)
     return series
 
 
-def by_series(found: Sequence[SnapshotEntry]) -> list[list[SnapshotEntry]]:
-    """Group backups by their series. The series that was continued last comes first."""
-    places = {entry.snapshot.id: place for place, entry in enumerate(found)}
-    every = [series for own in by_cluster(found) for series in by_selection(own).values()]
-    return sorted(every, key=lambda series: places[series[0].snapshot.id])
+def by_series(entries: Sequence[SnapshotEntry]) -> list[list[SnapshotEntry]]:
+    """Group backups by series. The series with the newest backup comes first."""
+    positions = {entry.snapshot.id: position for position, entry in enumerate(entries)}
+    all_series: list[list[SnapshotEntry]] = []
+    for cluster_backups in by_cluster(entries):
+        all_series.extend(by_selection(cluster_backups).values())
+    return sorted(all_series, key=lambda series: positions[series[0].snapshot.id])
 
 
 def was_compared(entry: SnapshotEntry) -> bool:
-    """False if the backup could not list the earlier backups."""
+    """Return whether the backup could list the earlier backups to compare itself with them."""
     return all(gap.code != NOT_COMPARED for gap in entry.gaps)
 
 
 def last_compared(series: Sequence[SnapshotEntry]) -> SnapshotEntry:
-    """The newest backup that has looked for gaps, else the newest. One that has not closes none."""
-    return next((entry for entry in series if entry.records_gaps and was_compared(entry)), series[0])
+    """Return the newest backup that was checked for gaps, or the newest backup if none was.
+
+    A backup that was not checked is no evidence that an earlier gap has closed.
+    """
+    for entry in series:
+        if entry.records_gaps and was_compared(entry):
+            return entry
+    return series[0]
 
 
 def current_gaps(series: Sequence[SnapshotEntry]) -> tuple[BackupGap, ...]:
-    """The gaps that no backup of the series has closed."""
+    """Return the gaps that no backup of the series has closed, without duplicates.
+
+    These are the gaps of the newest backup, and of the newest backup that was checked for gaps.
+    """
     return tuple(dict.fromkeys((*series[0].gaps, *last_compared(series).gaps)))
 
 
-def open_gaps(found: Sequence[SnapshotEntry]) -> list[BackupGap]:
-    """The current gaps that nobody has accepted, of each series that goes on."""
-    gaps = (gap for series in _going_on(found) for gap in current_gaps(series))
-    return list({gap.id: gap for gap in gaps if not gap.accepted}.values())
+def open_gaps(entries: Sequence[SnapshotEntry]) -> list[BackupGap]:
+    """Return the current gaps that nobody has accepted, of all series that have not ended."""
+    by_id = {}
+    for series in _active_series(entries):
+        for gap in _unaccepted_gaps(series):
+            by_id[gap.id] = gap
+    return list(by_id.values())
 
 
-def needed_for_gaps(found: Sequence[SnapshotEntry]) -> dict[str, str]:
-    """The ids of the backups that a prune must keep, each with the reason."""
+def _unaccepted_gaps(series: Sequence[SnapshotEntry]) -> list[BackupGap]:
+    return [gap for gap in current_gaps(series) if not gap.accepted]
+
+
+def needed_for_gaps(entries: Sequence[SnapshotEntry]) -> dict[str, str]:
+    """Return the backups that a prune must keep because of open gaps, as a map from id to reason.
+
+    These are the last backup without each gap, and the backup that records the gap if the newest does not.
+    """
     needed: dict[str, str] = {}
-    for series in _going_on(found):
-        compared = last_compared(series).snapshot.id
-        for gap in (gap for gap in current_gaps(series) if not gap.accepted):
+    for series in _active_series(entries):
+        compared_id = last_compared(series).snapshot.id
+        for gap in _unaccepted_gaps(series):
             # A backup that could not list its predecessors could not name the last good backup either.
-            last_good = compared if gap.code == NOT_COMPARED else gap.last_without
+            last_good = compared_id if gap.code == NOT_COMPARED else gap.last_without
             needed.setdefault(last_good, f"last without gap {gap.id}")
             if gap not in series[0].gaps:
-                needed.setdefault(compared, f"records gap {gap.id}")
+                needed.setdefault(compared_id, f"records gap {gap.id}")
     return needed
 
 
-def _going_on(found: Sequence[SnapshotEntry]) -> Iterator[list[SnapshotEntry]]:
-    if not any(entry.gaps for entry in found):
+def _active_series(entries: Sequence[SnapshotEntry]) -> Iterator[list[SnapshotEntry]]:
+    """Yield the series of proven backups that have not ended; as a shortcut, none if no entry has a gap."""
+    if not any(entry.gaps for entry in entries):
         return
-    backups = (entry for entry in found if entry.proven and entry.snapshot.tags.type == SnapshotType.BACKUP)
-    for own in by_cluster(backups):
-        yield from (series for series in by_selection(own).values() if not has_ended(series, own))
+    backups = (entry for entry in entries if entry.proven and entry.snapshot.tags.type == SnapshotType.BACKUP)
+    for cluster_backups in by_cluster(backups):
+        yield from (
+            series
+            for series in by_selection(cluster_backups).values()
+            if not has_ended(series, cluster_backups)
+        )
 
 
-def has_ended(series: Sequence[SnapshotEntry], own: Sequence[SnapshotEntry]) -> bool:
-    """Whether jobs made it, and since its last backup all of them have gone on with other selections."""
+def has_ended(series: Sequence[SnapshotEntry], cluster_backups: Sequence[SnapshotEntry]) -> bool:
+    """Return whether every scheduled job that made this series has since moved on to another selection.
+
+    Both lists are newest first. A series that was made only by hand never ends.
+    """
     jobs = {entry.snapshot.tags.schedule_name for entry in series} - {""}
-    return bool(jobs) and jobs <= {entry.snapshot.tags.schedule_name for entry in own[: own.index(series[0])]}
+    if not jobs:
+        return False
+    newer_backups = cluster_backups[: cluster_backups.index(series[0])]
+    return jobs <= {entry.snapshot.tags.schedule_name for entry in newer_backups}

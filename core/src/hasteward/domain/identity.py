@@ -49,13 +49,13 @@ class IdentityMatch(StrEnum):
 
 
 def kinship(cluster: Mapping[str, str], snapshot: Mapping[str, str]) -> IdentityMatch:
-    """Compare the identifiers that both have."""
-    equal = {cluster[kind] == snapshot[kind] for kind in cluster.keys() & snapshot.keys()}
-    if not equal:
+    """Return whether a snapshot belongs to a cluster, judged by the kinds of identifier that both have."""
+    matches = [cluster[kind] == snapshot[kind] for kind in cluster.keys() & snapshot.keys()]
+    if not matches:
         return IdentityMatch.UNKNOWN
-    if equal == {True}:
+    if all(matches):
         return IdentityMatch.SAME
-    return IdentityMatch.CHANGED if True in equal else IdentityMatch.OTHER
+    return IdentityMatch.CHANGED if any(matches) else IdentityMatch.OTHER
 
 
 def to_tag(identifiers: Mapping[str, str]) -> str:
@@ -64,10 +64,10 @@ def to_tag(identifiers: Mapping[str, str]) -> str:
 
 
 def from_tag(value: str) -> dict[str, str]:
-    """Decode the result of `to_tag`."""
+    """Decode the value of an `identity` tag into identifiers by kind. This reverses `to_tag`."""
     return dict(parse_qsl(value))
 
 
 def describe(identifiers: Mapping[str, str]) -> str:
-    """The identifiers as text: ``system identifier 7385...``."""
+    """Format the identifiers for a message: ``system identifier 7385...``."""
     return ", ".join(f"{kind.replace('-', ' ')} {value}" for kind, value in sorted(identifiers.items()))

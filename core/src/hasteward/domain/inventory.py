@@ -21,15 +21,19 @@ class DumpObject:
 
 
 def differences(stored: Mapping[str, DumpObject], restored: Mapping[str, DumpObject]) -> Iterator[str]:
-    """What differs between the stored dump and the restored data, as text."""
+    """Yield a line for each object that differs between the stored dump and the restored data.
+
+    An object that was created or dropped during the dump (not `sure`) is allowed to be missing.
+    """
     for name in dict.fromkeys((*stored, *restored)):
-        was, now = stored.get(name), restored.get(name)
-        if now is None:
-            if was is not None and was.sure:
+        expected = stored.get(name)
+        actual = restored.get(name)
+        if actual is None:
+            if expected is not None and expected.sure:
                 yield f"{name} is missing"
-        elif was is None:
+        elif expected is None:
             yield f"{name} is not in the snapshot"
-        elif was.rows != now.rows:
-            yield f"{name}: {now.rows} instead of {was.rows}"
-        elif was.digest != now.digest:
+        elif expected.rows != actual.rows:
+            yield f"{name}: {actual.rows} instead of {expected.rows}"
+        elif expected.digest != actual.digest:
             yield f"{name}: not the same"

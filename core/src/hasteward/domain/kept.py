@@ -1,4 +1,4 @@
-"""What restores have left at their target, and which of it a ``discard`` means."""
+"""The data that restores have left at their target, and the choice of what ``discard`` removes."""
 
 from __future__ import annotations
 
@@ -13,17 +13,17 @@ from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.domain.plan import Plan, Reversal, Step, outdated
 from hasteward.domain.units import size, some_of
 
-_DAY = 86400
+_SECONDS_PER_DAY = 86400
 
 
 class KeptKind(StrEnum):
-    """Why it is there, and so what ``hasteward discard`` does with it."""
+    """The reason why data was kept, which decides what ``hasteward discard`` does with it."""
 
     #: was live until a restore or an undo replaced it
     REPLACED = "replaced"
     #: partly loaded under a name of ours, by a restore that has not ended
     LEFTOVER = "leftover"
-    #: the same under a user's name. It is the user's, so only its mark can be discarded
+    #: partly loaded under a user's name; the data is the user's, so only its mark can be discarded
     INCOMPLETE = "incomplete"
     #: a whole server, which ``--keep-server`` has left
     RECOVERED = "recovered"
@@ -52,21 +52,25 @@ class KeptData:
 
     @property
     def time(self) -> datetime | None:
-        """When its run began; None if that is not known."""
+        """The start of the run that left the data, or None if it is unknown."""
         try:
             return datetime.strptime(self.job, "%Y%m%dT%H%M%S%z")
         except ValueError:
             return None
 
     def age(self, now: datetime) -> int | None:
-        """In seconds; None if it is not known, or one of the two clocks was wrong."""
-        return None if self.time is None or self.time > now else int((now - self.time).total_seconds())
+        """Return the data's age in seconds; None if its time is unknown or, by a wrong clock, after `now`."""
+        if self.time is None or self.time > now:
+            return None
+        return int((now - self.time).total_seconds())
 
 
 @dataclass(frozen=True, slots=True)
 class Unwanted:
-    """The kept data with these `names`, or of these runs (none: all), if it is `older_than` so many days.
-    Or else only the `mark` of an incomplete database.
+    """The kept data that the user asks ``discard`` to remove.
+
+    `names` are names of kept data or ids of runs; empty means everything. `older_than` is a minimum age in
+    days. Alternatively, `mark` names an incomplete database, of which only the mark is removed.
     """
 
     names: tuple[str, ...] = ()
@@ -82,62 +86,88 @@ class Unwanted:
             )
 
     def choose(self, listed: Sequence[KeptData], now: datetime) -> tuple[KeptData, ...]:
-        """Raises InvalidInput for a name that is not listed, or is that of a user's database."""
-        marked = {data.name: data for data in listed if data.kind is KeptKind.INCOMPLETE}
-        if self.mark is not None:
-            if self.mark not in marked:
-                raise _unknown(f"no database {self.mark!r} is marked as incomplete")
-            return (marked[self.mark],)
-        ours = [data for data in listed if data.name not in marked]
-        for name in self.names:
-            if name in marked:
-                run = marked[name].run
-                undo = f"to take that restore back: hasteward undo {shlex.quote(run)}; " if run else ""
-                raise InvalidInput(
-                    f"{name} is live, and may have been written to since its restore; it is never discarded",
-                    hint=f"{undo}if it is whole: hasteward discard --mark {shlex.quote(name)}",
-                    code="kept.live",
-                )
-            if not (name and any(name in _names_of(data) for data in ours)):
-                raise _unknown(f"no kept data has the name or the run {name!r}")
-        if self.older_than is not None and not self.names:
-            # it may be in service by now, and a routine clean-up has nobody who reads its plan
-            ours = [data for data in ours if data.kind is not KeptKind.RECOVERED]
-        named = (data for data in ours if not self.names or _names_of(data) & set(self.names))
-        return tuple(data for data in named if self._old_enough(data.age(now)))
+        """Return the part of the `listed` kept data that is to be discarded.
 
-    def _old_enough(self, age: int | None) -> bool:
-        return self.older_than is None or (age is not None and age >= self.older_than * _DAY)
+        Raises InvalidInput for a name that is not listed, or that belongs to a user's live database.
+        """
+        incomplete = {data.name: data for data in listed if data.kind is KeptKind.INCOMPLETE}
+        if self.mark is not None:
+            if self.mark not in incomplete:
+                raise _not_listed_error(f"no database {self.mark!r} is marked as incomplete")
+            return (incomplete[self.mark],)
+        candidates = [data for data in listed if data.name not in incomplete]
+        for name in self.names:
+            if name in incomplete:
+                raise _live_database_error(name, incomplete[name].run)
+            if not name or not any(name in _names_of(data) for data in candidates):
+                raise _not_listed_error(f"no kept data has the name or the run {name!r}")
+        if self.names:
+            candidates = [data for data in candidates if _names_of(data) & set(self.names)]
+        elif self.older_than is not None:
+            # A recovered server may be in service by now, and nobody reads the plan of a routine clean-up.
+            candidates = [data for data in candidates if data.kind is not KeptKind.RECOVERED]
+        return tuple(data for data in candidates if self._is_old_enough(data.age(now)))
+
+    def _is_old_enough(self, age: int | None) -> bool:
+        """Return whether an `age` in seconds satisfies ``--older-than``. An unknown age (None) does not."""
+        if self.older_than is None:
+            return True
+        return age is not None and age >= self.older_than * _SECONDS_PER_DAY
 
 
 def _names_of(data: KeptData) -> set[str]:
-    """Plans name a folder without its directory. The name of a database may have a slash too."""
+    """Return the names by which a user can select this data: its name, its run, a folder's base name.
+
+    Plans show a folder without its directory. Only absolute paths are shortened, because the name of a
+    database may contain a slash too.
+    """
     short = data.name.rpartition("/")[2] if data.name.startswith("/") else data.name
     return {data.name, short, data.run}
 
 
-def _unknown(message: str) -> InvalidInput:
+def _live_database_error(name: str, run: str) -> InvalidInput:
+    """Return the error for an attempt to discard a live database that the restore `run` left incomplete."""
+    undo = f"to take that restore back: hasteward undo {shlex.quote(run)}; " if run else ""
+    return InvalidInput(
+        f"{name} is live, and may have been written to since its restore; it is never discarded",
+        hint=f"{undo}if it is whole: hasteward discard --mark {shlex.quote(name)}",
+        code="kept.live",
+    )
+
+
+def _not_listed_error(message: str) -> InvalidInput:
     return InvalidInput(message, hint="hasteward get kept", code="kept.unknown")
 
 
 def discard_plan(cluster: ClusterRef, chosen: Sequence[KeptData], listed: Sequence[KeptData]) -> Plan:
-    """Its token holds for as long as the same data is `listed`."""
-    steps, gives_up = [], []
+    """Return the plan that removes the `chosen` kept data.
+
+    `listed` is all kept data of the cluster. The plan's token is valid only while that list stays the same.
+    """
+    steps = []
+    gives_up = []
     for data in chosen:
         if data.kind is KeptKind.INCOMPLETE:
-            subject, detail = f"the mark of {data.name}", "its backups will count as whole"
+            subject = f"the mark of {data.name}"
+            detail = "its backups will count as whole"
         else:
             since = f", since {data.time:%Y-%m-%d %H:%M:%S} UTC" if data.time else ""
-            subject, detail = data.name, f"{data.kind} data of {data.of}, {size(data.size)}{since}"
+            subject = data.name
+            detail = f"{data.kind} data of {data.of}, {size(data.size)}{since}"
         steps.append(Step(f"remove {subject}", Reversal.FORWARD_ONLY))
         gives_up.append(f"{subject} ({detail})")
     runs = sorted({data.run for data in chosen if data.kind is KeptKind.REPLACED and data.run})
-    notes = (
-        [f"kept data may be in no backup, and run {some_of(runs)} can no longer be undone"] if runs else []
-    )
-    about = (str(cluster), *(f"{data.name} {data.run} {data in chosen}" for data in listed))
+    notes = []
+    if runs:
+        notes.append(f"kept data may be in no backup, and run {some_of(runs)} can no longer be undone")
+    listing = [f"{data.name} {data.run} {data in chosen}" for data in listed]
     return Plan(
-        f"discard kept data of {cluster}", tuple(steps), tuple(gives_up), tuple(notes), about, verb="removes"
+        title=f"discard kept data of {cluster}",
+        steps=tuple(steps),
+        gives_up=tuple(gives_up),
+        notes=tuple(notes),
+        about=(str(cluster), *listing),
+        verb="removes",
     )
 
 
@@ -153,7 +183,7 @@ def still_in_use(reasons: Mapping[str, str]) -> Refused:
 
 
 def require_listed(chosen: Iterable[KeptData], listed: Collection[KeptData]) -> None:
-    """Raise Refused unless all that a plan has `chosen` is still `listed` as it was."""
+    """Raise Refused if kept data that a plan has `chosen` has changed or gone since the plan was made."""
     for data in chosen:
         if data not in listed:
             raise outdated(f"{data.name} has changed")

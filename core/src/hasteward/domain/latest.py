@@ -12,11 +12,11 @@ from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter, newest_prov
 
 @dataclass(frozen=True, slots=True)
 class Latest:
-    """`entry` is the snapshot that ``latest`` means, None if none of them may be used; `kin` is how it
-    relates to the cluster.
+    """The result of resolving ``latest`` for a cluster.
 
-    `newest` is the newest snapshot under the cluster's name, of any cluster. `unsure` means that the
-    cluster's state could not be read, so it is not known whether `entry` may be used.
+    `entry` is the chosen snapshot, or None if no snapshot may be used; `kin` says how its identifiers match
+    the cluster's. `newest` is the newest snapshot under the cluster's name, whichever cluster made it.
+    `unsure` means that the cluster's state could not be read, so it is not known whether `entry` may be used.
     """
 
     entry: SnapshotEntry | None
@@ -26,41 +26,53 @@ class Latest:
 
 
 def latest(
-    found: Sequence[SnapshotEntry],
+    entries: Sequence[SnapshotEntry],
     wanted: Sequence[SnapshotFilter],
     cluster: Identity,
     *,
     force: bool,
     origin: Mapping[str, str] | None = None,
 ) -> Latest | None:
-    """The newest proven snapshot of this cluster.
+    """Choose the snapshot that ``latest`` means, without mistaking another cluster of the same name.
 
-    If it has none, that of the cluster which its data came from (`origin`). Failing that, a server without
-    user data gets the newest snapshot under its name; `force` does the same for any server. Otherwise only a
-    snapshot counts whose identifiers are missing or cannot be compared.
+    The choice is the newest proven snapshot of the first group that has one:
+
+    1. the cluster's own snapshots;
+    2. those of the cluster that its data was restored from (the identifiers in `origin`);
+    3. all snapshots under the name, if the server has no user data or with `force`;
+    4. snapshots whose identifiers are missing or cannot be compared.
+
+    Returns None if no proven snapshot matches `wanted`.
     """
-    newest = newest_proven(found, *wanted)
+    newest = newest_proven(entries, *wanted)
     if newest is None:
         return None
-    # a restored cluster uses the snapshots of its origin until it has one of its own
-    for who, other in ((cluster, False), (Identity(origin or {}), True)):
-        for kin in (IdentityMatch.SAME, IdentityMatch.CHANGED):
-            if own := _newest(found, wanted, who, kin):
-                return Latest(own, IdentityMatch.OTHER if other else kin, newest)
-    whose = kinship(cluster.identifiers, newest.snapshot.identifiers)
+    for match in (IdentityMatch.SAME, IdentityMatch.CHANGED):
+        if own := _newest_matching(entries, wanted, cluster, match):
+            return Latest(own, match, newest)
+    for match in (IdentityMatch.SAME, IdentityMatch.CHANGED):
+        if inherited := _newest_matching(entries, wanted, Identity(origin or {}), match):
+            return Latest(inherited, IdentityMatch.OTHER, newest)
+    newest_match = kinship(cluster.identifiers, newest.snapshot.identifiers)
     if cluster.empty or force:
-        return Latest(newest, whose, newest)
-    silent = newest_proven([one for one in found if not one.snapshot.identifiers], *wanted)
-    if silent:
-        return Latest(silent, IdentityMatch.UNKNOWN, newest)
+        return Latest(newest, newest_match, newest)
+    unidentified = newest_proven([entry for entry in entries if not entry.snapshot.identifiers], *wanted)
+    if unidentified:
+        return Latest(unidentified, IdentityMatch.UNKNOWN, newest)
     if isinstance(cluster.data, Unread):
-        return Latest(newest, whose, newest, unsure=True)
-    nameless = _newest(found, wanted, cluster, IdentityMatch.UNKNOWN)
-    return Latest(nameless, IdentityMatch.UNKNOWN if nameless else whose, newest)
+        return Latest(newest, newest_match, newest, unsure=True)
+    incomparable = _newest_matching(entries, wanted, cluster, IdentityMatch.UNKNOWN)
+    return Latest(incomparable, IdentityMatch.UNKNOWN if incomparable else newest_match, newest)
 
 
-def _newest(
-    found: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter], cluster: Identity, kin: IdentityMatch
+def _newest_matching(
+    entries: Sequence[SnapshotEntry],
+    wanted: Sequence[SnapshotFilter],
+    cluster: Identity,
+    match: IdentityMatch,
 ) -> SnapshotEntry | None:
-    mine = [one for one in found if kinship(cluster.identifiers, one.snapshot.identifiers) is kin]
-    return newest_proven(mine, *wanted)
+    """Return the newest proven snapshot whose identifiers compare to the cluster's as `match`."""
+    matching = [
+        entry for entry in entries if kinship(cluster.identifiers, entry.snapshot.identifiers) is match
+    ]
+    return newest_proven(matching, *wanted)

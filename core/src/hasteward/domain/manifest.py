@@ -59,8 +59,8 @@ class Manifest:
     versions have none. `selection` and `zone` are as in the snapshot's tags. `tree` is restic's id of the
     tree, if restic read the files itself; there are no `sections` then.
 
-    `configuration` is that of the host, with null for each value that was withheld: its `file`, the names of
-    the tables that were used (`repository`, `table`), and for a cluster without a table its settings
+    `configuration` is the host's configuration, with null for each withheld value: its `file`, the names of
+    the tables that were used (`repository`, `table`), and the settings of a cluster that has no table
     (`cluster`). `file_sizes` are as in `DumpProof`.
     """
 
@@ -90,8 +90,10 @@ class Manifest:
 
     @property
     def dated(self) -> str:
-        """The time of its data: that of the last commit if it was recovered, else `started`."""
-        return str(self.catalog["recovered"]["time"]) if self.type == SnapshotType.RECOVERED else self.started
+        """The time of the backup's data: the last commit for a recovered backup, otherwise `started`."""
+        if self.type == SnapshotType.RECOVERED:
+            return str(self.catalog["recovered"]["time"])
+        return self.started
 
     @property
     def excluded(self) -> tuple[str, ...]:
@@ -104,22 +106,28 @@ class Manifest:
         return Selection.of(self.selection)
 
     def section(self, key: str) -> Section | None:
-        """The section with this `key`, or None."""
+        """Return the section with this `key`, or None."""
         return next((section for section in self.sections if section.key == key), None)
 
     def part_sizes(self, key: str) -> dict[str, int]:
-        """The bytes of each recorded part of a section, by name."""
+        """Return the size in bytes of each recorded part (such as a table) of the section `key`, by name."""
+        section = self.section(key)
+        if section is None or not section.parts:
+            return {}
         sizes: dict[str, int] = {}
-        parts, begin = section.parts if (section := self.section(key)) else (), 0
-        for name, end, _ in parts:
-            sizes[name], begin = sizes.get(name, 0) + end - begin, end
-        if parts and sum(len(other.parts) for other in self.sections) >= MAX_PARTS:
-            del sizes[parts[-1][0]]  # it may reach over all that were not recorded
+        start = 0
+        for name, end, _ in section.parts:
+            sizes[name] = sizes.get(name, 0) + end - start
+            start = end
+        if sum(len(other.parts) for other in self.sections) >= MAX_PARTS:
+            # At the limit, the last part may include all the parts that were not recorded.
+            last_name, _, _ = section.parts[-1]
+            del sizes[last_name]
         return sizes
 
 
 def covers(sections: tuple[Section, ...], size: int) -> bool:
-    """Whether the sections cover the range from 0 to `size` without gap or overlap."""
+    """Return whether the sections cover the range from 0 to `size` without gap or overlap."""
     position = 0
     for section in sections:
         if section.offset != position or not 0 <= section.closing <= section.length:

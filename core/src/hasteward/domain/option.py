@@ -33,17 +33,18 @@ class OptionSpec:
     ``db_type`` can be set by ``--db-type``, ``HASTEWARD_DB_TYPE`` or ``db_type = ...``, in this order of
     precedence. Every hook finds the value in ``context.options["db_type"]``, parsed as `kind`. `form` is a
     regular expression that the whole text must match. The error does not repeat the text, because it may be a
-    secret that was given by mistake. The engine checks how values combine. `verbs` limits the option to some
-    commands; by default, every command about one cluster has it. `in_file` is False for options that must be
-    given for each run, `has_flag` for those that belong to the machine or must not be in the process list.
-    `in_environment` is False for those that no variable may set. A `secret` value is printed as ``***``; it
-    still has a flag, unless `has_flag` is False.
+    secret that was given by mistake. The engine checks how values combine.
+
+    `verbs` limits the option to some commands; by default, every command about one cluster has it. Set
+    `in_file` to False if the option must be given for each run. Set `has_flag` to False if it belongs to the
+    machine or must not be in the process list. Set `in_environment` to False if no variable may set it. A
+    `secret` value is printed as ``***``; it still has a flag, unless `has_flag` is False.
 
     Several engines can declare the same option; the value is parsed for the engine that ``--engine`` selects.
     They must agree on whether it is a flag, a list or a single value.
 
-    Return it from the hook `options`. One that only your own command has goes into `Command.options`, and its
-    value is in `Inputs.settings`.
+    Return the option from the hook `options`. An option that only your own command has goes into
+    `Command.options`, and its value is in `Inputs.settings`.
     """
 
     name: str
@@ -61,7 +62,7 @@ class OptionSpec:
 
     @property
     def env(self) -> str:
-        """``HASTEWARD_DB_TYPE``."""
+        """The name of the option's environment variable, such as ``HASTEWARD_DB_TYPE``."""
         return f"HASTEWARD_{self.name.upper()}"
 
     @property

@@ -1,8 +1,8 @@
-"""Pins: the last backup that has some data is kept for a while after that data was lost.
+"""Pins: after data is lost, the last backup that has it is protected from pruning for a while.
 
-An alert has to guess whether a loss was intended. A pin does not guess, so a wrong guess costs no data. The
-backup that sees the loss writes the pin as a record of its own, which outlives that backup. All of the pin is
-in a tag, so a listing has it.
+An alert has to guess whether a loss was intended. A pin is set either way, so a wrong guess costs no data.
+The backup that detects the loss writes the pin as a separate record, which outlives that backup. The whole
+pin is stored in a tag, so listing the snapshots is enough to read it.
 """
 
 from __future__ import annotations
@@ -22,9 +22,10 @@ _LONGEST_DAYS = 365_000
 
 @dataclass(frozen=True, slots=True)
 class Pin:
-    """Keeps the backup at `path` that the run `run` made at `time`; a copy has the same three.
+    """A temporary protection of one backup from pruning.
 
-    The period begins at `since`. If `gaps` account for the whole loss, accepting them releases the backup.
+    The backup is identified by `path`, `run` and `time`, which stay the same in a copy. The protection begins
+    at `since`. If `gaps` account for the whole loss, accepting them releases the backup.
     """
 
     path: str
@@ -38,7 +39,10 @@ class Pin:
 
     @classmethod
     def on(cls, backup: Snapshot, now: datetime, reason: str, gaps: Iterable[str] = ()) -> Pin:
-        """A new pin. A clock that is behind does not shorten its period."""
+        """Return a new pin on `backup`.
+
+        Its period never begins before the backup's time, so that a clock that is behind does not shorten it.
+        """
         return cls(
             path=backup.path,
             run=backup.tags.run,
@@ -52,7 +56,7 @@ class Pin:
 
     @classmethod
     def of(cls, record: Snapshot) -> Pin | None:
-        """The pin in a record; None for any other snapshot."""
+        """Decode the pin in a record's tag. Return None if the snapshot has no valid ``pin`` tag."""
         if not record.tags.pin:
             return None
         values = dict(parse_qsl(record.tags.pin, keep_blank_values=True))
@@ -87,18 +91,18 @@ class Pin:
         )
 
     def names(self, backup: Snapshot) -> bool:
-        """Whether this is the backup that was pinned."""
+        """Return whether this pin protects `backup`."""
         return (backup.path, backup.tags.run) == (self.path, self.run)
 
     def is_released(self, accepted: Container[str]) -> bool:
-        """Whether a person has accepted the loss."""
+        """Return whether a person has accepted all of the pin's gaps. A pin without gaps only expires."""
         return bool(self.gaps) and all(gap in accepted for gap in self.gaps)
 
     def until(self, days: int) -> datetime:
-        """The end of its period."""
+        """Return the time at which the pin expires, if pins last for `days`."""
         return self.since + timedelta(days=min(days, _LONGEST_DAYS))
 
 
 def in_force(pins: Iterable[Pin], days: int, now: datetime) -> list[Pin]:
-    """The pins that still keep their backup, if the period is `days`. 0 turns the rule off."""
+    """Return the pins that have not expired, if pins last for `days`. With 0 days, pins are disabled."""
     return [pin for pin in pins if days > 0 and now < pin.until(days)]

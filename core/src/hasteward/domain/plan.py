@@ -28,12 +28,14 @@ class Step:
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """The steps of a run. `gives_up` describes what will no longer be live afterwards.
+    """The steps of a run, as they are shown for confirmation.
 
-    If it is not empty, the run needs ``--yes``. Each text names its subject first; what changes by itself,
-    such as a size, follows in parentheses. `about` identifies the work if the title does not. `after` is
-    the last run that has changed the target (`Restores.last`), so that the token dies with the next.
-    `verb` says what the run does to `gives_up`.
+    `gives_up` describes what will no longer be live afterwards; if it is not empty, the run needs ``--yes``.
+    Each of its texts names the subject first. Details that change by themselves, such as a size, follow in
+    parentheses. `verb` says what the run does to these subjects.
+
+    `about` identifies the work if the title does not. `after` is the last run that changed the target
+    (`Restores.last`), so that the next change invalidates the token.
     """
 
     title: str
@@ -46,18 +48,21 @@ class Plan:
 
     @property
     def replaced(self) -> tuple[str, ...]:
-        """The subjects of `gives_up`."""
+        """The subjects of `gives_up`, without the details in parentheses."""
         return tuple(text.partition(" (")[0] for text in self.gives_up)
 
     @property
     def token(self) -> str:
         """A digest of the work and of what it replaces, by which a later run can confirm this plan."""
-        text = json.dumps([self.about or [self.title], sorted(self.replaced), *filter(None, [self.after])])
+        content: list[object] = [self.about or [self.title], sorted(self.replaced)]
+        if self.after:
+            content.append(self.after)
+        text = json.dumps(content)
         return hashlib.sha256(text.encode()).hexdigest()[:16]
 
 
 def outdated(what: str) -> Refused:
-    """The refusal of a plan that no longer says what would happen, because of `what` others have done."""
+    """Return the error for a plan that is out of date. `what` describes the change that others made."""
     return Refused(
         f"{what} since this plan was made; this run has changed no data",
         hint="run the same command again, and read its new plan",

@@ -1,4 +1,4 @@
-"""Command prefixes: the commands behind them, and short names for the place that they lead to."""
+"""Command prefixes such as ``ssh db1 docker exec -i db``: build command lines, and name the destination."""
 
 from __future__ import annotations
 
@@ -11,85 +11,111 @@ from hasteward.domain.command_secrets import masked_words
 from hasteward.domain.saved import may_hold_secret
 
 #: the options that take a value: of ssh, and of `exec` in docker, podman, compose and kubectl
-_OF_SSH = frozenset(f"-{letter}" for letter in "BbcDEeFIiJLlmOoPpQRSWw")
-_OF_EXEC = {"-u", "-e", "-w", "-n", "-c"} | {
+_SSH_VALUE_OPTIONS = frozenset(f"-{letter}" for letter in "BbcDEeFIiJLlmOoPpQRSWw")
+_EXEC_VALUE_OPTIONS = {"-u", "-e", "-w", "-n", "-c"} | {
     f"--{name}"
     for name in ("user", "env", "env-file", "workdir", "index", "namespace", "container", "context")
 }
-_WORDS = 2
-#: another account, and a container of this machine's own daemon
-_HERE = re.compile(
+_WORDS_SHOWN = 2
+#: a prefix that at most switches the account and enters a container of this machine's own daemon
+_LOCAL_PREFIX = re.compile(
     r"((\S*/)?(runuser|sudo|doas)( -\w*u \S+| -\S*)* ?)?((\S*/)?(docker|podman)([ -]compose.*)? exec .*)?"
 )
-#: only another account of this machine
-_ACCOUNT = re.compile(r"(runuser|sudo|doas)( -[Hn])* -u \w[\w.-]*( -[Hn])*( --)?")
+#: a prefix that only switches to another account of this machine
+_ACCOUNT_PREFIX = re.compile(r"(runuser|sudo|doas)( -[Hn])* -u \w[\w.-]*( -[Hn])*( --)?")
 
 
 def command_line(prefix: Sequence[str], argv: Sequence[str]) -> list[str]:
-    """The prefix, then `argv`, quoted once for every ssh in the prefix, because each remote shell removes one
-    level of quoting.
+    """Return the command that runs `argv` behind the prefix.
 
+    `argv` is quoted once for every ssh in the prefix, because each remote shell removes one level of quoting.
     The prefix itself is used as the user wrote it.
     """
     words = list(argv)
     for word in prefix:
         if PurePosixPath(word).name == "ssh":
-            words = [*map(shlex.quote, words)]
+            words = [shlex.quote(argument) for argument in words]
     return [*prefix, *words]
 
 
 def place_name(prefix: Sequence[str]) -> str:
-    """``shop-db on db1`` for ``ssh db1 docker exec -i shop-db``; otherwise the beginning of the prefix."""
+    """Return a short name for the destination of a command prefix.
+
+    ``ssh db1 docker exec -i shop-db`` becomes ``shop-db on db1``. A prefix without host or container is named
+    by its first words. The name must not contain a secret, because manifests and run records store it.
+    """
     prefix = masked_words(prefix)
-    found = [container_name(prefix), _operand(prefix, "ssh", _OF_SSH).rpartition("@")[2]]
-    if any(found):
-        return " on ".join(filter(None, found))
+    container = container_name(prefix)
+    host = _ssh_destination(prefix).rpartition("@")[2]
+    if container or host:
+        return " on ".join(part for part in (container, host) if part)
     if only_switches_account(" ".join(prefix)):
         return " ".join(prefix)
-    name = " ".join([*prefix[:_WORDS], "…"] if len(prefix) > _WORDS + 1 else prefix)
-    return f"{prefix[0]} …" if may_hold_secret(name) else name  # manifests and run records keep it
+    name = _abbreviate(prefix)
+    return f"{prefix[0]} …" if may_hold_secret(name) else name
+
+
+def _abbreviate(prefix: Sequence[str]) -> str:
+    """Join the words of a prefix; of a long prefix, only the first words and an ellipsis."""
+    if len(prefix) > _WORDS_SHOWN + 1:
+        return " ".join([*prefix[:_WORDS_SHOWN], "…"])
+    return " ".join(prefix)
 
 
 def only_switches_account(prefix: str) -> bool:
-    """Whether a prefix is as plain as ``runuser -u NAME --``. Its `place_name` is then the prefix itself."""
-    return bool(_ACCOUNT.fullmatch(prefix))
+    """Return whether a command prefix does nothing but switch the user, like ``runuser -u NAME --``."""
+    return bool(_ACCOUNT_PREFIX.fullmatch(prefix))
 
 
 def is_place(name: str, prefix: Sequence[str]) -> bool:
-    """Whether a stored `place_name` is that of `prefix`. Older releases shortened every long prefix."""
-    is_shortened = only_switches_account(" ".join(prefix)) and len(prefix) > _WORDS + 1
-    return name == place_name(prefix) or (is_shortened and name == " ".join([*prefix[:_WORDS], "…"]))
+    """Return whether `name`, a stored result of `place_name`, refers to this command prefix."""
+    if name == place_name(prefix):
+        return True
+    # Older releases also abbreviated a long prefix that only switches the account.
+    is_long = len(prefix) > _WORDS_SHOWN + 1
+    return is_long and only_switches_account(" ".join(prefix)) and name == _abbreviate(prefix)
 
 
 def host_name(prefix: Sequence[str], this_machine: str) -> str:
-    """The host that a prefix leads to, as a namespace: ``db1`` for ``ssh admin@db1.example.org``. Without
-    ssh it is this machine. An address keeps all its parts, since its first one does not tell hosts apart.
+    """Return the short name of the host that a prefix leads to, in a form that is valid as a namespace.
+
+    ``ssh admin@db1.example.org`` gives ``db1``. Without ssh, the host is `this_machine`. An IP address is
+    kept whole, because its first part does not tell hosts apart.
     """
-    host = (
-        (_operand(prefix, "ssh", _OF_SSH) or this_machine).removeprefix("ssh://").rpartition("@")[2].lower()
-    )
-    short = host if re.fullmatch(r"[\d.]+(:\d+)?|.*:.*:.*", host) else re.split("[.:]", host)[0]
+    destination = _ssh_destination(prefix) or this_machine
+    host = destination.removeprefix("ssh://").rpartition("@")[2].lower()
+    is_ip_address = re.fullmatch(r"[\d.]+(:\d+)?|.*:.*:.*", host)
+    short = host if is_ip_address else re.split("[.:]", host)[0]
     return re.sub("[^a-z0-9]+", "-", short)[:63].strip("-")
 
 
 def stays_here(prefix: Sequence[str]) -> bool:
-    """Whether a prefix leads neither to another host nor into a container."""
-    return not (container_name(prefix) or _operand(prefix, "ssh", _OF_SSH))
+    """Return whether a prefix leads neither to another host nor into a container."""
+    return not (container_name(prefix) or _ssh_destination(prefix))
 
 
 def is_this_machine(prefix: Sequence[str]) -> bool:
-    """Whether a prefix surely leads to this machine, or into one of its containers."""
-    return bool(_HERE.fullmatch(" ".join(prefix)))
+    """Return whether a prefix surely leads to this machine, or into one of its containers."""
+    return bool(_LOCAL_PREFIX.fullmatch(" ".join(prefix)))
 
 
 def container_name(prefix: Sequence[str]) -> str:
-    """The container, or the service of Compose, that a prefix leads into; "" if there is none."""
-    return _operand(prefix, "exec", _OF_EXEC)
+    """Return the container, or the service of Compose, that a prefix leads into; "" if there is none."""
+    return _operand(prefix, "exec", _EXEC_VALUE_OPTIONS)
+
+
+def _ssh_destination(prefix: Sequence[str]) -> str:
+    """Return the ``[USER@]HOST`` of the first ssh in a prefix, or "" if there is no ssh."""
+    return _operand(prefix, "ssh", _SSH_VALUE_OPTIONS)
 
 
 def _operand(prefix: Sequence[str], command: str, with_value: Collection[str]) -> str:
-    """The first word after `command` that belongs to no option; "" if there is none."""
+    """Return the first positional argument after the word `command` in the prefix, or "" if there is none.
+
+    `with_value` are the options that take a value, which is skipped too.
+    """
     words = iter(prefix)
+    # This search consumes the iterator up to and including `command`.
     if not any(PurePosixPath(word).name == command for word in words):
         return ""
     for word in words:

@@ -23,7 +23,7 @@ class Known(Generic[T_co]):
 
 @dataclass(frozen=True, slots=True)
 class Absent:
-    """It is proven not to exist; `proof` says how."""
+    """The value is proven not to exist; `proof` says how."""
 
     proof: str
 
@@ -37,7 +37,7 @@ class Unread:
 
 @dataclass(frozen=True, slots=True)
 class Forbidden(Unread):
-    """Not read because a permission is missing."""
+    """The value could not be read because a permission is missing."""
 
 
 #: A fact that was asked for, such as ``Reading[int]``: known, proven absent, or not read. Match on all three.
@@ -45,7 +45,7 @@ Reading = Known[T_co] | Absent | Unread
 
 
 def why_not(reading: Reading[object]) -> str:
-    """Why there is no value; "" if there is one."""
+    """Return the reason why a reading has no value, or "" if it has a value."""
     if isinstance(reading, Known):
         return ""
     return reading.proof if isinstance(reading, Absent) else reading.reason

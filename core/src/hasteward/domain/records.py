@@ -1,9 +1,9 @@
-"""What a repository remembers of damage.
+"""The records in which a repository remembers damage.
 
-A check that finds damage saves a small snapshot, whose tags name the backups that are hurt and the files to
-read again. Every later check reads those files. If it finds something else, or nothing, it saves a record
-that settles the earlier ones by name; so neither clocks nor checks that run at the same time can clear damage
-that was not read again.
+A check that finds damage saves a small snapshot, whose tags name the damaged backups and the files to read
+again. Every later check reads those files. If it finds different damage, or none, it saves a record that
+settles (supersedes) the earlier records by their run ids. So neither a wrong clock nor a concurrent check can
+clear damage that was not read again.
 """
 
 from __future__ import annotations
@@ -14,24 +14,25 @@ from datetime import datetime
 
 from hasteward.domain.tags import Snapshot, SnapshotType
 
-DAMAGED, SOUND = "damaged", "sound"
-#: characters of an id that a record has
-_ID = 12
+DAMAGED = "damaged"
+SOUND = "sound"
+_SHORT_ID_LENGTH = 12
 #: backups in one record; the kernel limits one argument to 128 KiB
-_AT_ONCE = 4000
+_IDS_PER_RECORD = 4000
 
 
 def short(snapshot_id: str) -> str:
-    """The id as records have it."""
-    return snapshot_id[:_ID]
+    """Shorten a snapshot id to the length that damage records store."""
+    return snapshot_id[:_SHORT_ID_LENGTH]
 
 
 @dataclass(frozen=True, slots=True)
 class KnownDamage:
-    """The damage that no check has found to be gone, `found` at this time.
+    """Recorded damage of a repository that no later check has cleared.
 
-    `runs` are the checks that recorded it, `hurt` the `short` ids of the backups that cannot be restored, and
-    `packs` the first two characters of the names of the damaged files in data/.
+    `found` is when it was first recorded, and `runs` are the checks that recorded it. `hurt` holds the
+    shortened ids of the backups that cannot be restored, and `packs` the first two characters of the names of
+    the damaged files in data/.
     """
 
     found: datetime
@@ -41,38 +42,48 @@ class KnownDamage:
 
 
 def known_damage(snapshots: Iterable[Snapshot]) -> KnownDamage | None:
-    """The damage that the repository remembers; None if there is none."""
+    """Combine the open damage records among the snapshots. Return None if there are none."""
     records = open_records(snapshots)
     if not records:
         return None
     return KnownDamage(
-        found=min(one.time for one in records),
-        runs=frozenset(one.tags.run for one in records),
-        hurt=_words(one.tags.subject for one in records),
-        packs=_words(one.tags.packs for one in records),
+        found=min(record.time for record in records),
+        runs=frozenset(record.tags.run for record in records),
+        hurt=_split_tags(record.tags.subject for record in records),
+        packs=_split_tags(record.tags.packs for record in records),
     )
 
 
 def open_records(snapshots: Iterable[Snapshot]) -> list[Snapshot]:
-    """The records of damage that no other has settled."""
-    records = [one for one in snapshots if one.tags.type == SnapshotType.DAMAGE]
-    settled = _words(one.tags.settles for one in records)
-    return [one for one in records if one.tags.verdict == DAMAGED and one.tags.run not in settled]
+    """Return the records of damage that no later check has superseded with its tag `settles`."""
+    records = [record for record in snapshots if record.tags.type == SnapshotType.DAMAGE]
+    settled = _split_tags(record.tags.settles for record in records)
+    return [record for record in records if record.tags.verdict == DAMAGED and record.tags.run not in settled]
 
 
 def record_tags(
     verdict: str, hurt: Iterable[str], packs: Iterable[str], settles: Iterable[str]
 ) -> Iterator[dict[str, str]]:
-    """The tags of the records of one check. Only the last one settles, in case the check is interrupted."""
+    """Yield the tags of the records that store the result of one repository check.
+
+    `hurt` are the ids of damaged backups; many ids are spread over several records. `settles` are the runs
+    whose records are superseded. Only the last record names them, so that an interrupted check clears no
+    damage.
+    """
     ids = sorted(hurt)
-    for start in range(0, len(ids) or 1, _AT_ONCE):
+    for start in range(0, len(ids) or 1, _IDS_PER_RECORD):
+        is_last = start + _IDS_PER_RECORD >= len(ids)
         yield {
             "verdict": verdict,
-            "subject": "+".join(ids[start : start + _AT_ONCE]),
+            "subject": "+".join(ids[start : start + _IDS_PER_RECORD]),
             "packs": "+".join(sorted(packs)),
-            "settles": "+".join(sorted(settles)) if start + _AT_ONCE >= len(ids) else "",
+            "settles": "+".join(sorted(settles)) if is_last else "",
         }
 
 
-def _words(tags: Iterable[str]) -> frozenset[str]:
-    return frozenset(word for tag in tags for word in tag.split("+") if word)
+def _split_tags(tags: Iterable[str]) -> frozenset[str]:
+    """Return all non-empty items in tag values of the form ``a+b+c``."""
+    items: set[str] = set()
+    for tag in tags:
+        items.update(tag.split("+"))
+    return frozenset(items - {""})

@@ -20,7 +20,7 @@ CAPTURE = "capture"
 #: Stops a member whose data would be overwritten if its server started again. It destroys nothing, but from
 #: here on the treatment can only be finished, so this is the only forward-only act allowed before a capture.
 HOLD = "hold"
-#: The argument of an act with the JSON of a pod or a claim that it creates; ``manifest NAME`` for several.
+#: The argument of an act with the JSON of a pod or a PVC that it creates; ``manifest NAME`` for several.
 #: Each is tried before the first change of the repair.
 MANIFEST = "manifest"
 
@@ -91,11 +91,13 @@ class Treatment:
 
 @dataclass(frozen=True, slots=True)
 class RepairPlan:
-    """The plan of a repair. `waits` describes the members that recover by themselves. `gives_up` describes
-    what is lost beside the data of the targets; then the run needs ``--yes``.
+    """The plan of a repair.
 
-    `harmless` is for a plan that stops members to read their data: no member serves, so nobody notices. Then
-    `repair` does it without ``--deep=stop``.
+    `waits` describes the members that recover by themselves. `gives_up` describes what is lost besides the
+    data of the targets; if it is not empty, the run needs ``--yes``.
+
+    `harmless` applies to a plan that stops members to read their data. It means that no member is serving
+    clients anyway, so `repair` runs the plan without ``--deep=stop``.
     """
 
     treatments: tuple[Treatment, ...]
@@ -134,9 +136,7 @@ class Entry:
 
     @property
     def over(self) -> bool:
-        """Whether the treatment is finished with this act. A postponed act is repeated at the
-        end of the run.
-        """
+        """Whether the treatment can move past this act. A postponed act is repeated at the end of the run."""
         return self.state in {ActState.DONE, ActState.RELEASED, ActState.POSTPONED}
 
 
@@ -153,7 +153,10 @@ class Record:
     @property
     def point_of_no_return(self) -> Entry | None:
         """The first forward-only act that may have begun. From then on the treatment can only be finished."""
-        return next((e for e in self.entries if e.begun and e.act.reversal is Reversal.FORWARD_ONLY), None)
+        for entry in self.entries:
+            if entry.begun and entry.act.reversal is Reversal.FORWARD_ONLY:
+                return entry
+        return None
 
     @property
     def begun(self) -> bool:
@@ -172,45 +175,47 @@ class Record:
 
     @property
     def forward(self) -> bool:
-        """Whether a later run finishes the treatment; otherwise it undoes it and plans anew.
+        """Whether a later run must finish this treatment, instead of undoing it and planning again.
 
-        Members that were only stopped to be read have no remediation; that is always undone.
+        A treatment without remediation only stopped a member to read its data. It is undone even if complete.
         """
         finished = self.over and self.target.remediation is not Remediation.NONE
         return finished or self.point_of_no_return is not None
 
     @property
     def backward(self) -> bool:
-        """Whether a later run has something of it to undo."""
+        """Whether a later run must undo this treatment: it has begun, and is not to be finished."""
         return self.begun and not self.forward
 
     def given_up(self) -> Record:
-        """The record in which only the reversible acts count as begun, so that it can be undone."""
-        entries = (
-            entry
-            if entry.act.reversal is Reversal.REVERSIBLE or entry.state is ActState.PENDING
-            else replace(entry, state=ActState.UNDONE)
-            for entry in self.entries
-        )
+        """Return a copy in which only reversible acts count as begun, so that the treatment can be undone."""
+        entries = []
+        for entry in self.entries:
+            if entry.act.reversal is Reversal.REVERSIBLE or entry.state is ActState.PENDING:
+                entries.append(entry)
+            else:
+                entries.append(replace(entry, state=ActState.UNDONE))
         return replace(self, entries=tuple(entries))
 
 
 def words(
     title: str, repair: RepairPlan, *, before: tuple[Step, ...] = (), after: tuple[Step, ...] = ()
 ) -> Plan:
-    """The plan to show and confirm. `before` are the steps of the escrow, `after` those that an earlier run
-    postponed.
+    """Describe a repair as the `Plan` that the user reads and confirms.
+
+    `before` are the steps of the escrow backup, and `after` the steps that an earlier run postponed.
     """
     steps = list(before)
     for treatment in repair.treatments:
         steps += [Step(act.text, act.reversal) for act in treatment.acts]
-    reasons = tuple(
-        f"{t.target.member}: {t.target.remediation}, because {t.target.reason}" for t in repair.treatments
-    )
+    targets = [treatment.target for treatment in repair.treatments]
+    losses = [target.gives_up for target in targets if target.gives_up]
+    reasons = [f"{target.member}: {target.remediation}, because {target.reason}" for target in targets]
+    remediations = [f"{target.member}: {target.remediation}" for target in targets]
     return Plan(
         title=title,
         steps=(*steps, *after),
-        gives_up=(*(t.target.gives_up for t in repair.treatments if t.target.gives_up), *repair.gives_up),
+        gives_up=(*losses, *repair.gives_up),
         notes=(*reasons, *repair.waits, *repair.notes),
-        about=(title, *(f"{t.target.member}: {t.target.remediation}" for t in repair.treatments)),
+        about=(title, *remediations),
     )

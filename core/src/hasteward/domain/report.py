@@ -1,6 +1,4 @@
-"""The result of triage: an assessment for each member, a verdict for the cluster, and diagnoses with
-remedies.
-"""
+"""The result of triage: an assessment of each member, the cluster's authority, and diagnoses."""
 
 from __future__ import annotations
 
@@ -16,7 +14,7 @@ EvidenceT = TypeVar("EvidenceT")
 
 
 class Authority(StrEnum):
-    """The verdict on the cluster: can we prove which member has the latest data?
+    """Whether triage can prove which member of the cluster has the latest data.
 
     It is `UNDETERMINABLE` if a fact is missing that could change it. `MAJORITY_LOST` means that everything
     was read, but so many members have lost their data that the others cannot be proven to have every commit.
@@ -41,12 +39,12 @@ class Health(StrEnum):
 
 
 class Remediation(StrEnum):
-    """What a member needs, from nothing to a copy of all data. Always the least that is sufficient.
+    """What a member needs, from nothing to a copy of all data. Always choose the least that is sufficient.
 
-    Three are different: with `BOOTSTRAP`, the member starts the cluster anew with the data it has, because no
-    other does; with `PROMOTE`, it replaces the primary, and its data becomes that of the cluster; with
-    `RELIEF`, what threatens it is removed and its data stays: its full volume gets free space, or its
-    operator is kept from stopping it. Only that one can be done to a primary.
+    Three values are not on that scale. With `BOOTSTRAP`, the member starts the cluster again from its own
+    data, because no other member does. With `PROMOTE`, the member replaces the primary, and its data becomes
+    the cluster's data. With `RELIEF`, a threat to the member is removed and its data stays: its full volume
+    gets free space, or the operator is kept from stopping it. Only `RELIEF` can be applied to a primary.
     """
 
     NONE = "none"
@@ -77,7 +75,7 @@ class Branch:
 
     @property
     def empty(self) -> bool:
-        """Whether it is proven to have no commits."""
+        """Whether the branch is proven to have no commits."""
         return self.commits == 0
 
 
@@ -107,13 +105,16 @@ class Diagnosis:
 
 @dataclass(frozen=True, slots=True)
 class Assessment:
-    """One member: its `role` and `health`, the `evidence` for it, and the facts that are `missing`.
+    """The state of one member: its `role` and `health`, the `evidence`, and the facts that are `missing`.
 
     `ordinal` is the number that ``-i`` takes. `remediation` is the least that would make the member healthy,
-    for the given `reason`. `branch` is the data that only this member has, None if it is proven to have none.
-    `blank` is set if it is proven to have no files, so that there is nothing to capture. `behind` names a
-    member that is known to have all its data and more; then its promotion is never suggested.
-    `capture` asks for its files as part of the escrow, even if it has no commits of its own.
+    for the given `reason`. `branch` is the data that only this member has, or None if it is proven to have
+    none.
+
+    `blank` is set if the member is proven to have no files, so that there is nothing to capture. `behind`
+    names another member that is known to have all of this member's data and more; promoting this member is
+    then never suggested. `capture` asks for the member's files to be saved as part of the escrow, even if it
+    has no commits of its own.
     """
 
     member: str
@@ -133,10 +134,11 @@ class Assessment:
 
 @dataclass(frozen=True, slots=True)
 class ForcedRelief:
-    """The stopped `primary` gets free space only by removing the log that `replicas` still need, so they have
-    to be cloned afterwards. A person chooses that by naming one of them with ``-i N --force``.
+    """A way to free space on a stopped `primary` by removing WAL that its `replicas` still need.
 
-    `gives_up` says what is lost. `remedy` names that command, and any other way out.
+    It applies if nothing else frees space. The replicas have to be cloned afterwards, so a person must choose
+    it by naming one of them with ``-i N --force``. `gives_up` says what is lost. `remedy` gives that command,
+    and any alternative.
     """
 
     primary: str
@@ -147,33 +149,35 @@ class ForcedRelief:
 
 @dataclass(frozen=True, slots=True)
 class TriageReport:
-    """The result of triage. `details` is JSON of the engine's own.
+    """The result of triage.
 
-    `newest` are the members that are proven to have the latest data, `primaries` those that accept writes, or
-    are named as primary, or are about to become it, `donors` the healthy ones that another member can be
-    copied from. `evidence` is for the engine's own `plan`; core does not read it. `maintenance` says that
-    somebody has stopped the automation around the cluster, "" if nobody has: then it may be meant to be as it
-    is, and nothing is repaired unless a person asks for it.
+    `newest` are the members that are proven to have the latest data. `primaries` are the members that accept
+    writes, are named as primary, or are about to become primary. `donors` are the healthy members that
+    another member can be copied from. `details` is JSON that the engine defines. `evidence` is for the
+    engine's own `plan`; core does not read it.
 
-    `switchable` are the primaries whose role can be given to any other donor without an outage, and for which
-    the engine's plan begins with that. Only they can be overwritten although they are primaries, if a person
-    names them.
+    `maintenance` says that somebody has stopped the automation around the cluster, and is "" otherwise. The
+    cluster's state may then be intended, so nothing is repaired unless a person asks for it.
 
-    `illegible` are stopped members whose files could be read, but do not tell how their data relates to that
-    of the others. It is set only if the verdict is undeterminable for no other reason: a read that failed is
-    not illegible. Then a person may decide with ``--force``, and the files are captured first. All that
-    the report says of the other members holds as if the illegible ones did not exist. After
-    ``--deep=stop``, core adds the members that were read then, and hang again.
+    `switchable` are the primaries that can hand their role to any other donor without an outage, and for
+    which the engine's plan begins with that switchover. They are the only primaries that can be overwritten,
+    and only if a person names them.
 
-    `unrepaired` is the reason why the engine triages this cluster, but does not repair it like its others.
-    Every repair is then refused, with the remedy of the first diagnosis that has one.
+    `illegible` are stopped members whose files could be read, but do not show how their data relates to the
+    other members' data. A read that failed does not count. The field is set only if the authority is
+    undeterminable for no other reason. A person may then decide with ``--force``, and the files are captured
+    first. The report describes the other members as if the illegible members did not exist. After
+    ``--deep=stop``, core adds the members that were read while stopped, and now hang again.
 
-    `forced_relief` is set only if all members but its replicas are proven to have no commit that the primary
-    lacks, and those are not known to have one.
+    `unrepaired` is the reason why the engine triages this cluster but does not repair it. Every repair is
+    then refused, with the remedy of the first diagnosis that has one.
+
+    `forced_relief` is set only if the replicas that it names are not known to have a commit that the primary
+    lacks, and all other members are proven to have none.
 
     `failover_off` is set while the database's operator is paused in the way that a repair pauses it.
-    `recovering` says what the database's operator does, if the evidence shows that it ends an outage without
-    help and without loss. A repair only watches as long as it is set.
+    `recovering` says what the operator is doing, if the evidence shows that it will end an outage without
+    help and without loss. While `recovering` is set, a repair only watches.
     """
 
     cluster: ClusterRef
@@ -195,7 +199,7 @@ class TriageReport:
     recovering: str = ""
 
     def evidence_as(self, kind: type[EvidenceT]) -> EvidenceT:
-        """The evidence, if it is of type `kind`; otherwise RunFailed."""
+        """Return `evidence`. Raises RunFailed if it is not of type `kind`, and so from another engine."""
         if not isinstance(self.evidence, kind):
             raise RunFailed("the report does not come from the triage of this engine", code="plan.evidence")
         return self.evidence
@@ -203,6 +207,6 @@ class TriageReport:
     @property
     def healthy(self) -> bool:
         """True only if every member is healthy, the authority is proven, and no diagnosis is critical."""
-        grave = any(diagnosis.severity is Severity.CRITICAL for diagnosis in self.diagnoses)
-        well = all(assessment.health is Health.HEALTHY for assessment in self.assessments)
-        return self.authority is Authority.PROVABLE and well and not grave
+        has_critical = any(diagnosis.severity is Severity.CRITICAL for diagnosis in self.diagnoses)
+        all_healthy = all(assessment.health is Health.HEALTHY for assessment in self.assessments)
+        return self.authority is Authority.PROVABLE and all_healthy and not has_critical

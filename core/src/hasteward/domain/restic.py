@@ -10,12 +10,15 @@ from hasteward.domain.errors import InvalidInput
 #: an extended option of restic
 OPTION = r"[a-z0-9]+\.[a-z0-9-]+=.*"
 #: backends whose options say which server is reached
-_BY_PROGRAM = ("sftp", "rclone")
+_SERVER_IN_OPTIONS = ("sftp", "rclone")
 
 
 @dataclass(frozen=True, slots=True)
 class ResticOptions:
-    """`extended` are what restic takes after ``-o``. The limits are in KiB/s; 0 is no limit."""
+    """The extra options of restic for one repository.
+
+    `extended` are the values of restic's ``-o``. The limits are in KiB/s; 0 means no limit.
+    """
 
     extended: tuple[str, ...] = ()
     limit_upload: int = 0
@@ -32,20 +35,26 @@ class ResticOptions:
 
     @property
     def flags(self) -> list[str]:
-        """For restic's command line. Of two values of an option, the later one counts."""
+        """The options as arguments for restic. If an extended option is given twice, the later value wins."""
         values = dict(option.split("=", 1) for option in self.extended)
+        flags = []
+        for name, value in values.items():
+            # restic reads the value of -o as a line of CSV.
+            escaped = f"{name}={value}".replace('"', '""')
+            flags.append(f'--option="{escaped}"')
         limits = {"upload": self.limit_upload, "download": self.limit_download}
-        # restic reads the value of -o as a line of CSV
-        quoted = (f"{name}={value}".replace('"', '""') for name, value in values.items())
-        return [
-            *(f'--option="{option}"' for option in quoted),
-            *(f"--limit-{way}={limit}" for way, limit in limits.items() if limit),
-        ]
+        flags += [f"--limit-{direction}={limit}" for direction, limit in limits.items() if limit]
+        return flags
 
     def reading_from(self, source: ResticOptions, shared_backend: str) -> ResticOptions:
-        """For a restic that also reads another repository. It has one set of options for both."""
-        ours, theirs = ({o for o in one.extended if o.startswith(shared_backend)} for one in (self, source))
-        if shared_backend in _BY_PROGRAM and ours != theirs:
+        """Return the options for a restic process that writes to this repository and reads from `source`.
+
+        restic has only one set of options for both. `shared_backend` is the backend that both repositories
+        use, if any. Raises InvalidInput if the options of that backend choose the server, and differ.
+        """
+        ours = {option for option in self.extended if option.startswith(shared_backend)}
+        theirs = {option for option in source.extended if option.startswith(shared_backend)}
+        if shared_backend in _SERVER_IN_OPTIONS and ours != theirs:
             raise InvalidInput(
                 f"restic cannot use two repositories of {shared_backend} with different options at once",
                 hint="give both the same options, and tell them apart in the configuration of ssh or rclone",

@@ -17,9 +17,10 @@ SPAN = r"(\d+[ymdh])*"
 
 @dataclass(frozen=True, slots=True)
 class Policy:
-    """How many backups to keep: the last ones, and one for each of the last days, weeks, months and years.
-    `within` keeps all that are at most that much older than the newest. At least `min_backups` proven ones
-    are kept in any case. The last backup before a loss is kept for `after_loss` days.
+    """A retention policy: the `last` backups, and one for each of the last days, weeks, months and years.
+
+    `within` keeps every backup that is at most that much older than the newest. At least `min_backups` proven
+    backups are kept in any case. The last backup before a loss of data is kept for `after_loss` days.
     """
 
     last: int = 7
@@ -48,17 +49,18 @@ class Policy:
 
     @property
     def text(self) -> str:
-        """``the last 7, 30 daily, all within 2d``."""
-        last, periods = max(self.last, self.min_backups), ("daily", "weekly", "monthly", "yearly")
-        counts = [f"{count} {period}" for period in periods if (count := getattr(self, period))]
-        return ", ".join(
-            filter(None, (f"the last {last}", *counts, self.within and f"all within {self.within}"))
-        )
+        """The policy in words, such as ``the last 7, 30 daily, all within 2d``."""
+        counts = {"daily": self.daily, "weekly": self.weekly, "monthly": self.monthly, "yearly": self.yearly}
+        rules = [f"the last {max(self.last, self.min_backups)}"]
+        rules += [f"{count} {period}" for period, count in counts.items() if count]
+        if self.within:
+            rules.append(f"all within {self.within}")
+        return ", ".join(rules)
 
 
 @dataclass(frozen=True, slots=True)
 class ConfiguredRetention:
-    """What somebody wants kept of `clusters`, or of all if none is named. `source` says who: ``job NAME``."""
+    """A policy that is configured for `clusters` (empty: for all). `source` says where: ``job NAME``."""
 
     source: str
     policy: Policy
@@ -66,22 +68,28 @@ class ConfiguredRetention:
 
 
 def widened(policy: Policy, other: Policy, rules: Iterable[str], now: datetime) -> Policy:
-    """`policy`, with those of `rules` (names of its fields) from `other` that keep more there."""
+    """Return `policy`, with each field named in `rules` taken from `other` if that keeps more backups."""
     wider = {}
     for rule in rules:
         values = getattr(policy, rule), getattr(other, rule)
-        wider[rule] = min(values, key=lambda span: before(now, span)) if rule == "within" else max(values)
+        if rule == "within":
+            # The longer duration is the one that reaches back to the earlier time.
+            wider[rule] = min(values, key=lambda span: before(now, span))
+        else:
+            wider[rule] = max(values)
     return replace(policy, **wider)
 
 
 def before(moment: datetime, span: str) -> datetime:
-    """The time `span` before `moment`. A day that the month does not have becomes one of the next month, as
-    in restic.
+    """Subtract a duration in restic's format (``1y5m7d2h``) from `moment`.
+
+    As in restic, a day that the resulting month does not have overflows into the next month.
     """
     try:
         length = {unit: int(number) for number, unit in re.findall(r"(\d+)([ymdh])", span)}
-        months = moment.year * 12 + moment.month - 1 - 12 * length.get("y", 0) - length.get("m", 0)
-        days = timedelta(days=moment.day - 1 - length.get("d", 0), hours=-length.get("h", 0))
-        return moment.replace(year=months // 12, month=months % 12 + 1, day=1) + days
+        months_back = 12 * length.get("y", 0) + length.get("m", 0)
+        year, month_index = divmod(moment.year * 12 + moment.month - 1 - months_back, 12)
+        first_of_month = moment.replace(year=year, month=month_index + 1, day=1)
+        return first_of_month + timedelta(days=moment.day - 1 - length.get("d", 0), hours=-length.get("h", 0))
     except (ValueError, OverflowError):  # before the year 1
         return datetime.min.replace(tzinfo=UTC)

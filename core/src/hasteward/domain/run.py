@@ -16,13 +16,15 @@ STATUS_SCOPE = "status "
 class RunInfo:
     """A run that is about to begin. Fields that do not apply to its command are "".
 
-    `asked_by` is set if it was not the user of the process, for example to ``schedule``.
+    `asked_by` names who requested the run if that was not the user of the process, for example ``schedule``.
 
-    `part_of` is set if something else answers to people for this run: ``run`` for one of its jobs, ``worker``
-    in the Job that mounts a claim, ``serve`` for the operator's triage, ``program`` for a call of
-    `hasteward.app.front.run`. Vetoes hold there too; an observer that sends messages leaves these out.
+    `part_of` is set if something else reports this run's result to people: ``run`` for one of that command's
+    jobs, ``worker`` in the Job that mounts a PVC, ``serve`` for the operator's triage, ``program`` for a call
+    of `hasteward.app.front.run`. Vetoes apply to such runs too, but an observer that sends notifications
+    skips them.
 
-    For ``run``, `jobs` has the name and the command of each job, and `clusters` the full names of theirs.
+    For the command ``run``, `jobs` has the name and the command of each job, and `clusters` the full names of
+    the jobs' clusters.
     """
 
     id: str
@@ -40,16 +42,17 @@ class RunInfo:
 
 @dataclass(frozen=True, slots=True)
 class RunPart:
-    """How a part of a run has ended, such as the backup of one cluster. `key` is the same whenever this work
-    is done. If it failed, `error` is the code, and `text` the lines that tell people the cause and the next
-    command.
+    """The outcome of one part of a run, such as the backup of one cluster.
 
-    What the work has found, such as a gap, is a part of its own. It is over when a later part `covers` its
-    `scope` and it is not found again. `job` names the work that will look again. `topic` says what is well
-    again then, as in "shop: backup".
+    `key` is the same in every run that does this work. If the work failed, `error` is the code, and `text`
+    holds the lines that give the cause and the next command.
 
-    A ``notice`` is told once and is no alarm. A gap can end as ``accepted``. A failure is ``explained`` if
-    other parts say more about it.
+    A finding of the work, such as a gap, is a part of its own. It is resolved when a later part `covers` its
+    `scope` and does not find it again. `job` names the work that will check again. `topic` names what has
+    then recovered, as in "shop: backup".
+
+    `kind` is ``notice`` for a message that is sent once and is not an alarm, ``accepted`` for a gap that a
+    person has accepted, and ``explained`` for a failure that other parts describe in more detail.
     """
 
     key: str
@@ -64,22 +67,23 @@ class RunPart:
 
     @property
     def is_alarm(self) -> bool:
-        """Whether it needs a person."""
+        """Whether the part is a failure or finding that needs a person's attention."""
         return bool(self.error) and not self.kind
 
     @property
     def is_from_status(self) -> bool:
-        """Whether ``get status`` has found it, and not the work of the run."""
+        """Whether the part is a finding of ``get status``, as opposed to a result of the run's own work."""
         return self.scope.startswith(STATUS_SCOPE)
 
 
 @dataclass(frozen=True, slots=True)
 class RunOutcome:
-    """How a run has ended. `error` is the stable code and `message` the text of the error, "" without one.
+    """The outcome of a run. `error` is the error's stable code and `message` its text; both are "" without
+    one.
 
-    `report` is the run report as JSON: the result and every event. `parts` are the run itself, each of
-    its jobs, and what they have found. Neither contains secrets. Parts of earlier runs still hold if their
-    `job` is among the `standing` ones.
+    `report` is the run report as JSON: the result and every event. `parts` are the run itself, each of its
+    jobs, and their findings. Neither contains secrets. A part of an earlier run remains valid if its `job` is
+    in `standing`.
     """
 
     status: ExitCode

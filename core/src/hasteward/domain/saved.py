@@ -32,9 +32,7 @@ class NotText(ValueError):
 
 def text_of(raw: bytes) -> str:
     """Decode a file: UTF-8, or UTF-16 as Windows saves it, without the byte order mark."""
-    encoding, start = next(
-        ((name, len(mark)) for mark, name in _MARKS if raw.startswith(mark)), (_guess_encoding(raw), 0)
-    )
+    encoding, start = _detect_encoding(raw)
     try:
         return raw[start:].decode(encoding)
     except UnicodeDecodeError as error:
@@ -42,23 +40,31 @@ def text_of(raw: bytes) -> str:
         raise NotText(raw[: start + error.start].count(b"\n") + 1) from None
 
 
+def _detect_encoding(raw: bytes) -> tuple[str, int]:
+    """Return a file's encoding and the length of its byte order mark, which is 0 if it has none."""
+    for mark, encoding in _MARKS:
+        if raw.startswith(mark):
+            return encoding, len(mark)
+    return _guess_encoding(raw), 0
+
+
 def _guess_encoding(raw: bytes) -> str:
-    """The encoding of a file without a byte order mark. Text contains no zero bytes, except in UTF-16."""
+    """Guess the encoding of a file without a byte order mark. Only UTF-16 text contains zero bytes."""
     if raw[1:2] == b"\0":
         return "utf-16-le"
     return "utf-16-be" if raw[:1] == b"\0" else "utf-8"
 
 
 def others_may_read(mode: int) -> bool:
-    """Whether a file's mode lets its group or others read it."""
+    """Return whether a file's mode lets its group or others read it."""
     return bool(mode & 0o044)
 
 
 def may_hold_secret(text: str) -> bool:
-    """Whether a command or an option seems to pass one on."""
+    """Return whether a command or an option looks as if it contains a password or another secret."""
     return bool(_ASSIGNS_SECRET.search(text) or _PASSES_SECRET.search(text))
 
 
 def without_passwords(text: str) -> str:
-    """The text with the password of every URL replaced."""
+    """Return the text with the password of every URL replaced by ``***``."""
     return _USERINFO.sub(r"\1:***@", text)

@@ -7,14 +7,17 @@ from dataclasses import dataclass
 
 from hasteward.domain.tags import exclusions
 
-_DATABASE, _ROWS = "database:", "rows:"
+_DATABASE_PREFIX = "database:"
+_ROWS_PREFIX = "rows:"
 
 
 @dataclass(frozen=True, slots=True)
 class Selection:
-    """Only `databases` (empty: all), without `exclude_databases`, and without the rows of the tables that
-    match `exclude_table_data`. Databases are exact names; the syntax of a pattern is the engine's. An empty
-    selection is false, and means the whole cluster.
+    """The databases and rows that a backup holds.
+
+    It holds only `databases` (empty: all), without `exclude_databases`, and without the rows of the tables
+    that match `exclude_table_data`. Databases are exact names; the engine defines the syntax of a pattern. An
+    empty selection is false, and means the whole cluster.
     """
 
     databases: tuple[str, ...] = ()
@@ -26,51 +29,65 @@ class Selection:
 
     @classmethod
     def of(cls, recorded: Collection[str]) -> Selection:
-        """Read it from the selection of a snapshot or a manifest."""
-        left_out = exclusions(recorded)
-        return cls(_after(_DATABASE, recorded), _after(_DATABASE, left_out), _after(_ROWS, left_out))
+        """Parse the selection entries of a snapshot or manifest: ``database:shop``, ``!rows:audit_*``."""
+        excluded = exclusions(recorded)
+        return cls(
+            databases=_values_with_prefix(_DATABASE_PREFIX, recorded),
+            exclude_databases=_values_with_prefix(_DATABASE_PREFIX, excluded),
+            exclude_table_data=_values_with_prefix(_ROWS_PREFIX, excluded),
+        )
 
     @property
     def included(self) -> tuple[str, ...]:
-        """Its entries for `DumpLayout.selection`."""
-        return tuple(_DATABASE + name for name in self.databases)
+        """The selected databases, as entries for `DumpLayout.selection`."""
+        return tuple(_DATABASE_PREFIX + name for name in self.databases)
 
     @property
     def excluded(self) -> tuple[str, ...]:
-        """Its entries for `DumpLayout.excluded`."""
-        databases = (_DATABASE + name for name in self.exclude_databases)
-        return (*databases, *(_ROWS + pattern for pattern in self.exclude_table_data))
+        """The excluded databases and rows, as entries for `DumpLayout.excluded`."""
+        databases = (_DATABASE_PREFIX + name for name in self.exclude_databases)
+        rows = (_ROWS_PREFIX + pattern for pattern in self.exclude_table_data)
+        return (*databases, *rows)
 
     @property
     def flag(self) -> str:
-        """The first flag that was used, for messages."""
+        """The first of the command-line flags that made this selection, to name it in messages."""
         if self.databases:
             return "--database"
         return "--exclude-database" if self.exclude_databases else "--exclude-table-data"
 
     def only(self, databases: tuple[str, ...]) -> Selection:
-        """What is wanted of a cluster with this selection, if `databases` are asked for."""
+        """Return the selection of just `databases`, with the same rows excluded; unchanged if none is
+        given.
+        """
         if not databases:
             return self
         return Selection(databases, exclude_table_data=self.exclude_table_data)
 
     def holds(self, database: str) -> bool:
-        """Whether the database is selected."""
+        """Return whether the database is selected."""
         return database not in self.exclude_databases and (not self.databases or database in self.databases)
 
     def lacks(self, wanted: Selection) -> tuple[str, ...]:
-        """What `wanted` has and this selection leaves out, in words."""
+        """Return descriptions of the databases and rows that `wanted` includes but this selection leaves
+        out.
+        """
         if self.databases and not wanted.databases:
             missing = [f"all databases but {', '.join(self.databases)}"]
         else:
             names = wanted.databases or self.exclude_databases
-            missing = [f"database {one}" for one in names if wanted.holds(one) and not self.holds(one)]
-        patterns = (one for one in self.exclude_table_data if one not in wanted.exclude_table_data)
-        return (*missing, *(f"the rows of {one}" for one in patterns))
+            missing = [f"database {name}" for name in names if wanted.holds(name) and not self.holds(name)]
+        missing += [
+            f"the rows of {pattern}"
+            for pattern in self.exclude_table_data
+            if pattern not in wanted.exclude_table_data
+        ]
+        return tuple(missing)
 
 
 WHOLE = Selection()
 
 
-def _after(prefix: str, entries: Collection[str]) -> tuple[str, ...]:
-    return tuple(one.removeprefix(prefix) for one in entries if one.startswith(prefix))
+def _values_with_prefix(prefix: str, entries: Collection[str]) -> tuple[str, ...]:
+    """Return the entries that begin with `prefix`, without that prefix."""
+    return tuple(entry.removeprefix(prefix) for entry in entries if entry.startswith(prefix))

@@ -17,24 +17,30 @@ from hasteward.domain import order
 from hasteward.domain.identity import IdentityMatch, from_tag, kinship
 from hasteward.domain.tags import Snapshot
 
-#: a backup with less than this part of the size of another is much smaller
+#: a backup with less than this fraction of another backup's size counts as much smaller
 SMALL = 0.5
 
 
 def series_of(snapshot: Snapshot) -> Hashable:
-    """What the snapshots of a series have in common. Clusters of one name differ in their identifiers."""
+    """Return the key that groups snapshots by cluster name, type and selection.
+
+    The key does not separate clusters that share a name; only their identifiers do.
+    """
     tags = snapshot.tags
     return tags.engine, tags.namespace, tags.cluster, tags.type, tags.selection
 
 
 def source_of(snapshot: Snapshot) -> Hashable:
-    """What all series under one name have in common. The path has the namespace and the name."""
+    """Return the key that groups the snapshots under one cluster name, whatever their selection.
+
+    The namespace and the cluster name are part of the path.
+    """
     return snapshot.tags.engine, snapshot.tags.type, snapshot.path
 
 
 @dataclass(slots=True)
-class _Span:
-    """From when to when backups had the tag `identity`."""
+class _IdentitySpan:
+    """The times of the first and the last backup that had the tag `identity`."""
 
     identity: str
     first: float
@@ -42,20 +48,25 @@ class _Span:
 
 
 def lineages(backups: Iterable[tuple[float, str]], *, for_removal: bool = False) -> list[set[str]]:
-    """Group the tags `identity` by cluster. `backups` are the time and the tag of each, oldest first.
+    """Group the identity tags of backups under one name into one set for each real cluster.
 
-    A cluster keeps some of its identifiers in a change, such as a major upgrade. So does a clone, but the
-    original is still backed up beside it. A backup with fewer identifiers, because they could not be read,
-    belongs to the cluster that it does not contradict; `for_removal` that is too unsure, and it counts apart.
+    `backups` are pairs of time and identity tag, oldest first. A cluster keeps some of its identifiers
+    through a change such as a major upgrade. So does a clone, but then the original is still backed up at the
+    same time.
+
+    A backup with fewer identifiers, because they could not be read, joins the cluster that it does not
+    contradict. With `for_removal` (pruning) that is too uncertain, and the backup is counted separately.
     """
-    spans: dict[str, _Span] = {}
+    spans: dict[str, _IdentitySpan] = {}
     for time, identity in backups:
-        spans.setdefault(identity, _Span(identity, time, time)).last = time
-    clusters: list[list[_Span]] = []
+        if identity not in spans:
+            spans[identity] = _IdentitySpan(identity, first=time, last=time)
+        spans[identity].last = time
+    clusters: list[list[_IdentitySpan]] = []
     for span in sorted(spans.values(), key=lambda span: (span.first, -span.last)):
         candidates = [cluster for cluster in clusters if _continues(span, cluster, for_removal=for_removal)]
         if not for_removal:
-            # Gaps are carried on from the most recent backups.
+            # Prefer the cluster with the most recent backup, because gaps are carried over from it.
             candidates.sort(key=lambda cluster: max(earlier.last for earlier in cluster))
         if candidates:
             candidates[-1].append(span)
@@ -64,69 +75,95 @@ def lineages(backups: Iterable[tuple[float, str]], *, for_removal: bool = False)
     return [{span.identity for span in cluster} for cluster in clusters]
 
 
-def _continues(span: _Span, cluster: Sequence[_Span], *, for_removal: bool) -> bool:
+def _continues(span: _IdentitySpan, cluster: Sequence[_IdentitySpan], *, for_removal: bool) -> bool:
+    """Return whether the backups of `span` come from the same cluster as the earlier spans in `cluster`.
+
+    They do not if all comparable identifiers differ. Nor do they if some identifiers differ and both were
+    backed up during the same period, which indicates a clone. With `for_removal`, any overlap in time
+    separates them.
+    """
     identifiers = from_tag(span.identity)
     newest = max(cluster, key=lambda earlier: earlier.last)
     if not for_removal and kinship(from_tag(newest.identity), identifiers) is IdentityMatch.OTHER:
         return False  # a backup must not close the gaps of a backup that it has no identifier in common with
-    known: dict[str, str] = {}
+    cluster_identifiers: dict[str, str] = {}
     for earlier in cluster:
-        theirs = from_tag(earlier.identity)
-        differs = kinship(theirs, identifiers) in {IdentityMatch.CHANGED, IdentityMatch.OTHER}
-        if earlier.last >= span.first and (differs or for_removal):
+        earlier_identifiers = from_tag(earlier.identity)
+        differs = kinship(earlier_identifiers, identifiers) in {IdentityMatch.CHANGED, IdentityMatch.OTHER}
+        overlaps = earlier.last >= span.first
+        if overlaps and (differs or for_removal):
             return False
-        known.update(theirs)
-    return kinship(known, identifiers) is not IdentityMatch.OTHER
+        cluster_identifiers.update(earlier_identifiers)
+    return kinship(cluster_identifiers, identifiers) is not IdentityMatch.OTHER
 
 
 def predecessors(
     backups: Iterable[Snapshot], position: Callable[[Snapshot], order.Times] = order.position
 ) -> dict[str, Snapshot]:
-    """The backups of successors that do not have the data of their predecessor yet, by id; each with the last
-    backup of that predecessor.
+    """Find the backups of recreated or emptied clusters that do not have their former data back yet.
+
+    Returns a map from the id of each such backup to the predecessor's last backup. `position` is the sort key
+    for the order in which backups were made.
     """
     series: dict[Hashable, list[Snapshot]] = defaultdict(list)
     for backup in sorted(backups, key=position):
         series[series_of(backup), backup.path].append(backup)
-    return dict(pair for own in series.values() for pair in (*_succession(own, position), *_emptied(own)))
+    by_id: dict[str, Snapshot] = {}
+    for series_backups in series.values():
+        by_id.update(_predecessors_of_recreated(series_backups, position))
+        by_id.update(_predecessors_of_emptied(series_backups))
+    return by_id
 
 
-def _emptied(backups: Sequence[Snapshot]) -> Iterator[tuple[str, Snapshot]]:
-    """Each empty backup with the last one that had data, and may be of the same cluster."""
-    full: dict[str, Snapshot] = {}
+def _predecessors_of_emptied(backups: Sequence[Snapshot]) -> Iterator[tuple[str, Snapshot]]:
+    """Yield the id of each empty backup, with the last earlier backup that had data.
+
+    `backups` are oldest first. An earlier backup that is known to be of another cluster is passed over.
+    """
+    last_with_data: dict[str, Snapshot] = {}
     for backup in backups:
         if not backup.empty:
-            full.pop(backup.tags.identity, None)  # so that the newest stays last
-            full[backup.tags.identity] = backup
+            last_with_data.pop(backup.tags.identity, None)  # so that the newest stays last
+            last_with_data[backup.tags.identity] = backup
             continue
-        for last in reversed(full.values()):
-            if kinship(last.identifiers, backup.identifiers) is not IdentityMatch.OTHER:
-                yield backup.id, last
+        for earlier in reversed(last_with_data.values()):
+            if kinship(earlier.identifiers, backup.identifiers) is not IdentityMatch.OTHER:
+                yield backup.id, earlier
                 break
 
 
-def _succession(
+def _predecessors_of_recreated(
     backups: Sequence[Snapshot], position: Callable[[Snapshot], order.Times]
 ) -> Iterator[tuple[str, Snapshot]]:
-    clusters: dict[str, list[Snapshot]] = defaultdict(list)
+    """Yield the id of each backup of a recreated cluster that lacks data, with its predecessor's last backup.
+
+    `backups` have one cluster name, and are oldest first. Once a cluster has a backup that is neither empty
+    nor much smaller, it has caught up, and can itself be the predecessor of a later cluster.
+    """
+    by_identity: dict[str, list[Snapshot]] = defaultdict(list)
     for backup in backups:
-        clusters[backup.tags.identity].append(backup)
-    ends: list[Snapshot] = []
-    for own in clusters.values():
-        # a cluster that is still backed up is a namesake, not a predecessor
-        before = [
-            end
-            for end in ends
-            if position(end) < position(own[0])
-            and kinship(end.identifiers, own[0].identifiers) is not IdentityMatch.SAME
+        by_identity[backup.tags.identity].append(backup)
+    final_backups: list[Snapshot] = []
+    for cluster_backups in by_identity.values():
+        first = cluster_backups[0]
+        # A cluster that was still backed up after `first` only shares the name, and is not a predecessor.
+        candidates = [
+            final
+            for final in final_backups
+            if position(final) < position(first)
+            and kinship(final.identifiers, first.identifiers) is not IdentityMatch.SAME
         ]
-        for one in own:
-            fuller = [end for end in before if _lacks_data(one, end)]
-            if not fuller:
-                ends += [backup for backup in own if not backup.empty][-1:]
+        for backup in cluster_backups:
+            with_more_data = [final for final in candidates if _lacks_data(backup, final)]
+            if not with_more_data:
+                non_empty = [snapshot for snapshot in cluster_backups if not snapshot.empty]
+                final_backups += non_empty[-1:]
                 break
-            yield one.id, max(fuller, key=position)
+            yield backup.id, max(with_more_data, key=position)
 
 
 def _lacks_data(backup: Snapshot, earlier: Snapshot) -> bool:
-    return backup.empty or (backup.size is not None and backup.size < (earlier.size or 0) * SMALL)
+    """Return whether `backup` is empty, or known to be much smaller than `earlier`."""
+    if backup.empty:
+        return True
+    return backup.size is not None and backup.size < (earlier.size or 0) * SMALL

@@ -25,11 +25,12 @@ class RunSubject:
 
 @dataclass(frozen=True, slots=True)
 class ServerShare:
-    """The part of a server that belongs to `cluster`: the databases of its `selection`, and what its own
-    restores have claimed. By default, the whole server.
+    """The part of a server that belongs to `cluster`; by default, the whole server.
 
-    A restore that makes a copy under a new name `claims` the copy, whatever is selected. In all methods, a
-    `subject` of None means that nothing is known about the run.
+    It consists of the databases in `selection`, and the databases that the cluster's own restores have
+    claimed. `claims` is set for a restore that makes a copy under a new name: the copy then belongs to the
+    cluster, whatever is selected. In all methods, a `subject` of None means that nothing is known about the
+    run.
     """
 
     cluster: str = ""
@@ -48,16 +49,22 @@ class ServerShare:
         return RunSubject(names, self.cluster, claimed=self.claims or not selected)
 
     def owns(self, database: str, subject: RunSubject | None) -> bool:
-        """Whether what a run has left of `database` is this cluster's. The name is "" if it is not known."""
+        """Return whether the data that a run has left of `database` belongs to this cluster.
+
+        It does if the cluster selects the database, or if the run (`subject`) claimed it for this cluster.
+        `database` is "" if the name is unknown; then the run as a whole decides.
+        """
         if not database:
             return self.concerns(subject)
         if self.selection.holds(database):
             return True
-        return subject is not None and subject.claimed and self._has_run(subject)
+        return subject is not None and subject.claimed and self._is_own_run(subject)
 
     def concerns(self, subject: RunSubject | None) -> bool:
-        """Whether a run may have worked on this cluster's data. An unknown run counts, so that an undo never
-        passes over the cluster's last restore and takes an older one.
+        """Return whether a run may have worked on this cluster's data.
+
+        An unknown run counts, so that an undo never skips the cluster's last restore and reverts an older
+        one.
         """
         if subject is None or not subject.databases:
             return True
@@ -74,7 +81,7 @@ class ServerShare:
         outside = sorted({name for name in databases if not self.owns(name, subject)})
         if not outside:
             return
-        if subject is None or (self._has_run(subject) and self.concerns(subject)):
+        if subject is None or (self._is_own_run(subject) and self.concerns(subject)):
             if named:
                 return
             hint = f"if that is intended: hasteward undo {run}"
@@ -86,5 +93,6 @@ class ServerShare:
             code="undo.other_cluster",
         )
 
-    def _has_run(self, subject: RunSubject) -> bool:
+    def _is_own_run(self, subject: RunSubject) -> bool:
+        """Return whether the run is recorded as made for this cluster."""
         return bool(subject.cluster) and subject.cluster == self.cluster

@@ -11,37 +11,42 @@ from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter
 
 #: how many earlier backups are compared
 COMPARED = 5
-#: bytes that a few rows or a state file gain and lose from day to day
+#: a change of up to this many bytes is normal: a few rows or a state file vary that much from day to day
 NOISE = 4096
 
 
 def usual_size(
-    found: Sequence[SnapshotEntry],
+    entries: Sequence[SnapshotEntry],
     wanted: SnapshotFilter,
     but: str,
     identity: Mapping[str, str] | None = None,
 ) -> int | None:
-    """The median size of the newest proven snapshots that match `wanted`, without the new one (`but`).
+    """Return the median size of the newest proven snapshots that match `wanted`, or None if none has a size.
 
-    Snapshots of the same cluster (`identity`) are preferred, because another one with its name may be far
-    larger.
+    `but` is the id of the new snapshot, which is left out. Snapshots of the same cluster (`identity`) are
+    preferred, because another cluster with the same name may be far larger.
     """
     earlier = [
         entry.snapshot
-        for entry in found
+        for entry in entries
         if entry.proven and wanted.matches(entry.snapshot) and entry.snapshot.id != but
     ]
-    kin = {IdentityMatch.SAME, IdentityMatch.CHANGED}
-    own = [one for one in earlier if kinship(identity or {}, one.identifiers) in kin]
-    sizes = [one.size for one in own or earlier if one.size is not None]
+    same_cluster = {IdentityMatch.SAME, IdentityMatch.CHANGED}
+    own = [snapshot for snapshot in earlier if kinship(identity or {}, snapshot.identifiers) in same_cluster]
+    sizes = [snapshot.size for snapshot in own or earlier if snapshot.size is not None]
     return median_low(sizes[:COMPARED]) if sizes else None
 
 
 def has_shrunk(size: int, usual: int | None) -> bool:
-    """Whether `size` is less than half the usual size."""
+    """Return whether `size` is less than half the usual size."""
     return usual is not None and size < usual * SMALL
 
 
 def has_collapsed(size: int, usual: int | None) -> bool:
-    """Whether it has shrunk by more than noise, or to less than a tenth."""
-    return usual is not None and has_shrunk(size, usual) and (usual - size > NOISE or size * 10 < usual)
+    """Return whether `size` is less than half the usual size, and the drop is not just a small fluctuation.
+
+    A drop of at most `NOISE` bytes counts only if less than a tenth is left.
+    """
+    if usual is None or not has_shrunk(size, usual):
+        return False
+    return usual - size > NOISE or size * 10 < usual

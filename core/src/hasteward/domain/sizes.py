@@ -24,7 +24,11 @@ _STEADY_BACKUPS = 3
 
 @dataclass(frozen=True, slots=True)
 class Sizes:
-    """Bytes by name. An entry is named by its full path; `entries` is None if they were not measured."""
+    """The sizes in bytes of a backup and of its databases, paths and entries, by name.
+
+    An entry is a top-level file or folder of a path, named by its full path. `entries` is None if they were
+    not measured.
+    """
 
     total: int
     databases: Mapping[str, int] = field(default_factory=dict)
@@ -33,22 +37,26 @@ class Sizes:
 
     @property
     def parts(self) -> dict[str, int]:
-        """The databases and paths."""
+        """The sizes of the databases and the backed-up paths, by name."""
         return {**self.databases, **self.paths}
 
     @property
     def by_name(self) -> dict[str, int]:
-        """The parts and entries, and the `TOTAL`."""
+        """All sizes in one map: databases, paths, entries, and the whole backup under the name `TOTAL`."""
         return {**self.parts, **(self.entries or {}), TOTAL: self.total}
 
     @property
     def fingerprint(self) -> str:
-        """If two backups have the same fingerprint, nothing has gone or halved between them."""
+        """A digest of all names and rough sizes. If two backups share it, nothing has gone or halved."""
         # Half of a number has one binary digit less.
-        return digest(*(f"{name} {length.bit_length()}" for name, length in sorted(self.by_name.items())))
+        magnitudes = [f"{name} {length.bit_length()}" for name, length in sorted(self.by_name.items())]
+        return digest(*magnitudes)
 
     def without(self, names: Collection[str]) -> Sizes:
-        """The sizes that the backup would have without these parts and entries."""
+        """Return the sizes that the backup would have without the named databases, paths and entries.
+
+        A removed entry reduces the size of its path, and everything removed reduces the total.
+        """
         databases = {name: length for name, length in self.databases.items() if name not in names}
         paths = {name: length for name, length in self.paths.items() if name not in names}
         entries = {}
@@ -62,7 +70,10 @@ class Sizes:
                 entries[name] = length
         removed = sum(self.parts.values()) - sum(databases.values()) - sum(paths.values())
         return Sizes(
-            max(0, self.total - removed), databases, paths, None if self.entries is None else entries
+            total=max(0, self.total - removed),
+            databases=databases,
+            paths=paths,
+            entries=None if self.entries is None else entries,
         )
 
 
@@ -82,7 +93,7 @@ class SizeLoss:
 
     @property
     def text(self) -> str:
-        """``database shop has gone``."""
+        """The loss in words, such as ``database shop has gone``."""
         subject = label(self.name, is_database=self.is_database)
         if self.after is None:
             return f"{subject} has gone"
@@ -90,12 +101,14 @@ class SizeLoss:
 
 
 def label(name: str, *, is_database: bool) -> str:
-    """What messages call a part, an entry or the `TOTAL`."""
-    return f"database {name}" if is_database else name or "the backup"
+    """Return how messages refer to a database, a path, or the whole backup (whose name is "")."""
+    if is_database:
+        return f"database {name}"
+    return name or "the backup"
 
 
 def path_of(entry: str) -> str:
-    """The backed-up path that an entry is in."""
+    """Return the backed-up path that an entry is in."""
     return entry.rpartition("/")[0]
 
 
@@ -114,7 +127,11 @@ def sizes_of(manifest: Manifest) -> Sizes:
 
 
 def _part_sizes(described: object, measured: Mapping[str, int]) -> dict[str, int]:
-    """The catalog's own figure comes second: a size on disk does not fall when rows are deleted."""
+    """Return the size of each database or folder that a manifest's catalog lists, if the size is known.
+
+    `described` is ``["shop"]``, ``{"shop": 123}`` or ``{"shop": {"bytes": 123}}``. The size `measured` in the
+    backup is preferred to the catalog's figure, because a size on disk does not fall when rows are deleted.
+    """
     if isinstance(described, list):
         described = dict.fromkeys(map(str, described))
     if not isinstance(described, dict):
@@ -129,52 +146,62 @@ def _part_sizes(described: object, measured: Mapping[str, int]) -> dict[str, int
 
 
 def with_largest_entries(manifest: Manifest) -> Manifest:
-    """The manifest as it is stored: with all its paths, and at most `RECORDED_ENTRIES` entries."""
+    """Return the manifest with `file_sizes` limited to the backed-up paths and their largest entries.
+
+    The limit is needed because a stored manifest is read into memory.
+    """
     entries = Counter(sizes_of(manifest).entries)
     paths = {name: length for name, length in manifest.file_sizes.items() if name not in entries}
     return replace(manifest, file_sizes=paths | dict(entries.most_common(RECORDED_ENTRIES)))
 
 
 def losses(before: Sizes, after: Sizes) -> list[SizeLoss]:
-    """What has gone or has less than half its size, the largest loss first; nothing if all that is trivial.
+    """Return what has gone or shrunk to less than half between two backups, the largest loss first.
 
-    A path or the whole backup is named only if the losses in it do not explain that it has shrunk.
+    A path or the whole backup is reported only if the losses inside it do not explain its shrinking. The
+    result is empty if all losses together are no more than `NOISE`.
     """
     remaining = after.by_name
 
-    def among(sizes: Mapping[str, int]) -> list[SizeLoss]:
+    def losses_among(sizes: Mapping[str, int]) -> list[SizeLoss]:
         return [
             SizeLoss(name, length, remaining.get(name), is_database=name in before.databases)
             for name, length in sizes.items()
             if has_shrunk(remaining.get(name, 0), length)
         ]
 
-    found = among(before.entries) if before.entries and after.entries is not None else []
-    found += among(before.without({loss.name for loss in found}).parts)
-    found += among({TOTAL: before.without({loss.name for loss in found}).total})
-    if sum(loss.lost for loss in found) <= NOISE:
+    reported: list[SizeLoss] = []
+    if before.entries and after.entries is not None:
+        reported += losses_among(before.entries)
+    unexplained = before.without({loss.name for loss in reported})
+    reported += losses_among(unexplained.parts)
+    unexplained = before.without({loss.name for loss in reported})
+    reported += losses_among({TOTAL: unexplained.total})
+    if sum(loss.lost for loss in reported) <= NOISE:
         return []
-    return sorted(found, key=lambda loss: loss.lost, reverse=True)
+    return sorted(reported, key=lambda loss: loss.lost, reverse=True)
 
 
-def described(found: Sequence[SizeLoss]) -> str:
-    """The first losses in words."""
-    return some_of([loss.text for loss in found])
+def described(size_losses: Sequence[SizeLoss]) -> str:
+    """Describe the first few losses for a message, and count the rest."""
+    return some_of([loss.text for loss in size_losses])
 
 
 def varies(history: Sequence[int]) -> bool:
-    """Whether a size has fallen below half and come back before, as that of a cache or a queue does."""
-    for place in range(1, len(history) - 1):
-        peak = min(max(history[:place]), max(history[place + 1 :]))
-        if has_shrunk(history[place], peak):
+    """Return whether a size has fallen below half and recovered before, as a cache or a queue does."""
+    for index in range(1, len(history) - 1):
+        left_peak = max(history[:index])
+        right_peak = max(history[index + 1 :])
+        if has_shrunk(history[index], min(left_peak, right_peak)):
             return True
     return False
 
 
 def is_steady(history: Sequence[int]) -> bool:
-    """Whether a part has had about the same size lately. `history` is newest first, with 0 for an absence.
+    """Return whether a database or path has had about the same size lately, and does not fluctuate.
 
-    A short retention may leave only two backups, which then have to do.
+    `history` holds its sizes, newest first, with 0 where it was absent. Two backups are enough, because a
+    short retention may leave no more.
     """
     recent = history[:_STEADY_BACKUPS]
     return len(recent) > 1 and not has_shrunk(min(recent), recent[0]) and not varies(history)

@@ -1,4 +1,4 @@
-"""Objects that a restore goes on without, so that one bad object does not cost the database."""
+"""Objects that a restore skips, so that one bad index or view does not fail the whole database."""
 
 from __future__ import annotations
 

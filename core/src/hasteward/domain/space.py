@@ -12,14 +12,17 @@ from hasteward.domain.tags import Snapshot, SnapshotType
 from hasteward.domain.units import size
 
 #: what a backup needs even if it adds nothing: locks, trees, index and manifest
-_LEAST_BYTES, _LEAST_INODES = 1024 * 1024, 64
-#: restic's default
+_LEAST_BYTES = 1024 * 1024
+_LEAST_INODES = 64
+#: restic's default size of a pack file
 PACK_BYTES = 16 * 1024 * 1024
-#: the notice that a warning gives: this many backups, and at least this time
-_BACKUPS, _NOTICE = 3, timedelta(days=2)
+#: a warning comes this many backups, and at least this long, before the file system is full
+_NOTICE_BACKUPS = 3
+_NOTICE_PERIOD = timedelta(days=2)
 #: older backups say nothing about the next ones; monthly ones still count
 _RECENT = timedelta(days=35)
-_SAMPLE = 5
+#: the number of backups from which the usual growth is calculated
+_SAMPLE_SIZE = 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,26 +43,31 @@ class Space:
 
 
 def expected_growth(snapshots: Iterable[Snapshot], now: datetime) -> int:
-    """The bytes that the next three backups of each series will add, or those of two days if they are more.
+    """Estimate the bytes that each series adds in its next three backups, or in two days if that is more.
 
-    The first backup of a series does not count, because it stores everything; nor does a single large one.
+    The first backup of a series is ignored, because it stores everything. The median is used so that a single
+    large backup does not count.
     """
     series: dict[Hashable, list[tuple[timedelta, int]]] = defaultdict(list)
     for snapshot in sorted(snapshots, key=lambda snapshot: (snapshot.time, snapshot.made or snapshot.time)):
         if snapshot.tags.type == SnapshotType.BACKUP and snapshot.stored is not None:
             series[series_of(snapshot)].append((now - snapshot.time, snapshot.stored))
     growth = 0
-    for _, *later in series.values():
-        if sizes := sorted(stored for age, stored in later[-_SAMPLE:] if age < _RECENT):
+    for backups in series.values():
+        incremental = backups[1:]
+        sizes = sorted(stored for age, stored in incremental[-_SAMPLE_SIZE:] if age < _RECENT)
+        if sizes:
             median = sizes[(len(sizes) - 1) // 2]
-            growth += median * max(_BACKUPS, sum(age < _NOTICE for age, _ in later))
+            backups_per_notice_period = sum(age < _NOTICE_PERIOD for age, _ in incremental)
+            growth += median * max(_NOTICE_BACKUPS, backups_per_notice_period)
     return growth
 
 
 def shortage(space: Space, growth: int) -> str:
-    """Why `growth` more bytes may not fit; "" if they do, or if half of the file system is free.
+    """Return why `growth` more bytes may not fit into the file system, or "" if they fit.
 
-    A percentage alone is no reason: the last hundredth of a large disk can last for years.
+    Half of the file system always counts as enough free space. A low percentage alone is not reported: the
+    last hundredth of a large disk can last for years.
     """
     needed = min(_LEAST_BYTES + growth, space.total // 2)
     if space.free < needed:

@@ -44,19 +44,23 @@ class SnapshotType(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class SnapshotTags:
-    """The tags of a snapshot. They are set when it is created and never change.
+    """The tags of a snapshot. They are set when the snapshot is created and never change.
 
-    `identity` holds the cluster's identifiers, encoded by `domain.identity.to_tag`. Verdicts have `subject`,
-    `verdict` and `seconds`: the snapshot it is about, the result, and how long the restore took. For
-    `selection` see `domain.series`, for `zone` `domain.zone`, and for `packs` and `settles` `domain.records`.
-    A tree has `path`, because restic records the directories as its paths.
-
-    `host` and `version` are the machine and the hasteward that made a backup; `schedule` is when the next
-    ones are due, in `zone`, and `schedule_name` the job that makes them. See `text_tag` for their encoding.
+    `identity` holds the cluster's identifiers, encoded by `domain.identity.to_tag`. For `selection` see
+    `domain.series`, for `zone` see `domain.zone`, and for `packs` and `settles` see `domain.records`.
     `incomplete` names the databases that a restore or a migration was changing, encoded like a selection.
-    Only manifests have `follows` (see `domain.order`), `gaps` (see `domain.gaps`) and `databases`: those in
-    the backup, encoded like a selection, if the engine has announced them and they are not too many.
-    A recovered snapshot has `expires`, in ISO 8601, and the record of a pin has `pin`.
+
+    `host` and `version` are the machine and the hasteward version that made a backup. `schedule` says when
+    the next backups are due, in `zone`, and `schedule_name` is the job that makes them. See `text_tag` for
+    their encoding.
+
+    Only manifests have `follows` (see `domain.order`), `gaps` (see `domain.gaps`) and `databases`. The last
+    lists the backup's databases, encoded like a selection, if the engine has announced them and they are not
+    too many.
+
+    A verdict has `subject`, `verdict` and `seconds`: the snapshot that was tested, the result, and how long
+    the restore took. A tree has `path`, because restic records the directories as its paths. A recovered
+    snapshot has `expires`, in ISO 8601. The record of a pin has `pin`.
     """
 
     engine: str
@@ -90,16 +94,18 @@ class SnapshotTags:
     pin: str = ""
 
     def pairs(self) -> list[str]:
-        """``key=value`` strings in a fixed order, without empty values."""
-        return [f"{one.name}={value}" for one in fields(self) if (value := getattr(self, one.name))]
+        """Return the tags as ``key=value`` strings in a fixed order, leaving out empty values."""
+        values = {tag.name: getattr(self, tag.name) for tag in fields(self)}
+        return [f"{name}={value}" for name, value in values.items() if value]
 
     @classmethod
     def parse(cls, tags: Iterable[str]) -> SnapshotTags:
-        """Parse tags; unknown ones, for example of users, are ignored."""
-        found = dict(tag.split("=", 1) for tag in tags if "=" in tag)
+        """Parse restic's ``key=value`` tags. Unknown tags, such as those that users add, are ignored."""
+        pairs = dict(tag.split("=", 1) for tag in tags if "=" in tag)
         # interned to save memory: most values repeat across thousands of snapshots
-        values = {key: sys.intern(value) for key, value in found.items() if key in cls.__slots__}
-        return cls(**({"engine": "", "cluster": "", "namespace": "", "type": ""} | values))
+        values = {key: sys.intern(value) for key, value in pairs.items() if key in cls.__slots__}
+        required = {"engine": "", "cluster": "", "namespace": "", "type": ""}
+        return cls(**(required | values))
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,12 +131,12 @@ class Snapshot:
 
     @property
     def short_id(self) -> str:
-        """The first eight characters, as restic prints them."""
+        """The first eight characters of the id, as restic prints it."""
         return self.id[:8]
 
     @property
     def cluster(self) -> str:
-        """``namespace/name``."""
+        """The snapshot's cluster, as ``namespace/name``."""
         return f"{self.tags.namespace}/{self.tags.cluster}"
 
     @property
@@ -140,27 +146,31 @@ class Snapshot:
 
     @property
     def selection(self) -> tuple[str, ...]:
-        """What it holds; empty if that is the whole cluster, or was not recorded."""
+        """The entries of the `selection` tag; empty if the whole cluster was saved, or nothing was
+        recorded.
+        """
         return selection_of(self.tags.selection)
 
     @property
     def excluded(self) -> tuple[str, ...]:
-        """What it leaves out."""
+        """The data that was excluded from the backup."""
         return exclusions(self.selection)
 
     @property
     def incomplete(self) -> tuple[str, ...]:
-        """The databases in it that a restore had begun to load, and not finished."""
+        """The databases that a restore had begun to load, and not finished, when the backup was made."""
         return selection_of(self.tags.incomplete)
 
     @property
     def is_recovered(self) -> bool:
-        """Whether it is the dump of a point-in-time recovery, which counts as no backup."""
+        """Whether the snapshot is the dump of a point-in-time recovery, which does not count as a backup."""
         return self.tags.type == SnapshotType.RECOVERED
 
     @property
     def expires(self) -> datetime | None:
-        """From when a prune removes it, if it was recovered."""
+        """The time from which a prune removes a recovered snapshot; None if there is no valid `expires`
+        tag.
+        """
         try:
             return datetime.fromisoformat(self.tags.expires).astimezone(UTC)
         except ValueError:
@@ -168,12 +178,12 @@ class Snapshot:
 
     @property
     def is_tree(self) -> bool:
-        """Whether it holds directories that restic read itself, instead of one file."""
+        """Whether the snapshot holds directories that restic read itself, instead of one file."""
         return self.tags.proof == TREE_PROOF
 
     @property
     def empty(self) -> bool:
-        """Whether its server is known to have held no user data."""
+        """Whether the server is known to have held no user data when the backup was made."""
         return self.tags.data == NO_DATA
 
 
@@ -189,20 +199,20 @@ def tag_text(value: str) -> str:
 
 def selection_tag(selection: Iterable[str], excluded: Iterable[str] = ()) -> str:
     """Encode a selection as the value of a tag, which must not contain a comma. Its order does not matter."""
-    names = {*selection, *(EXCLUDED + one for one in excluded)}
-    return "&".join(quote(one, safe="/:", errors="surrogateescape") for one in sorted(names))
+    names = set(selection) | {EXCLUDED + name for name in excluded}
+    return "&".join(quote(name, safe="/:", errors="surrogateescape") for name in sorted(names))
 
 
 def exclusions(selection: Iterable[str]) -> tuple[str, ...]:
-    """What a selection leaves out."""
-    return tuple(one.removeprefix(EXCLUDED) for one in selection if one.startswith(EXCLUDED))
+    """Return the entries that a selection excludes, without their ``!`` prefix."""
+    return tuple(name.removeprefix(EXCLUDED) for name in selection if name.startswith(EXCLUDED))
 
 
 def inclusions(selection: Iterable[str]) -> set[str]:
-    """What a selection names to be saved; nothing if that is the whole cluster."""
+    """Return the entries that a selection includes. An empty result means the whole cluster."""
     return {name for name in selection if not name.startswith(EXCLUDED)}
 
 
 def selection_of(value: str) -> tuple[str, ...]:
-    """Decode the result of `selection_tag`."""
-    return tuple(unquote(one, errors="surrogateescape") for one in value.split("&") if one)
+    """Decode a tag value such as ``/etc&/srv`` into its entries. This reverses `selection_tag`."""
+    return tuple(unquote(name, errors="surrogateescape") for name in value.split("&") if name)

@@ -12,7 +12,10 @@ from enum import StrEnum
 
 
 class VerdictResult(StrEnum):
-    """The result. `SEALED` means that the data loads, but cannot be compared without the unseal keys."""
+    """The result of a restore test.
+
+    `SEALED` means that the data loads, but cannot be compared without the unseal keys.
+    """
 
     VERIFIED = "verified"
     SEALED = "sealed"
@@ -21,7 +24,7 @@ class VerdictResult(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class DrillVerdict:
-    """`seconds` is how long the restore took, without the comparison."""
+    """The stored result of a restore test. `seconds` is how long the restore took, without the comparison."""
 
     result: VerdictResult
     time: datetime
@@ -29,10 +32,10 @@ class DrillVerdict:
 
 
 def subject(tree: str, manifest_tree: str) -> str:
-    """The value of the tag that says which snapshot a verdict is about."""
+    """Return the value of the tag that says which snapshot a verdict is about."""
     return f"{tree}-{manifest_tree}"
 
 
 def verdict_path(path: str) -> str:
-    """The path of the verdict on a data snapshot."""
+    """Return the path of the verdict on a data snapshot."""
     return f"{path}.verdict.json"

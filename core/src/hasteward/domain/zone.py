@@ -11,7 +11,7 @@ from datetime import UTC, datetime, tzinfo
 
 
 def named(name: str) -> tzinfo | None:
-    """The zone with this name in the time zone database; None if there is none."""
+    """Return the zone with this name in the time zone database; None if there is none."""
     if not name:
         return None
     from zoneinfo import ZoneInfo
@@ -23,7 +23,10 @@ def named(name: str) -> tzinfo | None:
 
 
 def to_tag(local: datetime, name: str) -> str:
-    """The tag for a time in the zone `name`; empty for UTC."""
+    """Return the `zone` tag for a local time in the zone `name`, such as ``+0100[Europe/Berlin]``.
+
+    Without a name, the tag is only the offset. For UTC it is empty.
+    """
     if name and not name.endswith("UTC"):
         return f"{local:%z}[{name}]"
     return f"{local:%z}" if local.utcoffset() else ""
@@ -31,7 +34,10 @@ def to_tag(local: datetime, name: str) -> str:
 
 @functools.cache
 def from_tag(tag: str) -> tzinfo:
-    """The zone of a tag; UTC if it is empty or not understood."""
+    """Parse a `zone` tag such as ``+0100[Europe/Berlin]``.
+
+    The offset is used if this machine does not know the name. An empty or invalid tag means UTC.
+    """
     offset, _, name = tag.removesuffix("]").partition("[")
     try:
         return named(name) or datetime.strptime(offset, "%z").tzinfo or UTC
