@@ -1,5 +1,4 @@
-"""Run several commands in one exec, and split the output. Each command's output follows a line ``@@ NAME
-EXIT-STATUS``.
+"""Split the output of several commands that ran in one exec.
 
 An exec costs a round trip and a process, so one script with five commands is faster than five execs.
 """
@@ -21,20 +20,26 @@ class Answer:
 
 
 def split_answers(text: str) -> dict[str, Answer]:
-    """Split the output of a script of several commands, in which each command's output follows a line ``@@
-    NAME EXIT-STATUS``. NAME has only lower-case letters. Text before the first such line is ignored, and so
-    are empty lines around an answer.
+    """Split the output of a script into the exit status and the output of each command, by name.
+
+    Each command's output follows a line ``@@ NAME EXIT-STATUS``, where NAME has only lower-case letters. Text
+    before the first such line is ignored, and so are empty lines around an answer.
 
     Lines are split at newlines only: `str.splitlines` would also split at characters that occur in values.
     """
-    found: dict[str, Answer] = {}
-    name, status, lines = "", 0, list[str]()
+    answers: dict[str, Answer] = {}
+    name = ""
+    status = 0
+    lines: list[str] = []
+    # The extra marker ends the last command's output.
     for line in [*text.split("\n"), "@@ end 0"]:
         mark = _MARK.fullmatch(line)
         if mark is None:
             lines.append(line)
             continue
         if name:
-            found[name] = Answer(status, "\n".join(lines).strip("\n"))
-        name, status, lines = mark[1], int(mark[2]), []
-    return found
+            answers[name] = Answer(status, "\n".join(lines).strip("\n"))
+        name = mark[1]
+        status = int(mark[2])
+        lines = []
+    return answers

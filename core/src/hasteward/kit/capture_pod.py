@@ -19,7 +19,7 @@ from hasteward.streams.proof import Algorithm
 _LABEL = "hasteward.prplanit.com/scratch"
 #: an abandoned pod ends after this time; large databases take hours
 _POD_SECONDS = 24 * 3600
-#: and after this idle time, once its run has died
+#: once its run has died, the pod ends after being idle for this time
 _IDLE_SECONDS = 600
 #: $1 data directory; reads the tar from standard input
 UNPACK = 'mkdir -m 700 "$1" && tar -x -p -f - -C "$1" && cat >/dev/null'
@@ -35,8 +35,10 @@ def capture_pod(
     section: str,
     folder: str,
 ) -> Iterator[PodRef]:
-    """Run `helper` for the duration of the block, with the tar in `section` of a capture unpacked into the
-    new directory `folder`. Raises Unproven if the section is missing, or if other bytes arrive.
+    """Run a helper pod that holds a member's captured files, for the duration of the block.
+
+    The tar archive in the capture's `section` is unpacked into the new directory `folder`. Raises Unproven if
+    the section is missing, or if the pod receives different bytes than were captured.
 
     The pod of a killed run ends by itself, and the next run after that deletes it.
     """
@@ -68,6 +70,10 @@ def _delete_ended_pods(context: EngineContext, cluster: ClusterRef) -> None:
 
 
 def _unpack(context: EngineContext, pod: PodRef, source: RestoreSource, files: Section, folder: str) -> None:
+    """Unpack the captured tar archive `files` into `folder` in the pod. Raise Unproven if its digest
+    differs.
+    """
+
     def pieces() -> Iterator[memoryview]:
         for _, chunks in source.read([files.key]):
             yield from chunks

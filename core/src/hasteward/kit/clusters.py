@@ -20,7 +20,7 @@ def list_clusters(
     *,
     labels: str = "",
 ) -> Reading[tuple[FoundCluster, ...]]:
-    """An implementation of the hook `discover`: one cluster for each object in `namespace` ("" for all).
+    """Return one cluster for each object of `resource` in `namespace` ("" for all), for the hook `discover`.
 
     `found` converts an object to a cluster, often with `FoundCluster.of`; it returns None for an object that
     is not the engine's. If the API server does not know the kind, no cluster can exist, and the result is
@@ -36,5 +36,5 @@ def list_clusters(
         return Unread(error.message)
     return attempt(
         f"the list of {resource.title}",
-        lambda: tuple(one for one in map(found, objects) if one is not None),
+        lambda: tuple(cluster for cluster in map(found, objects) if cluster is not None),
     )

@@ -17,48 +17,54 @@ _STDERR_KEPT = 4096
 
 
 class Coprocess:
-    """The running program. Its answers have no digest, so they are for states, and never for data."""
+    """A running program that answers each line of input with a line of output.
+
+    The answers are not protected by a digest, so use them for status information, never for data.
+    """
 
     def __init__(self, stream: ExecStream, what: str) -> None:
-        self._stream, self._what = stream, what
-        self._stdout = self._stderr = b""
-        self._broken = ""
-        # `check_lease` is called by the workers of a restore too
-        self._turn = threading.Lock()
+        self._stream = stream
+        self._what = what
+        self._stdout = b""
+        self._stderr = b""
+        self._end_reason = ""
+        # Several threads may ask, because the workers of a restore call `check_lease` too.
+        self._lock = threading.Lock()
 
     def ask(self, text: str) -> str:
-        """Send `text` and a newline; returns the next line of its output.
+        """Send `text` and a newline to the program, and return the next line of its output.
 
         Raises RunFailed (``coprocess.ended``) if the program has ended, or does not answer.
         """
-        with self._turn:
+        with self._lock:
             try:
-                if not self._broken:
+                if not self._end_reason:
                     self._stream.send(f"{text}\n".encode("utf-8", "surrogateescape"))
-                while not self._broken and b"\n" not in self._stdout:
+                while not self._end_reason and b"\n" not in self._stdout:
                     self._receive()
             except StreamBroken as error:
-                self._broken = error.message
-            if self._broken:
-                reason = self._stderr.decode("utf-8", "replace").strip() or self._broken
+                self._end_reason = error.message
+            if self._end_reason:
+                reason = self._stderr.decode("utf-8", "replace").strip() or self._end_reason
                 raise RunFailed(f"{self._what} has ended: {reason}", code="coprocess.ended")
             line, _, self._stdout = self._stdout.partition(b"\n")
         return line.decode("utf-8", "surrogateescape")
 
     def _receive(self) -> None:
+        """Wait for the program's next output and buffer it, or record that the program has exited."""
         match self._stream.receive():
             case Output(Channel.STDOUT, data):
                 self._stdout += data
             case Output(_, data):
                 self._stderr = (self._stderr + data)[-_STDERR_KEPT:]
             case _:
-                self._broken = "its program has exited"
+                self._end_reason = "its program has exited"
 
     def end(self) -> None:
-        """Close its input and wait until it exits, so that the next run finds free what it has held."""
+        """Close the program's input and wait until it exits, so that its locks are free for the next run."""
         with contextlib.suppress(StreamBroken):
             self._stream.finish_input()
-            while not self._broken:
+            while not self._end_reason:
                 self._receive()
 
 
@@ -66,9 +72,10 @@ class Coprocess:
 def coprocess(
     context: EngineContext, place: Place, argv: Sequence[str], *, what: str, feed: str = ""
 ) -> Iterator[Coprocess]:
-    """Start a program that exits when its input ends, which it also does if we are killed.
+    """Run a program for the duration of the block, and yield a `Coprocess` to talk to it.
 
-    `what` names it in messages. `feed` is as in `upload`.
+    The program must exit when its input ends, which also happens if hasteward is killed. `what` names the
+    program in messages. `feed` is as in `upload`.
     """
     with open_stream(context, place, coprocess_argv(argv, run=context.run.id, fed=bool(feed))) as stream:
         send_feed(stream, feed)

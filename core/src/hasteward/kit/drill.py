@@ -1,6 +1,4 @@
-"""Run the scratch server of ``hasteward verify``: on this machine, or in a pod like those of the source
-cluster.
-"""
+"""Run the scratch server of ``hasteward verify``, on this machine or in a pod like the source's pods."""
 
 from __future__ import annotations
 
@@ -14,7 +12,7 @@ from hasteward.domain.errors import InvalidInput, Refused
 from hasteward.domain.manifest import Manifest
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.units import size
-from hasteward.kit.admission import Provisions
+from hasteward.kit.admission import Provisions, find_container
 from hasteward.kit.helperpod import Helper
 from hasteward.kit.scratch import ScratchLocation, scratch_folder
 from hasteward.kit.scratch_pod import scratch_namespace, scratch_pod
@@ -23,14 +21,16 @@ from hasteward.ports.drill import DrillOptions, ScratchServer
 from hasteward.ports.kubernetes import Json
 
 #: space for indexes, the WAL or redo log of the load, and the files of an empty server
-_SPACE_FACTOR, _MIN_SPACE = 1.5, 1024**3
+_SPACE_FACTOR = 1.5
+_MIN_SPACE = 1024**3
 #: the user that official images run the server as; they start as root, which a scratch pod must not be
-_USER, _USER_OF_ALPINE = 999, 70
+_USER = 999
+_USER_OF_ALPINE = 70
 
 
 @dataclass(frozen=True, slots=True)
 class ServerKind:
-    """What differs between the databases in a drill.
+    """The parts of a restore test that depend on the kind of database.
 
     `title` describes the server, `databases` is the key of the databases in the manifest's catalog ("" if
     their sizes are not recorded), `programs` returns the folder of the server's programs on this machine, and
@@ -59,21 +59,23 @@ class ServerKind:
             )
 
     def room(self, manifest: Manifest) -> int:
-        """Bytes of disk space that the drill needs."""
+        """Estimate the bytes of disk space that a restore test of this backup needs."""
         entries = (manifest.catalog.get(self.databases) or {}).values()
         on_disk = sum(int(entry.get("bytes") or 0) for entry in entries)
         data = int(max(manifest.size, on_disk) * _SPACE_FACTOR)
-        # the log of the load grows with the data, until the server reuses it
-        return data + max(self.empty_size, min(self.empty_size + 2 * data, _MIN_SPACE))
+        # The WAL or redo log of the load grows with the data, until the server reuses it.
+        overhead = min(self.empty_size + 2 * data, _MIN_SPACE)
+        return data + max(self.empty_size, overhead)
 
     def plan(self, cluster: ClusterRef, manifest: Manifest, where: str) -> Plan:
-        """The plan of the drill."""
-        what, room = self.title(manifest), size(self.room(manifest))
+        """Return the plan of the restore test. `where` is a phrase such as "on this machine"."""
+        server = self.title(manifest)
+        room = size(self.room(manifest))
         compare = (
             "and compare every file" if manifest.tree else "read it back, and compare that with the backup"
         )
         steps = (
-            Step(f"make room for an empty {what} {where} ({room})", Reversal.REVERSIBLE),
+            Step(f"make room for an empty {server} {where} ({room})", Reversal.REVERSIBLE),
             Step(f"restore everything into it, {compare}"),
             Step("remove it with its data, and store the verdict beside the snapshot"),
         )
@@ -85,14 +87,18 @@ class ServerKind:
 def on_this_machine(
     kind: ServerKind, context: EngineContext, cluster: ClusterRef, manifest: Manifest, options: DrillOptions
 ) -> Iterator[ScratchServer | None]:
-    """Start the server on this machine, in a temporary folder. Yields None if the plan was not approved."""
+    """Run an empty scratch server in a temporary folder on this machine, for the duration of the block.
+
+    Yields None if the plan was not approved.
+    """
     kind.check(options)
     if not context.approve(kind.plan(cluster, manifest, "on this machine")):
         yield None
         return
-    programs, room = options.programs or kind.programs(manifest), kind.room(manifest)
-    with scratch_folder(context, programs, room, as_root=kind.as_root) as quarters:
-        yield kind.start(context, cluster, manifest, options, quarters)
+    programs = options.programs or kind.programs(manifest)
+    room = kind.room(manifest)
+    with scratch_folder(context, programs, room, as_root=kind.as_root) as location:
+        yield kind.start(context, cluster, manifest, options, location)
 
 
 @contextmanager
@@ -107,68 +113,81 @@ def in_a_pod(
     pods: Sequence[Json],
     hosts: Sequence[str] = (),
 ) -> Iterator[ScratchServer | None]:
-    """Start the server in an isolated pod that `helper` describes. `pods` are those of the source cluster,
-    and `hosts` its servers elsewhere, each as HOST:PORT; none must be reachable. Yields None if the plan was
-    not approved.
+    """Run an empty scratch server in the isolated pod that `helper` describes, for the duration of the block.
+
+    `pods` are the source cluster's pods, and `hosts` its other servers as HOST:PORT. The scratch pod must not
+    be able to reach any of them. Yields None if the plan was not approved.
     """
     kind.check(options)
     # the volume is made with just this size, so it gets the whole reserve
     kind = replace(kind, empty_size=max(kind.empty_size, _MIN_SPACE))
-    namespace, image = scratch_namespace(options), options.image or helper.image
+    namespace = scratch_namespace(options)
+    image = options.image or helper.image
     if not context.approve(kind.plan(cluster, manifest, f"in a pod in {namespace}, from {image}")):
         yield None
         return
+    # A pod can use only the pull secrets of its own namespace.
+    inherited_secrets = helper.pull_secrets if namespace == cluster.namespace else ()
     helper = replace(
         helper,
         name=f"hasteward-{cluster.name}-drill-{context.run.id[-8:]}",
         image=image,
         cluster=cluster,
-        # a pod can use pull secrets of its own namespace only
-        pull_secrets=options.pull_secrets or (helper.pull_secrets if namespace == cluster.namespace else ()),
+        pull_secrets=options.pull_secrets or inherited_secrets,
     )
     if options.user is not None:
         helper = replace(helper, user=options.user)
     addresses = [(pod.get("status") or {}).get("podIP") for pod in pods]
     sources = [f"{address}:{kind.port}" for address in addresses if address and kind.port]
-    with scratch_pod(context, options, helper, kind.room(manifest), [*sources, *hosts]) as quarters:
-        yield kind.start(context, cluster, manifest, options, quarters)
+    with scratch_pod(context, options, helper, kind.room(manifest), [*sources, *hosts]) as location:
+        yield kind.start(context, cluster, manifest, options, location)
 
 
 def helper_like(pod: Json | None, container: str, options: DrillOptions) -> Helper:
-    """A helper pod with the image, the user, the limits and the image volumes of `container` in `pod`. Raises
-    Refused if no image is known.
+    """Describe a helper pod with the image, user, limits and image volumes of `container` in `pod`.
+
+    `pod` is None if the source has no pod. Raises Refused if neither the pod nor `options` name an image.
     """
     spec: Mapping[str, Any] = (pod or {}).get("spec") or {}
-    containers: Sequence[Mapping[str, Any]] = spec.get("containers") or ()
-    own = next((one for one in containers if one["name"] == container), {})
-    image = options.image or str(own.get("image") or "")
+    container_spec = find_container(spec.get("containers") or (), container)
+    image = options.image or str(container_spec.get("image") or "")
     if not image:
         raise Refused(
             "no scratch server can run: no image is known",
             hint="--scratch-image IMAGE",
             code="scratch.no_image",
         )
-    contexts = [one.get("securityContext") or {} for one in (own, spec)]
-    started = _started_as(pod or {}, container) if image == own.get("image") else {}
-    contexts.append({"runAsUser": started.get("uid"), "runAsGroup": started.get("gid")})
-    usual = _USER_OF_ALPINE if "alpine" in image else _USER
-    user = next((int(one["runAsUser"]) for one in contexts if one.get("runAsUser")), usual)
+    security_contexts = [container_spec.get("securityContext") or {}, spec.get("securityContext") or {}]
+    if image == container_spec.get("image"):
+        process = _started_as(pod or {}, container)
+        security_contexts.append({"runAsUser": process.get("uid"), "runAsGroup": process.get("gid")})
+    default_user = _USER_OF_ALPINE if "alpine" in image else _USER
+    user = _first_non_root_id(security_contexts, "runAsUser", default=default_user)
     return Helper(
         name="",
         image=image,
         mounts=(),
         user=user,
-        group=next((int(one["runAsGroup"]) for one in contexts if one.get("runAsGroup")), user),
-        pull_secrets=tuple(str(one["name"]) for one in spec.get("imagePullSecrets") or ()),
+        group=_first_non_root_id(security_contexts, "runAsGroup", default=user),
+        pull_secrets=tuple(str(secret["name"]) for secret in spec.get("imagePullSecrets") or ()),
         tolerations=tuple(spec.get("tolerations") or ()),
         provisions=Provisions.of(spec, container),
     )
 
 
+def _first_non_root_id(security_contexts: Sequence[Mapping[str, Any]], key: str, *, default: int) -> int:
+    """Return the first user or group id other than 0 that a security context has under `key`."""
+    for security_context in security_contexts:
+        if security_context.get(key):
+            return int(security_context[key])
+    return default
+
+
 def _started_as(pod: Json, container: str) -> Mapping[str, Any]:
-    """The uid and gid of the container's first process, which are those of its image's USER unless the pod
-    sets them. Kubernetes reports them from 1.33 on.
+    """Return the uid and gid of the container's first process, from the pod's status.
+
+    They come from the image's USER unless the pod sets them. Before Kubernetes 1.33 the result is empty.
     """
     statuses = (pod.get("status") or {}).get("containerStatuses") or ()
-    own: Mapping[str, Any] = next((one for one in statuses if one.get("name") == container), {})
-    return (own.get("user") or {}).get("linux") or {}
+    user = find_container(statuses, container).get("user") or {}
+    return user.get("linux") or {}

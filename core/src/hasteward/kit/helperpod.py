@@ -1,10 +1,11 @@
-"""Pods of ours that mount the volumes of a member whose server is stopped, to read or repair its files.
+"""Helper pods, which mount the volumes of a stopped member to read or repair its files.
 
 Volumes are mounted read-only unless a `Mount` says otherwise. The pod has no labels that the database's own
-objects select, no API rights, and a deadline after which Kubernetes ends it. `helper_pod` deletes it at the
-end of a ``with`` block; `start_helper` leaves it running for later acts of a repair. If it cannot be
-scheduled, the error comes after a minute instead of the whole timeout. Service meshes are told not to inject
-a sidecar, because it would keep the pod running.
+objects select, no API permissions, and a deadline after which Kubernetes ends it. `helper_pod` deletes the
+pod at the end of a ``with`` block; `start_helper` leaves it running for later acts of a repair.
+
+If the pod cannot be scheduled, the error comes after a minute instead of the whole timeout. Sidecar injection
+by service meshes is disabled, because a sidecar would keep the pod running.
 """
 
 from __future__ import annotations
@@ -28,9 +29,9 @@ NO_SIDECAR_LABELS = {"sidecar.istio.io/inject": "false"}
 NO_SIDECAR_ANNOTATIONS = {**NO_SIDECAR_LABELS, "linkerd.io/inject": "disabled"}
 _CONTAINER = "helper"
 _POLL_SECONDS = 0.5
-_TRIES = 5
+_DELETE_ATTEMPTS = 5
 #: how long a pod may be Unschedulable: its volume may still be provisioned, or a node may get free capacity
-_PLACING_SECONDS = 60.0
+_SCHEDULING_SECONDS = 60.0
 _LABELS = {"app.kubernetes.io/managed-by": "hasteward"}
 _RUN = "hasteward.prplanit.com/run"
 #: the process that created the pod: on the same machine one can check whether it is alive
@@ -72,8 +73,9 @@ class Mount:
 
 @dataclass(frozen=True, slots=True)
 class SecretMount:
-    """Keys of a Secret, mounted as files. The kubelet reads them, so hasteward needs no right
-    to the Secret.
+    """Keys of a Secret, mounted as files.
+
+    The kubelet reads the keys, so hasteward needs no permission to read the Secret.
     """
 
     secret: str
@@ -83,8 +85,10 @@ class SecretMount:
 
 @dataclass(frozen=True, slots=True)
 class Scratch:
-    """A temporary directory of `size` bytes that is deleted with the pod: on the node's disk, or on a volume
-    of its own if `claim` is True (of `storage_class`, or the default class).
+    """A temporary directory of `size` bytes that is deleted with the pod.
+
+    It is on the node's disk. If `claim` is True, it has a PVC of its own instead, of `storage_class` or the
+    default class.
     """
 
     path: str
@@ -109,8 +113,8 @@ class Helper:
     recorded in labels, so that a later run finds the pod if this one dies. `scratch` are the only writable
     directories, apart from writable mounts. `environment` MUST NOT hold a secret.
 
-    `provisions` are those of the member. A pod with a writable mount takes the member's place and has its
-    resources; any other has its limits, requests little, and makes do with what a quota has left.
+    `provisions` are the member's resources. A pod with a writable mount takes the member's place and gets
+    them in full. Any other pod gets the member's limits, requests little, and is reduced to fit a quota.
     """
 
     name: str
@@ -138,7 +142,10 @@ class Helper:
 
 
 def _volumes(helper: Helper) -> tuple[list[Json], list[Json]]:
-    """The pod's volumes and the container's mounts."""
+    """Return the pod's ``volumes`` and the container's ``volumeMounts``.
+
+    They cover the helper's PVCs, Secrets, scratch directories and extension images.
+    """
     volumes: list[Json] = []
     mounts: list[Json] = []
     for number, mount in enumerate(helper.mounts):
@@ -151,69 +158,109 @@ def _volumes(helper: Helper) -> tuple[list[Json], list[Json]]:
         source = {"secretName": secret.secret, "items": items, "defaultMode": 0o400}
         volumes.append({"name": f"s{number}", "secret": source})
         mounts.append({"name": f"s{number}", "mountPath": secret.path, "readOnly": True})
-    for number, one in enumerate(helper.scratch):
-        source = (
-            {"ephemeral": _ephemeral_volume(one)} if one.claim else {"emptyDir": {"sizeLimit": str(one.size)}}
-        )
-        volumes.append({"name": f"e{number}", **source})
-        mounts.append({"name": f"e{number}", "mountPath": one.path})
-    for number, (image, mounted) in enumerate(helper.provisions.images):
+    for number, scratch in enumerate(helper.scratch):
+        if scratch.claim:
+            volumes.append({"name": f"e{number}", "ephemeral": _ephemeral_volume(scratch)})
+        else:
+            volumes.append({"name": f"e{number}", "emptyDir": {"sizeLimit": str(scratch.size)}})
+        mounts.append({"name": f"e{number}", "mountPath": scratch.path})
+    for number, (image, image_mount) in enumerate(helper.provisions.images):
         volumes.append({"name": f"i{number}", "image": dict(image)})
-        mounts.append({**mounted, "name": f"i{number}"})
+        mounts.append({**image_mount, "name": f"i{number}"})
     return volumes, mounts
 
 
-def _ephemeral_volume(one: Scratch) -> Json:
-    """A generic ephemeral volume: Kubernetes creates its claim with the pod and deletes it with the pod."""
-    spec = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": str(one.size)}}}
-    named = {"storageClassName": one.storage_class} if one.storage_class else {}
-    return {"volumeClaimTemplate": {"metadata": {"labels": dict(_LABELS)}, "spec": {**spec, **named}}}
+def _ephemeral_volume(scratch: Scratch) -> Json:
+    """Return a generic ephemeral volume: Kubernetes creates and deletes its PVC together with the pod."""
+    spec: Json = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": str(scratch.size)}}}
+    if scratch.storage_class:
+        spec["storageClassName"] = scratch.storage_class
+    return {"volumeClaimTemplate": {"metadata": {"labels": dict(_LABELS)}, "spec": spec}}
 
 
 def _command(helper: Helper) -> list[str]:
+    """Return the container's command, which only keeps the pod alive until it is idle or its time is up."""
     if helper.idle:
-        return ["sh", "-c", _EXIT_WHEN_IDLE, "sh", str(max(1, helper.idle // 10))]
+        check_interval = max(1, helper.idle // 10)  # the script exits after ten idle checks
+        return ["sh", "-c", _EXIT_WHEN_IDLE, "sh", str(check_interval)]
     return ["sleep", str(helper.seconds)]
 
 
 def _node_affinity(node: str) -> Json:
-    """Match the node's name, because the label `kubernetes.io/hostname` can differ from it."""
+    """Return the node affinity that pins a pod to `node`.
+
+    It matches the node's name, because the label `kubernetes.io/hostname` can differ from the name.
+    """
     field = {"key": "metadata.name", "operator": "In", "values": [node]}
     terms = [{"matchFields": [field]}]
     return {"requiredDuringSchedulingIgnoredDuringExecution": {"nodeSelectorTerms": terms}}
 
 
 def _container(helper: Helper, mounts: list[Json]) -> Json:
+    """Return the spec of the helper pod's only container."""
     container: Json = {
         "name": _CONTAINER,
         "image": helper.image,
         "command": _command(helper),
-        "securityContext": {
-            **({} if helper.user is None else {"runAsUser": helper.user}),
-            **({} if helper.group is None else {"runAsGroup": helper.group}),
-            "runAsNonRoot": helper.user != 0,
-            "allowPrivilegeEscalation": False,
-            "readOnlyRootFilesystem": True,
-            "capabilities": {"drop": ["ALL"]},
-            "seccompProfile": {"type": "RuntimeDefault"},
-        },
+        "securityContext": _security_context(helper),
         "volumeMounts": mounts,
     }
-    libraries = helper.provisions.library_path
-    if environment := {**({"LD_LIBRARY_PATH": libraries} if libraries else {}), **helper.environment}:
+    environment = {}
+    if helper.provisions.library_path:
+        environment["LD_LIBRARY_PATH"] = helper.provisions.library_path
+    environment.update(helper.environment)
+    if environment:
         container["env"] = [{"name": name, "value": value} for name, value in environment.items()]
-    resources = helper.provisions.resources(beside=all(mount.read_only for mount in helper.mounts))
-    if on_node := [one.size for one in helper.scratch if not one.claim]:
-        # with a request, the scheduler picks a node with enough space or reports that there is none
+    is_read_only = all(mount.read_only for mount in helper.mounts)
+    resources = helper.provisions.resources(beside=is_read_only)
+    sizes_on_node = [scratch.size for scratch in helper.scratch if not scratch.claim]
+    if sizes_on_node:
+        # With a request, the scheduler picks a node with enough space, or reports that there is none.
         for side in ("requests", "limits"):
-            resources.setdefault(side, {})["ephemeral-storage"] = str(sum(on_node))
+            resources.setdefault(side, {})["ephemeral-storage"] = str(sum(sizes_on_node))
     if resources:
         container["resources"] = resources
     return container
 
 
+def _security_context(helper: Helper) -> Json:
+    """Return the container's unprivileged security context. An id of None is left to the platform."""
+    ids: Json = {}
+    if helper.user is not None:
+        ids["runAsUser"] = helper.user
+    if helper.group is not None:
+        ids["runAsGroup"] = helper.group
+    return {
+        **ids,
+        "runAsNonRoot": helper.user != 0,
+        "allowPrivilegeEscalation": False,
+        "readOnlyRootFilesystem": True,
+        "capabilities": {"drop": ["ALL"]},
+        "seccompProfile": {"type": "RuntimeDefault"},
+    }
+
+
+def _metadata(namespace: str, helper: Helper, run: str) -> Json:
+    """Return the pod's metadata. Its labels and annotations let a later run find an abandoned pod."""
+    labels = dict(helper.labels)
+    if helper.cluster is not None:
+        labels.update(_cluster_labels(helper.cluster))
+    metadata: Json = {
+        "name": helper.name,
+        "namespace": namespace,
+        "labels": labels | _LABELS | NO_SIDECAR_LABELS,
+        "annotations": {**NO_SIDECAR_ANNOTATIONS, _RUN: run, _HOLDER: holder_of(run)},
+    }
+    if helper.owner:
+        metadata["ownerReferences"] = [dict(helper.owner)]
+    return metadata
+
+
 def manifest(namespace: str, helper: Helper, run: str) -> Json:
-    """The Kubernetes manifest of a helper pod, for `start_helper` and `MANIFEST`. It contains no secrets."""
+    """Return the Kubernetes manifest of a helper pod, for `start_helper` and `MANIFEST`.
+
+    The manifest contains no secrets.
+    """
     volumes, mounts = _volumes(helper)
     spec: Json = {
         "restartPolicy": "Never",
@@ -224,10 +271,11 @@ def manifest(namespace: str, helper: Helper, run: str) -> Json:
         "containers": [_container(helper, mounts)],
         "volumes": volumes,
     }
-    readers = helper.group if helper.fs_group is None else helper.fs_group
-    if (helper.secrets or any(one.claim for one in helper.scratch)) and readers is not None:
+    fs_group = helper.group if helper.fs_group is None else helper.fs_group
+    has_new_volume = any(scratch.claim for scratch in helper.scratch)
+    if (helper.secrets or has_new_volume) and fs_group is not None:
         # files of a Secret and new volumes belong to root; the group gives the database's user access
-        spec["securityContext"] = {"fsGroup": readers, "fsGroupChangePolicy": "OnRootMismatch"}
+        spec["securityContext"] = {"fsGroup": fs_group, "fsGroupChangePolicy": "OnRootMismatch"}
     if helper.node:
         spec["affinity"] = {"nodeAffinity": _node_affinity(helper.node)}
     if helper.account:
@@ -235,30 +283,21 @@ def manifest(namespace: str, helper: Helper, run: str) -> Json:
     if helper.pull_secrets:
         spec["imagePullSecrets"] = [{"name": name} for name in helper.pull_secrets]
     if helper.tolerations:
-        spec["tolerations"] = [dict(one) for one in helper.tolerations]
+        spec["tolerations"] = [dict(toleration) for toleration in helper.tolerations]
     return {
         "apiVersion": "v1",
         "kind": "Pod",
-        "metadata": {
-            "name": helper.name,
-            "namespace": namespace,
-            "labels": {
-                **helper.labels,
-                **(_cluster_labels(helper.cluster) if helper.cluster is not None else {}),
-                **_LABELS,
-                **NO_SIDECAR_LABELS,
-            },
-            "annotations": {**NO_SIDECAR_ANNOTATIONS, _RUN: run, _HOLDER: holder_of(run)},
-            **({"ownerReferences": [dict(helper.owner)]} if helper.owner else {}),
-        },
+        "metadata": _metadata(namespace, helper, run),
         "spec": spec,
     }
 
 
 @contextlib.contextmanager
 def helper_pod(context: EngineContext, namespace: str, helper: Helper) -> Iterator[PodRef]:
-    """Run a helper pod for the duration of the block. Raises RunFailed with the scheduler's or kubelet's
-    message if it cannot start, and Refused if it is not admitted.
+    """Run a helper pod for the duration of the block.
+
+    Raises RunFailed with the scheduler's or kubelet's message if the pod cannot start, and Refused if it is
+    not admitted.
     """
     with helper_pods(context, namespace, [helper]) as (pod,):
         if isinstance(pod, HastewardError):
@@ -271,10 +310,11 @@ def helper_pod(context: EngineContext, namespace: str, helper: Helper) -> Iterat
 def helper_pods(
     context: EngineContext, namespace: str, helpers: Sequence[Helper]
 ) -> Iterator[list[PodRef | HastewardError | None]]:
-    """Run helper pods side by side for the duration of the block. The list has each pod, or its error.
+    """Run several helper pods side by side for the duration of the block.
 
-    It has None for a pod that finds no room beside the first, in a quota or on a node. Try that pod again
-    after the block.
+    Yields one item for each helper: the running pod, or the error that kept it from starting. The item is
+    None if the pod does not fit into a quota or onto a node beside the first pod; try that pod again after
+    the block.
     """
     with contextlib.ExitStack() as cleanup:
         pods: list[PodRef | HastewardError | None] = []
@@ -285,15 +325,20 @@ def helper_pods(
             pods.append(_create(context, namespace, helper, first=not pods))
         for index, pod in enumerate(pods):
             if isinstance(pod, PodRef):
-                pods[index] = _started(context, pod, first=index == 0)
+                pods[index] = _await_start(context, pod, first=index == 0)
         yield pods
 
 
 def _create(
     context: EngineContext, namespace: str, helper: Helper, *, first: bool
 ) -> PodRef | HastewardError | None:
-    doing = helper.purpose or f"reading the files of {helper.mounts[0].claim} by a helper pod"
-    context.reporter.emit(PhaseStarted("triage", doing))
+    """Create one pod of a group, and return the pod or the error.
+
+    The `first` pod waits for room in the quota. For any other pod, None is returned if it is not admitted
+    now.
+    """
+    purpose = helper.purpose or f"reading the files of {helper.mounts[0].claim} by a helper pod"
+    context.reporter.emit(PhaseStarted("triage", purpose))
     body = manifest(namespace, helper, context.run.id)
     try:
         if first:
@@ -305,11 +350,15 @@ def _create(
     return PodRef(namespace, helper.name, _CONTAINER)
 
 
-def _started(context: EngineContext, pod: PodRef, *, first: bool) -> PodRef | HastewardError | None:
+def _await_start(context: EngineContext, pod: PodRef, *, first: bool) -> PodRef | HastewardError | None:
+    """Wait until one pod of a group is running, and return the pod or the error.
+
+    Only the `first` pod waits to be scheduled. For any other pod, None is returned if no node has room now.
+    """
     try:
         if not first:
             status = context.kubernetes.get(PODS, pod.namespace, pod.name).get("status") or {}
-            if _unschedulable(status):
+            if _unschedulable_reason(status):
                 return None
         _wait_until_running(context, pod.namespace, pod.name)
     except HastewardError as error:
@@ -334,8 +383,9 @@ def start_helper(context: EngineContext, namespace: str, body: Json) -> PodRef:
 
 
 def end_helper(context: EngineContext, namespace: str, name: str) -> None:
-    """Delete a helper pod and wait until it is gone and has released its volumes. Raises RunFailed after a
-    timeout.
+    """Delete a helper pod, and wait until it is gone and has released its volumes.
+
+    Raises RunFailed after a timeout.
     """
     deadline = context.clock.monotonic() + context.tuning.delete_seconds
     with contextlib.suppress(ApiNotFound):
@@ -351,39 +401,49 @@ def end_helper(context: EngineContext, namespace: str, name: str) -> None:
 
 
 def is_helper(body: Mapping[str, Any]) -> bool:
-    """Whether a pod is a helper pod of hasteward."""
-    return _LABELS.items() <= dict((body.get("metadata") or {}).get("labels") or {}).items()
+    """Return whether a pod is a helper pod of hasteward."""
+    labels = (body.get("metadata") or {}).get("labels") or {}
+    return all(labels.get(key) == value for key, value in _LABELS.items())
 
 
 def left_helpers(context: EngineContext, cluster: ClusterRef) -> list[str]:
-    """Names of the helper pods that dead runs left on `cluster`. Ended pods stay until somebody deletes them.
+    """Return the names of the helper pods that dead runs have left on `cluster`.
 
-    A running pod may belong to a triage, which holds no Lease. So it counts only if its process is known to
-    be dead, and if it mounts a claim; any other ends by itself.
+    Every ended pod counts, because it stays until somebody deletes it. A running pod may belong to a triage,
+    which holds no Lease. So it counts only if its creator is known to be dead and it mounts a PVC; other
+    running pods end by themselves.
     """
-    selector = ",".join(f"{key}={value}" for key, value in (_LABELS | _cluster_labels(cluster)).items())
-    return [
-        str(body["metadata"]["name"])
-        for body in context.kubernetes.list(PODS, cluster.namespace, labels=selector)
-        if (body["metadata"].get("annotations") or {}).get(_RUN) != context.run.id
-        and (
-            (body.get("status") or {}).get("phase") in _ENDED or (_mounts_claim(body) and _is_abandoned(body))
-        )
-    ]
+    labels = _LABELS | _cluster_labels(cluster)
+    selector = ",".join(f"{key}={value}" for key, value in labels.items())
+    names = []
+    for body in context.kubernetes.list(PODS, cluster.namespace, labels=selector):
+        annotations = body["metadata"].get("annotations") or {}
+        if annotations.get(_RUN) == context.run.id:
+            continue
+        has_ended = (body.get("status") or {}).get("phase") in _ENDED
+        if has_ended or (_mounts_pvc(body) and _is_abandoned(body)):
+            names.append(str(body["metadata"]["name"]))
+    return names
 
 
 def _is_abandoned(body: Json) -> bool:
-    """Whether the process that created the pod is dead. Pods without this annotation are of version 0.1.0."""
-    holder = str((body["metadata"].get("annotations") or {}).get(_HOLDER) or "")
-    if holder.partition(" ")[2] == holder_of("").partition(" ")[2]:
+    """Return whether the process that created a helper pod is dead, or is this process and is done with it.
+
+    A pod without the holder annotation was created by version 0.1.0, and counts as abandoned.
+    """
+    annotations = body["metadata"].get("annotations") or {}
+    holder = str(annotations.get(_HOLDER) or "")
+    # A holder is "run=ID", followed by the words that identify the process.
+    _, _, creator = holder.partition(" ")
+    _, _, this_process = holder_of("").partition(" ")
+    if creator == this_process:
         return body["metadata"]["name"] not in _IN_USE
     return not holder or is_dead_here(holder)
 
 
-def _mounts_claim(body: Json) -> bool:
-    return any(
-        {"persistentVolumeClaim", "ephemeral"} & set(volume) for volume in body["spec"].get("volumes") or ()
-    )
+def _mounts_pvc(body: Json) -> bool:
+    volumes = body["spec"].get("volumes") or ()
+    return any("persistentVolumeClaim" in volume or "ephemeral" in volume for volume in volumes)
 
 
 def _cluster_labels(cluster: ClusterRef) -> dict[str, str]:
@@ -394,7 +454,7 @@ def _cluster_labels(cluster: ClusterRef) -> dict[str, str]:
 
 
 def _phase(context: EngineContext, namespace: str, name: str) -> str | None:
-    """The pod's phase; None if it does not exist."""
+    """Return the pod's phase; None if it does not exist."""
     try:
         pod = context.kubernetes.get(PODS, namespace, name)
     except ApiNotFound:
@@ -403,6 +463,10 @@ def _phase(context: EngineContext, namespace: str, name: str) -> str | None:
 
 
 def _wait_until_running(context: EngineContext, namespace: str, name: str) -> None:
+    """Poll a helper pod until it is running. Raise RunFailed if it cannot start, or takes too long.
+
+    An unschedulable pod gets a grace period, because its volume may still be being provisioned.
+    """
     begun = context.clock.monotonic()
     deadline = begun + context.tuning.delete_seconds
     while True:
@@ -410,19 +474,19 @@ def _wait_until_running(context: EngineContext, namespace: str, name: str) -> No
         status = pod.get("status") or {}
         if status.get("phase") == "Running":
             return
-        why = _failure(status)
-        if not why and context.clock.monotonic() - begun >= _PLACING_SECONDS:
-            why = _unschedulable(status)
-        if why:
-            raise RunFailed(f"the helper pod {name} cannot run: {why}", code="helper.failed")
+        reason = _failure_reason(status)
+        if not reason and context.clock.monotonic() - begun >= _SCHEDULING_SECONDS:
+            reason = _unschedulable_reason(status)
+        if reason:
+            raise RunFailed(f"the helper pod {name} cannot run: {reason}", code="helper.failed")
         if context.clock.monotonic() >= deadline:
             text = f"the helper pod {name} was not running after {context.tuning.delete_seconds:.0f} s"
             raise RunFailed(text, hint="--delete-timeout gives it more time", code="helper.slow")
         context.clock.sleep(_POLL_SECONDS)
 
 
-def _failure(status: Mapping[str, Any]) -> str:
-    """Why the pod will not start; "" as long as it still may."""
+def _failure_reason(status: Mapping[str, Any]) -> str:
+    """Return why a pod with this status will never start, or "" if it still may."""
     if status.get("phase") in _ENDED:
         return str(status.get("message") or status.get("reason") or f"it is {status['phase']}")
     for container in status.get("containerStatuses") or ():
@@ -432,8 +496,11 @@ def _failure(status: Mapping[str, Any]) -> str:
     return ""
 
 
-def _unschedulable(status: Mapping[str, Any]) -> str:
-    """Why no node takes the pod. A new pod can be in this state until its volume is provisioned."""
+def _unschedulable_reason(status: Mapping[str, Any]) -> str:
+    """Return the scheduler's reason why no node takes the pod, or "" if the pod is not unschedulable.
+
+    A new pod can be in this state until its volume is provisioned.
+    """
     for condition in status.get("conditions") or ():
         if condition.get("type") == "PodScheduled" and condition.get("reason") == "Unschedulable":
             return str(condition.get("message") or "it is unschedulable")
@@ -441,14 +508,14 @@ def _unschedulable(status: Mapping[str, Any]) -> str:
 
 
 def _remove(context: EngineContext, namespace: str, name: str) -> None:
-    """Delete the pod, with retries. If the API server does not allow it, the pod ends at its deadline."""
-    for attempt in range(1, _TRIES + 1):
+    """Delete a helper pod, with retries. If all attempts fail, only warn: the pod ends at its deadline."""
+    for attempt in range(1, _DELETE_ATTEMPTS + 1):
         try:
             context.kubernetes.delete(PODS, namespace, name)
         except ApiNotFound:
             return
         except HastewardError as error:
-            if attempt == _TRIES:
+            if attempt == _DELETE_ATTEMPTS:
                 text = (
                     f"the helper pod {name} could not be deleted ({error.message}); it ends at its deadline"
                 )

@@ -1,4 +1,4 @@
-"""Tell what dead runs have left on a cluster: a repair's journal, or scratch clusters."""
+"""Find what dead runs have left on a cluster: a repair's journal, or scratch clusters."""
 
 from __future__ import annotations
 
@@ -21,14 +21,14 @@ class OpenRepair:
 
     @property
     def is_interrupted(self) -> bool:
-        """Whether no run works on the journal. A backup that has taken the Lease since does not count."""
+        """Whether none of the repair's runs holds the Lease. A backup that has taken it does not count."""
         return not any(f"run={run}" in self.holder.split() for run in self.journal.workers)
 
 
 def open_repair(kubernetes: Kubernetes, cluster: ClusterRef, now: datetime) -> OpenRepair | None:
-    """Return the repair that runs or was interrupted, if any. Raises the Api* errors.
+    """Return the cluster's running or interrupted repair, or None. Raises the Api* errors.
 
-    A repair that has ended and only postponed some acts is neither.
+    A repair that has ended and only postponed some acts does not count.
     """
     if journal_summary(kubernetes, cluster) is None:
         return None
@@ -47,5 +47,6 @@ def abandoned_scratch(kubernetes: Kubernetes, source: FoundCluster, now: datetim
 
 
 def _live_holder(kubernetes: Kubernetes, cluster: ClusterRef, now: datetime) -> str:
+    """Return the holder of the cluster's Lease, or "" if it is free, expired or held by a dead process."""
     holder = held_by(kubernetes, cluster, now)
     return "" if is_dead_here(holder) else holder

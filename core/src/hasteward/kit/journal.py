@@ -45,7 +45,9 @@ _RECORDS = TypeAdapter(tuple[Record, ...])
 
 
 def has_journal(kubernetes: Kubernetes, cluster: ClusterRef) -> bool:
-    """Whether a repair of the cluster is under way, or has left its journal. Raises the Api* errors."""
+    """Return whether a repair of the cluster is under way, or has left its journal. Raises the Api*
+    errors.
+    """
     try:
         kubernetes.get(CONFIG_MAPS, cluster.namespace, journal_name(cluster))
     except ApiNotFound:
@@ -55,11 +57,11 @@ def has_journal(kubernetes: Kubernetes, cluster: ClusterRef) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class JournalSummary:
-    """What an observer needs to know of a journal.
+    """The facts about a repair's journal that an observer needs.
 
-    `run` has planned the last treatment, and `workers` are all runs that may be working on the journal.
-    `held` says why a fence has to stay until a person decides. With `only_postponed`, the run has ended in
-    order, and nothing is fenced.
+    `run` planned the last treatment, and `workers` are all runs that may be working on the journal. `held`
+    says why a fence has to stay until a person decides. `only_postponed` means that the run ended normally
+    with some acts postponed, and nothing is fenced.
     """
 
     run: str
@@ -70,7 +72,10 @@ class JournalSummary:
 
 
 def journal_summary(kubernetes: Kubernetes, cluster: ClusterRef) -> JournalSummary | None:
-    """Summarize the cluster's journal; None if there is none. Raises the Api* errors."""
+    """Summarize the cluster's repair journal, or return None if there is none. Raises the Api* errors.
+
+    An unreadable journal is reported as `held`, with the error as the reason.
+    """
     try:
         body = kubernetes.get(CONFIG_MAPS, cluster.namespace, journal_name(cluster))
     except ApiNotFound:
@@ -80,7 +85,8 @@ def journal_summary(kubernetes: Kubernetes, cluster: ClusterRef) -> JournalSumma
     except Refused as error:
         return JournalSummary("unknown", held=error.message)
     workers = {record.run for record in records}
-    if resumed_by := (body["metadata"].get("annotations") or {}).get(_RESUMED_BY):
+    annotations = body["metadata"].get("annotations") or {}
+    if resumed_by := annotations.get(_RESUMED_BY):
         workers.add(resumed_by)
     created = body["metadata"].get("creationTimestamp")
     has_ended = all(record.forward and record.over for record in records if record.begun)
@@ -94,31 +100,36 @@ def journal_summary(kubernetes: Kubernetes, cluster: ClusterRef) -> JournalSumma
 
 
 def journal_name(cluster: ClusterRef) -> str:
-    """``hasteward-<engine>-<cluster>``, the same as the Lease."""
+    """Return the name of the journal's ConfigMap, which is the same as the name of the cluster's Lease."""
     return f"hasteward-{cluster.engine}-{cluster.name}"
 
 
 def _encode(records: Sequence[Record]) -> str:
-    # not with pydantic, which turns a Ctrl-C into an error of its own; the repair would not be undone then
+    """Serialize the records as the journal's JSON document.
+
+    pydantic is not used here: it turns Ctrl-C into an error of its own, and the repair would then not be
+    undone.
+    """
     document = {"schema": SCHEMA, "treatments": records}
     return json.dumps(document, default=asdict, ensure_ascii=False, indent=1)
 
 
 def _decode(cluster: ClusterRef, body: Json) -> tuple[Record, ...]:
+    """Parse the records in the journal's ConfigMap. Raise Refused if it is invalid or of another schema."""
     name = journal_name(cluster)
-    look = f"kubectl get configmap {name} -n {cluster.namespace} -o yaml"
+    show_command = f"kubectl get configmap {name} -n {cluster.namespace} -o yaml"
     try:
         document: Any = json.loads((body.get("data") or {}).get(_KEY, ""))
         schema = document.pop("schema", None)
         if schema != SCHEMA:
-            raise Refused(f"the journal {name} has schema {schema}", hint=look, code="journal.schema")
+            raise Refused(f"the journal {name} has schema {schema}", hint=show_command, code="journal.schema")
         records = _RECORDS.validate_python(document.get("treatments"))
         if not records:
             raise ValueError("no treatments")
     except (ValueError, TypeError, AttributeError) as error:
         raise Refused(
             f"cannot read the journal {name}, so it is not known what an interrupted run has left",
-            hint=look,
+            hint=show_command,
             code="journal.unreadable",
         ) from error
     return records
@@ -143,7 +154,10 @@ class StoredJournal:
     @property
     def point_of_no_return(self) -> Entry | None:
         """The first forward-only act of any treatment that may have begun."""
-        return next((one.point_of_no_return for one in self.records if one.point_of_no_return), None)
+        for record in self.records:
+            if record.point_of_no_return:
+                return record.point_of_no_return
+        return None
 
     @property
     def held(self) -> str:
@@ -151,23 +165,26 @@ class StoredJournal:
         return str(self._body["data"].get(_HELD, ""))
 
     def treatment(self, place: int) -> StoredTreatment:
-        """The treatment at `place` in `records`, as a `Journal`."""
+        """Return the treatment at the index `place` of `records`, as a `Journal`."""
         return StoredTreatment(self, place)
 
     def under(self, context: EngineContext) -> None:
-        """Write with `context` from now on."""
+        """Use `context` for all further writes of the journal."""
         self._context = context
 
     def take_over(self) -> None:
         """Record that this run works on the journal, so that observers do not report it as interrupted."""
         metadata = self._body["metadata"]
         annotations = (metadata.get("annotations") or {}) | {_RESUMED_BY: self._context.run.id}
-        # A lost note must not keep an undo from lifting its fences.
+        # A failure to write the annotation must not keep an undo from lifting its fences.
         with contextlib.suppress(DependencyError):
             self._write(self._body | {"metadata": metadata | {"annotations": annotations}})
 
     def set(self, records: tuple[Record, ...], *, held: str = "") -> None:
-        """Replace the records. Raises Refused if another process has changed the journal."""
+        """Replace the stored records. Raises Refused if another process has changed the journal.
+
+        `held` is the reason why an undo has kept a fence; the default clears it.
+        """
         data = {_KEY: _encode(records)}
         if held:
             data[_HELD] = held
@@ -175,6 +192,7 @@ class StoredJournal:
         self.records = records
 
     def _write(self, body: Json) -> None:
+        """Replace the ConfigMap. Raise Refused if another run has changed or deleted it since it was read."""
         name = journal_name(self._cluster)
         try:
             self._body = self._context.kubernetes.replace(CONFIG_MAPS, self._cluster.namespace, name, body)
@@ -195,47 +213,49 @@ class StoredJournal:
 
 @dataclass(frozen=True, slots=True)
 class StoredTreatment:
-    """A `Journal` for one treatment in the stored journal."""
+    """A `Journal` for one treatment of the stored journal. `place` is the treatment's index there."""
 
     stored: StoredJournal
     place: int
 
     @property
     def record(self) -> Record:
-        """As it is stored now."""
+        """The treatment's record, as it is stored now."""
         return self.stored.records[self.place]
 
     def begin(self, index: int, memo: Mapping[str, str]) -> None:
         """Record that the act begins, and what undo will need."""
-        self._set(index, ActState.DOING, memo)
+        self._set_state(index, ActState.DOING, memo)
 
     def end(self, index: int) -> None:
         """Record that the act is done."""
-        self._set(index, ActState.DONE)
+        self._set_state(index, ActState.DONE)
 
     def postpone(self, index: int) -> None:
         """Record that the act has changed nothing and must be repeated later."""
-        self._set(index, ActState.POSTPONED)
+        self._set_state(index, ActState.POSTPONED)
 
     def release(self, index: int) -> None:
         """Record that a later act has undone this one on the way forward."""
-        self._set(index, ActState.RELEASED)
+        self._set_state(index, ActState.RELEASED)
 
     def taken_back(self, index: int) -> None:
         """Record that the act is undone."""
-        self._set(index, ActState.UNDONE)
+        self._set_state(index, ActState.UNDONE)
 
     def give_up(self) -> None:
         """Record that the treatment is not to be finished."""
         self._store(self.record.given_up())
 
-    def _set(self, index: int, state: ActState, memo: Mapping[str, str] | None = None) -> None:
+    def _set_state(self, index: int, state: ActState, memo: Mapping[str, str] | None = None) -> None:
+        """Store a new state for the act at `index`. If `memo` is None, the act keeps its current memo."""
         entries = list(self.record.entries)
-        kept = entries[index].memo if memo is None else dict(memo)
-        entries[index] = replace(entries[index], state=state, memo=kept)
+        new_memo = entries[index].memo if memo is None else dict(memo)
+        entries[index] = replace(entries[index], state=state, memo=new_memo)
         self._store(replace(self.record, entries=tuple(entries)))
 
     def _store(self, record: Record) -> None:
+        """Write the journal with this treatment's record replaced by `record`."""
         records = list(self.stored.records)
         records[self.place] = record
         self.stored.set(tuple(records))
@@ -243,7 +263,7 @@ class StoredTreatment:
 
 def start(context: EngineContext, cluster: ClusterRef, records: tuple[Record, ...]) -> StoredJournal:
     """Create the journal. Raises Refused (``journal.exists``) if an earlier repair is unfinished."""
-    _require_cluster(context)
+    _require_kubernetes(context)
     body = {
         "apiVersion": "v1",
         "kind": "ConfigMap",
@@ -265,8 +285,11 @@ def start(context: EngineContext, cluster: ClusterRef, records: tuple[Record, ..
     return StoredJournal(context, cluster, stored, records)
 
 
-def _require_cluster(context: EngineContext) -> None:
-    """With ``--via``, the journal would be written to whatever cluster the kubeconfig names."""
+def _require_kubernetes(context: EngineContext) -> None:
+    """Raise InvalidInput if the run uses ``--via``.
+
+    The journal would otherwise be written to whatever Kubernetes cluster the kubeconfig happens to name.
+    """
     if context.via is not None:
         raise InvalidInput(
             "a repair stores its journal in Kubernetes, so it does not work with --via",
@@ -276,8 +299,8 @@ def _require_cluster(context: EngineContext) -> None:
 
 
 def unfinished(context: EngineContext, cluster: ClusterRef) -> StoredJournal | None:
-    """The journal that an earlier run left, None if there is none. Raises Refused if it cannot be read."""
-    _require_cluster(context)
+    """Return the journal that an earlier run has left, or None. Raises Refused if it cannot be read."""
+    _require_kubernetes(context)
     try:
         body = context.kubernetes.get(CONFIG_MAPS, cluster.namespace, journal_name(cluster))
     except ApiNotFound:

@@ -22,9 +22,9 @@ _KEEP = f"""cd "$1" && printf %s "$2" >{KEPT}.new || exit
 sync -f . || sync
 mv {KEPT}.new {KEPT} || exit
 sync .; stat -f -c %T .; exit 0"""
-#: Prints who uses the folder $1: a client of its socket (03 is connected), or a process that works in it and
-#: is not of our server, such as a live server that was pointed there.
-_USERS = r"""cd /; n=${1##*/} s=none
+#: Prints who uses the folder $1: a client of its socket (state 03 is connected), or a process that works in
+#: the folder and does not belong to the scratch server, such as a live server that was pointed there.
+_PRINT_USER = r"""cd /; n=${1##*/} s=none
 [ ! -f "$1/pid" ] || read -r s <"$1/pid"
 ! grep -qs " 03 .*/$n/" /proc/net/unix "/proc/$s/net/unix" || exec echo a client session
 for p in $(ls -l /proc/[0-9]*/cwd | sed -n "s|.* /proc/\([0-9]*\)/cwd -> .*/$n/.*|\1|p"); do
@@ -33,10 +33,13 @@ done"""
 
 
 def keep_scratch(context: EngineContext, cluster: ClusterRef, location: ScratchLocation) -> str:
-    """Let a `scratch_folder` that is `beside` a server stay, with its processes. Returns its name in
-    `kept_scratch`.
+    """Mark a recovery's scratch folder as kept, so that the folder and its server outlast the run.
+
+    The folder must come from `scratch_folder` with `beside`. Returns the name under which `kept_scratch`
+    lists it.
     """
-    folder, mark = location.folder, f"{cluster.namespace}/{cluster.name} {context.run.id} {context.run.job}"
+    folder = location.folder
+    mark = f"{cluster.namespace}/{cluster.name} {context.run.id} {context.run.job}"
     if f"/{RECOVERY}" not in folder:
         raise ValueError(f"{folder} is not beside a server")
     answer = capture(context, location.place, ["sh", "-c", _KEEP, "sh", folder, mark])
@@ -48,25 +51,32 @@ def keep_scratch(context: EngineContext, cluster: ClusterRef, location: ScratchL
 
 
 def scratch_command(location: ScratchLocation, argv: Sequence[str]) -> str:
-    """A line to paste into a shell, which runs `argv` on the host of `location`, as its user."""
+    """Return a shell command for people to paste, which runs `argv` on the host and as the user of
+    `location`.
+    """
     return shlex.join(command_line(location.host.shown_prefix, argv))
 
 
 def kept_scratch(context: EngineContext, cluster: ClusterRef, host: HostRef) -> tuple[KeptData, ...]:
-    """The cluster's kept servers on `host`, whether they run or not."""
-    return tuple(_owners(context, cluster, host))
+    """Return the cluster's kept scratch servers on `host`, whether they are running or not."""
+    return tuple(_kept_servers_with_owners(context, cluster, host))
 
 
 def discard_scratch(
     context: EngineContext, cluster: ClusterRef, host: HostRef, chosen: Sequence[KeptData]
 ) -> None:
-    """Stop and remove servers of `kept_scratch`. Raises Refused if one is in use, or no longer listed."""
-    owners = _owners(context, cluster, host)
+    """Stop and remove the `chosen` servers of `kept_scratch`.
+
+    Raises Refused, before anything is removed, if a server is in use or is no longer listed.
+    """
+    owners = _kept_servers_with_owners(context, cluster, host)
     require_listed(chosen, owners)
     for data in chosen:
-        # root of a container may not look at the processes of others
+        # Check as the folder's owner too: root in a container may not inspect other users' processes.
         for place in dict.fromkeys((host, as_user(context, host, owners[data]))):
-            if user := capture(context, place, ["sh", "-c", _USERS, "sh", data.name]).stdout.decode().strip():
+            answer = capture(context, place, ["sh", "-c", _PRINT_USER, "sh", data.name])
+            user = answer.stdout.decode().strip()
+            if user:
                 raise Refused(
                     f"{data.name} in {host} is in use by {user}",
                     hint="if its data is no longer needed, end that first",
@@ -77,11 +87,23 @@ def discard_scratch(
         remove_folder(context, host, data.name, owners[data])
 
 
-def _owners(context: EngineContext, cluster: ClusterRef, host: HostRef) -> dict[KeptData, str]:
-    owners, name = {}, re.escape(f"{cluster.namespace}/{cluster.name}")
+def _kept_servers_with_owners(
+    context: EngineContext, cluster: ClusterRef, host: HostRef
+) -> dict[KeptData, str]:
+    """Return the cluster's kept scratch servers on `host`, each with the uid that owns its folder.
+
+    A folder's mark is ``NAMESPACE/CLUSTER RUN JOB``, followed by ``leftover`` once its removal has begun.
+    """
+    owners = {}
+    name = re.escape(f"{cluster.namespace}/{cluster.name}")
     for folder in find_folders(context, host):
-        if mark := re.fullmatch(rf"{name} (\S+) (\S+)( .*)?", folder.mark):
-            kind = KeptKind.LEFTOVER if mark[3] else KeptKind.RECOVERED
-            data = KeptData(folder.path, f"server {cluster.name}", mark[1], mark[2], kind, folder.size)
-            owners[data] = folder.owner
+        mark = re.fullmatch(rf"{name} (\S+) (\S+)( .*)?", folder.mark)
+        if mark is None:
+            continue
+        run, job, leftover = mark.groups()
+        kind = KeptKind.LEFTOVER if leftover else KeptKind.RECOVERED
+        data = KeptData(
+            name=folder.path, of=f"server {cluster.name}", run=run, job=job, kind=kind, size=folder.size
+        )
+        owners[data] = folder.owner
     return owners

@@ -10,10 +10,10 @@ from hasteward.ports.context import EngineContext
 
 
 def noted(context: EngineContext, notes: Iterable[str]) -> EngineContext:
-    """A copy of the context whose `approve` appends `notes` to every plan."""
-    more = tuple(notes)
+    """Return a copy of the context whose `approve` appends `notes` to every plan."""
+    extra_notes = tuple(notes)
 
     def approve(plan: Plan) -> bool:
-        return context.approve(replace(plan, notes=(*plan.notes, *more)))
+        return context.approve(replace(plan, notes=(*plan.notes, *extra_notes)))
 
     return replace(context, approve=approve)

@@ -21,7 +21,9 @@ exit 0
 
 
 def check_programs(context: EngineContext, place: Place, *wanted: str) -> Check:
-    """A `Check` that the programs exist in `place`. ``gunzip|gzip`` accepts either of the two."""
+    """Check that the `wanted` programs are installed in `place`. ``gunzip|gzip`` accepts either of the
+    two.
+    """
     try:
         answer = capture(short(context), place, ["sh", "-c", _MISSING, "sh", *wanted])
     except HastewardError as error:
@@ -30,13 +32,14 @@ def check_programs(context: EngineContext, place: Place, *wanted: str) -> Check:
         )
     missing = answer.stdout.decode("utf-8", "replace").split()
     if answer.exit_status != 0:
-        words = " ".join(answer.stderr.split()) or f"exit status {answer.exit_status}"
-        return Check("programs", f"{place} could not be checked for programs: {words}", Verdict.SKIPPED)
+        reason = " ".join(answer.stderr.split()) or f"exit status {answer.exit_status}"
+        return Check("programs", f"{place} could not be checked for programs: {reason}", Verdict.SKIPPED)
     if missing:
-        what = f"{place} lacks {', '.join(_alternatives(one) for one in missing)}"
+        what = f"{place} lacks {', '.join(_alternatives(program) for program in missing)}"
         return Check("programs", what, Verdict.PROBLEM, "use an image that contains them")
-    return Check("programs", f"{place} has {', '.join(_alternatives(one) for one in wanted)}")
+    return Check("programs", f"{place} has {', '.join(_alternatives(program) for program in wanted)}")
 
 
 def _alternatives(word: str) -> str:
+    """Format ``gunzip|gzip`` as ``gunzip or gzip``."""
     return " or ".join(word.split("|"))

@@ -20,8 +20,10 @@ QUOTAS = Resource("", "v1", "resourcequotas")
 
 @dataclass(frozen=True, slots=True)
 class SmallQuota:
-    """A ResourceQuota without room. `text` has the figures, and `command` raises its limits far enough.
-    `is_temporary` means that there is room once the pods of Jobs and the deleted pods have ended.
+    """A ResourceQuota that has no room for the objects of a run.
+
+    `text` gives the figures, and `command` raises the limits far enough. `is_temporary` means that there will
+    be room once the pods of Jobs and the deleted pods have ended.
     """
 
     text: str
@@ -32,12 +34,14 @@ class SmallQuota:
 def small_quotas(
     context: EngineContext, namespace: str, *, pod: Json, claims: Sequence[Json], counts: Mapping[str, int]
 ) -> list[SmallQuota]:
-    """Return the quotas that have no room for a pod and claims with these specs, and for other objects.
+    """Return the quotas that have no room for a pod and PVCs with these specs, and for other objects.
 
-    `counts` has the number of those objects by resource, such as ``services`` or ``jobs.batch``. Quotas with
-    a scope that may leave the pod out are ignored. Raises ApiForbidden without the right to list quotas.
+    `counts` has the number of the other objects by resource, such as ``services`` or ``jobs.batch``. Quotas
+    with a scope that may leave the pod out are ignored. Raises ApiForbidden without the permission to list
+    quotas.
     """
-    demand, small = _demand(claims, counts), []
+    demand = _demand(claims, counts)
+    too_small = []
     for quota in context.kubernetes.list(QUOTAS, namespace):
         shortages = _shortages(quota, pod, demand)
         if not shortages:
@@ -45,20 +49,20 @@ def small_quotas(
         ending = [other["spec"] for other in context.kubernetes.list(PODS, namespace) if _will_end(other)]
         name = quota["metadata"]["name"]
         figures = "; ".join(map(_describe, shortages))
-        limits = {short.key: _quantity(short.used + short.requested) for short in shortages}
+        limits = {shortage.key: _quantity(shortage.used + shortage.requested) for shortage in shortages}
         patch = json.dumps({"spec": {"hard": limits}}, separators=(",", ":"))
-        small.append(
+        too_small.append(
             SmallQuota(
                 text=f"ResourceQuota {name} is too small ({figures})",
                 command=f"kubectl patch resourcequota {name} -n {namespace} --type merge -p '{patch}'",
-                is_temporary=all(short.ends_without(ending) for short in shortages),
+                is_temporary=all(shortage.ends_without(ending) for shortage in shortages),
             )
         )
-    return small
+    return too_small
 
 
 def _demand(claims: Sequence[Json], counts: Mapping[str, int]) -> dict[str, Decimal]:
-    """What the objects other than the pod use, by the keys of a quota."""
+    """Return how much of each quota key the PVCs and the other counted objects use."""
     demand: dict[str, Decimal] = defaultdict(Decimal)
     for resource, count in {**counts, "persistentvolumeclaims": len(claims)}.items():
         demand[resource] = demand[f"count/{resource}"] = Decimal(count)
@@ -72,6 +76,10 @@ def _demand(claims: Sequence[Json], counts: Mapping[str, int]) -> dict[str, Deci
 
 
 def _shortages(quota: Json, pod: Json, demand: Mapping[str, Decimal]) -> list[Shortage]:
+    """Return the keys of a quota that the pod and the other objects (`demand`) would exceed together.
+
+    A quota with a scope that may leave the pod out is ignored.
+    """
     spec = quota.get("spec") or {}
     if spec.get("scopeSelector") or set(spec.get("scopes") or ()) - {"NotTerminating"}:
         return []
@@ -86,6 +94,7 @@ def _shortages(quota: Json, pod: Json, demand: Mapping[str, Decimal]) -> list[Sh
 
 
 def _will_end(pod: Json) -> bool:
+    """Return whether a pod will free its quota by itself: it is being deleted, or runs to completion."""
     if (pod.get("status") or {}).get("phase") in {"Succeeded", "Failed"}:
         return False  # it uses no quota that its end could free
     return "deletionTimestamp" in pod["metadata"] or pod["spec"].get("restartPolicy", "Always") != "Always"
@@ -97,6 +106,7 @@ def _describe(shortage: Shortage) -> str:
 
 
 def _quantity(value: Decimal) -> str:
+    """Format a number as a Kubernetes quantity, with a unit if that is exact: ``2Gi``, ``1.5``."""
     for unit in ("Ti", "Gi", "Mi", "G", "M"):
         factor = amount(f"1{unit}")
         if value and not value % factor:

@@ -18,8 +18,9 @@ _STALL_SECONDS = 30.0
 
 
 def attempt(source: str, read: Callable[[], T]) -> Known[T] | Unread:
-    """The result of `read` as Known, or its error as Forbidden or Unread. `source` says where the fact is
-    from.
+    """Call `read`, and return its result as Known, or its error as Forbidden or Unread.
+
+    `source` says where the fact comes from.
     """
     try:
         return Known(read(), source)
@@ -32,6 +33,6 @@ def attempt(source: str, read: Callable[[], T]) -> Known[T] | Unread:
 
 
 def short(context: EngineContext) -> EngineContext:
-    """A copy of the context with a stall timeout that suits short queries."""
+    """Return a copy of the context with a stall timeout that suits short queries."""
     stall = min(_STALL_SECONDS, context.tuning.stall_seconds)
     return replace(context, tuning=replace(context.tuning, stall_seconds=stall))

@@ -16,7 +16,7 @@ from hasteward.kit.streaming import capture
 from hasteward.ports.context import EngineContext
 from hasteward.ports.host import HostRef
 
-#: earlier releases do not take this name for that of a dead folder
+#: the name prefix of a recovery's folder; earlier releases do not mistake it for an abandoned scratch folder
 RECOVERY = "hasteward-scratch.at-"
 #: a folder with this file stays
 KEPT = ".kept"
@@ -57,8 +57,9 @@ rm -rf "$d"/* 2>/dev/null || {{ chmod -R u+rwx "$d"; rm -rf "$d"/*; }} || exit
 rm -rf "$d" || exit
 for l in /var/tmp /tmp; do [ ! -h "$l/${{d##*/}}" ] || rm -f "$l/${{d##*/}}"; done
 """
-#: Prints owner, KiB, mark and path of the folders that are kept, and of those that are dead, which have no
-#: mark. An empty one may be about to be locked, and a lock of another machine cannot be seen.
+#: Prints owner, KiB, mark and path of each kept or abandoned folder; an abandoned folder has no mark. A
+#: folder does not count as abandoned if it is empty (it may be about to be locked), or on a network file
+#: system (another machine's lock cannot be seen).
 _FIND = rf"""trap 'exit 143' TERM
 for d in /var/tmp/{RECOVERY}* /tmp/{RECOVERY}* ${{TMPDIR:+"$TMPDIR"/{RECOVERY}*}}; do
   l=${{d%/*}} k=0 m=
@@ -73,8 +74,8 @@ for d in /var/tmp/{RECOVERY}* /tmp/{RECOVERY}* ${{TMPDIR:+"$TMPDIR"/{RECOVERY}*}
   fi
   printf '%s\n%s\n%s\n%s\0' "$(exec stat -c %u "$d")" "${{k%%[!0-9]*}}" "$m" "$d"
 done"""
-_FOUND = re.compile(rf"(\d+)\n(\d*)\n([ -~]*)\n([^\0-\x1f]*/({re.escape(RECOVERY)}\w+))")
-#: Prints the words that make root the user $1. Images of Alpine have no setpriv that can.
+_FOLDER_ENTRY = re.compile(rf"(\d+)\n(\d*)\n([ -~]*)\n([^\0-\x1f]*/({re.escape(RECOVERY)}\w+))")
+#: Prints the command prefix with which root becomes the user $1. The setpriv of Alpine images cannot do that.
 _BECOME = """[ "$(id -u)" = 0 ] || exit 0
 u=$(id -u "$1") g=$(id -g "$1") || u=$1 g=$1
 s="setpriv --reuid=$u --regid=$g"
@@ -83,7 +84,7 @@ for w in "$s --init-groups" "$s --clear-groups" "gosu $u" "su-exec $u"; do $w tr
 
 @dataclass(frozen=True, slots=True)
 class FoundFolder:
-    """The folder of a recovery. `mark` is the text of `KEPT`; without one, its run has died."""
+    """A recovery's folder on a host. `mark` is the text of its `KEPT` file, or "" if its run has died."""
 
     path: str
     owner: str
@@ -92,30 +93,40 @@ class FoundFolder:
 
 
 def as_user(context: EngineContext, host: HostRef, user: str) -> HostRef:
-    """`host` with `user` instead of root. Others stay who they are."""
+    """Return `host` with a prefix that switches from root to `user`. If it is not root, its user stays.
+
+    Raises Untried if root cannot switch, because a scratch server must not run as root.
+    """
     answer = capture(context, host, ["sh", "-c", _BECOME, "sh", user])
     if answer.exit_status:
         raise Untried(
             f"a scratch server must not run as root, and root cannot become user {user} in {host}",
             hint="name the database's user in --via, or install setpriv there",
         )
-    return HostRef(tuple(command_line(host.prefix, answer.stdout.decode().split())), str(host))
+    switch_user = answer.stdout.decode().split()
+    return HostRef(tuple(command_line(host.prefix, switch_user)), str(host))
 
 
 def find_folders(context: EngineContext, host: HostRef) -> list[FoundFolder]:
-    """Those of the user there; root finds all."""
-    entries = os.fsdecode(capture(context, host, ["sh", "-c", _FIND]).stdout).split("\0")
+    """Return the kept and the abandoned recovery folders of the user on `host`. Root finds every user's."""
+    output = os.fsdecode(capture(context, host, ["sh", "-c", _FIND]).stdout)
     folders: dict[str, FoundFolder] = {}
-    for entry in filter(None, map(_FOUND.fullmatch, entries)):
-        owner, kib, mark, path, name = entry.groups()
-        folders.setdefault(
-            f"{owner}/{name}", FoundFolder(path, owner, int(kib) * 1024 if kib else None, mark)
-        )
-    return [*folders.values()]
+    for entry in output.split("\0"):
+        match = _FOLDER_ENTRY.fullmatch(entry)
+        if match is None:
+            continue
+        owner, kib, mark, path, name = match.groups()
+        size = int(kib) * 1024 if kib else None
+        # A folder can be listed twice: in TMPDIR, and through its link in /var/tmp.
+        folders.setdefault(f"{owner}/{name}", FoundFolder(path=path, owner=owner, size=size, mark=mark))
+    return list(folders.values())
 
 
 def remove_folder(context: EngineContext, host: HostRef, path: str, owner: str) -> None:
-    """Remove it with the rights of its owner, who decides what is in it. Raises RunFailed."""
+    """Stop the server in a scratch folder, and delete the folder. Raises RunFailed if that fails.
+
+    This runs with the privileges of the folder's `owner` (a uid), because the owner controls what is in it.
+    """
     place = host if owner == "0" else as_user(context, host, owner)
     answer = capture(context, place, ["sh", "-c", f"trap 'exit 143' TERM; cd /; d=$1{REMOVE}", "sh", path])
     if answer.exit_status:

@@ -44,7 +44,7 @@ wait
 
 
 def scratch_namespace(options: DrillOptions) -> str:
-    """The namespace for the pod. Raises InvalidInput if none was given."""
+    """Return the namespace for the pod. Raises InvalidInput if none was given."""
     if not options.namespace:
         raise InvalidInput(
             "the scratch server needs a namespace for its pod, preferably a separate one",
@@ -58,9 +58,10 @@ def scratch_namespace(options: DrillOptions) -> str:
 def scratch_pod(
     context: EngineContext, options: DrillOptions, helper: Helper, room: int, sources: Sequence[str]
 ) -> Iterator[ScratchLocation]:
-    """Run the pod that `helper` describes, with a volume of `room` bytes. `sources` are the addresses of the
-    source cluster's members, each as HOST:PORT. Raises Refused if one of them or the API server can be
-    reached.
+    """Run a network-isolated helper pod with a scratch volume of `room` bytes, for the duration of the block.
+
+    `sources` are the addresses of the source cluster's members, as HOST:PORT. Raises Refused if the pod can
+    reach any of them, or the API server. Scratch pods that dead runs have left are deleted first.
     """
     namespace = scratch_namespace(options)
     cluster = helper.cluster
@@ -68,7 +69,7 @@ def scratch_pod(
         cluster = ClusterRef(cluster.engine, namespace, cluster.name)
         for name in left_helpers(context, cluster):
             end_helper(context, namespace, name)
-    uid = _policy(context, namespace)["metadata"]["uid"]
+    uid = _ensure_policy(context, namespace)["metadata"]["uid"]
     helper = replace(
         helper,
         # the network plugin of EKS applies policies only to pods that have an owner
@@ -83,12 +84,12 @@ def scratch_pod(
         purpose=f"starting a scratch server in {namespace}",
     )
     with helper_pod(context, namespace, helper) as pod:
-        _check_isolated(context, pod, sources)
+        _require_isolated(context, pod, sources)
         yield ScratchLocation(pod, _FOLDER)
 
 
-def _policy(context: EngineContext, namespace: str) -> Json:
-    """The NetworkPolicy, which is created if it does not exist."""
+def _ensure_policy(context: EngineContext, namespace: str) -> Json:
+    """Return the NetworkPolicy that blocks all traffic of scratch pods, creating it if it does not exist."""
     body = {
         "apiVersion": "networking.k8s.io/v1",
         "kind": "NetworkPolicy",
@@ -97,12 +98,17 @@ def _policy(context: EngineContext, namespace: str) -> Json:
     }
     with contextlib.suppress(ApiNotFound):
         return context.kubernetes.get(NETWORK_POLICIES, namespace, _POLICY)
-    with contextlib.suppress(ApiConflict):
+    with contextlib.suppress(ApiConflict):  # another run has just created it
         return context.kubernetes.create(NETWORK_POLICIES, namespace, body)
     return context.kubernetes.get(NETWORK_POLICIES, namespace, _POLICY)
 
 
-def _check_isolated(context: EngineContext, pod: PodRef, sources: Sequence[str]) -> None:
+def _require_isolated(context: EngineContext, pod: PodRef, sources: Sequence[str]) -> None:
+    """Raise Refused unless the pod is proven unable to reach the `sources` and the API server.
+
+    Code in a restored snapshot must not reach the live database. The test is repeated for a few seconds,
+    because a NetworkPolicy takes a moment to be enforced.
+    """
     for _ in range(_POLICY_SECONDS):
         answer = capture(context, pod, ["env", "LC_ALL=C", "sh", "-c", _REACH, "sh", *sources])
         reached = answer.stdout.decode("utf-8", "replace").split()

@@ -20,64 +20,80 @@ _Closing = Callable[[bytes], int]
 _Title = Callable[[bytes], str]
 _Write = Callable[[bytes | memoryview], None]
 #: bytes that are buffered while sections can still be dropped
-_HELD = 8 * 1024 * 1024
+_MAX_BUFFERED = 8 * 1024 * 1024
 
 
 class _BufferedSink:
-    """Can buffer what is written, so that it can be dropped; bytes that have reached the repository cannot.
+    """A sink that can hold writes back, so that they can still be dropped.
 
-    If the sink has a method ``begin(kind, name)``, it is called before the bytes of each section.
+    Bytes that have reached the repository cannot be taken back. If the wrapped sink has a method
+    ``begin(kind, name)``, that method is called before the bytes of each section.
     """
 
     def __init__(self, sink: DumpSink) -> None:
         self._sink = sink
         self._begin: Callable[[str, str], None] | None = getattr(sink, "begin", None)
-        self._kept: list[Callable[[], None]] = []
-        self._size = 0
-        self._holding = False
+        self._pending_calls: list[Callable[[], None]] = []
+        self._buffered_bytes = 0
+        self._is_buffering = False
 
     @property
-    def reads(self) -> bool:
-        """Whether the sink reads the sections itself, so that no manifest has to name their parts."""
+    def reads_sections(self) -> bool:
+        """Whether the sink parses the sections itself, so that no manifest has to name their parts."""
         return self._begin is not None
 
     @property
     def position(self) -> int:
-        return self._sink.position + self._size
+        """The number of bytes written so far, including the buffered bytes."""
+        return self._sink.position + self._buffered_bytes
 
     def begin(self, kind: str, name: str) -> None:
-        if self._begin is not None:
-            tell = partial(self._begin, kind, name)
-            self._kept.append(tell) if self._holding else tell()
+        """Announce a new section to a sink that wants to know. While buffering, the call is deferred."""
+        if self._begin is None:
+            return
+        if self._is_buffering:
+            self._pending_calls.append(partial(self._begin, kind, name))
+        else:
+            self._begin(kind, name)
 
     def write(self, data: bytes | memoryview) -> None:
-        if self._holding and self._size + len(data) <= _HELD:
-            self._kept.append(partial(self._sink.write, bytes(data)))
-            self._size += len(data)
+        """Buffer the data if buffering is on and it fits. Otherwise flush the buffer and write through."""
+        if self._is_buffering and self._buffered_bytes + len(data) <= _MAX_BUFFERED:
+            self._pending_calls.append(partial(self._sink.write, bytes(data)))
+            self._buffered_bytes += len(data)
             return
         self.release()
         self._sink.write(data)
 
     def hold(self) -> None:
-        self._holding = True
+        """Buffer the following writes, until `release` or `drop` is called or the buffer is full."""
+        self._is_buffering = True
 
     def release(self) -> None:
-        """Pass on what was buffered, and stop buffering."""
-        kept, self._kept, self._size, self._holding = self._kept, [], 0, False
-        for pass_on in kept:
-            pass_on()
+        """Pass the buffered writes on to the sink, and stop buffering."""
+        calls = self._pending_calls
+        self._reset_buffer()
+        for call in calls:
+            call()
 
     def drop(self) -> bool:
-        """Drop what was buffered; False if some of it was passed on already."""
-        whole, self._kept, self._size, self._holding = self._holding, [], 0, False
-        return whole
+        """Drop the writes since `hold`. Return False if some of them have reached the sink already."""
+        was_buffering = self._is_buffering
+        self._reset_buffer()
+        return was_buffering
 
     def restart(self, without: Sequence[str], changing: Sequence[str]) -> bool:
+        """Discard the whole dump so far, as in `SectionWriter.restart`. Return False if the sink cannot."""
         if not hasattr(self._sink, "restart"):
             return False
         self.drop()
         self._sink.restart(without, changing)
         return True
+
+    def _reset_buffer(self) -> None:
+        self._pending_calls = []
+        self._buffered_bytes = 0
+        self._is_buffering = False
 
 
 class SectionWriter:
@@ -91,17 +107,18 @@ class SectionWriter:
         self._sink = _BufferedSink(sink)
         self._algorithm = algorithm
         self._sections: list[Section] = []
-        self._parts = MAX_PARTS
+        self._parts_left = MAX_PARTS
 
     def restart(self, *, without: Sequence[str] = (), changing: Sequence[str] = ()) -> bool:
-        """Drop all that was written, to begin again; False if the sink has no method ``restart`` for that.
+        """Drop everything written so far, to begin the dump again.
 
-        The new dump lacks the databases `without`, and may lack rows of those that keep `changing`. The
-        backup is flagged as incomplete for both.
+        Returns False if the sink has no method ``restart``. The new dump lacks the databases in `without`,
+        and may lack rows of the databases in `changing`. The backup is flagged as incomplete for both.
         """
         if not self._sink.restart(without, changing):
             return False
-        self._sections, self._parts = [], MAX_PARTS
+        self._sections = []
+        self._parts_left = MAX_PARTS
         return True
 
     @property
@@ -112,13 +129,16 @@ class SectionWriter:
     @property
     def torn(self) -> bool:
         """Whether the last write ended within a section; then the dump cannot continue."""
-        last = self._sections[-1] if self._sections else None
-        return self._sink.position != (last.offset + last.length if last else 0)
+        if not self._sections:
+            return self._sink.position != 0
+        last = self._sections[-1]
+        return self._sink.position != last.offset + last.length
 
     @contextlib.contextmanager
     def together(self) -> Iterator[None]:
-        """Write several sections or none: if the block raises, they are dropped, unless they were too large
-        to buffer.
+        """Write all sections of the block, or none.
+
+        If the block raises, its sections are dropped, unless they were too large to buffer.
         """
         before = len(self._sections)
         self._sink.hold()
@@ -137,7 +157,7 @@ class SectionWriter:
         offset = self._sink.position
         self._sink.begin(kind, name)
         self._sink.write(data)
-        self._add((kind, name, offset, len(data)), digest, closing)
+        self._add_section(kind, name, offset=offset, length=len(data), digest=digest, closing=closing)
 
     def stream(
         self,
@@ -153,17 +173,24 @@ class SectionWriter:
         title: _Title | None = None,
         watch: _Write | None = None,
     ) -> str:
-        """Write the output of a command in `pod` as a section. Its last bytes must contain `end_marker`,
-        which a complete dump of this format ends with.
+        """Write the output of a command in `pod` as a section, and return what the command wrote to stderr.
 
-        Returns what the command wrote to stderr. `feed` is text for its standard input, for example a
-        password. `closing` is called with the last 512 bytes and returns how many of them a restore leaves
-        out (see `Section.closing`). `title` returns a name for the heading lines of an SQL dump, so that
-        damage can be reported by table. `watch` is shown the bytes, unless no manifest will be stored.
+        The last bytes of the output must contain `end_marker`, which a complete dump of this format ends
+        with. `feed` is text for the command's standard input, for example a password.
+
+        `closing` is called with the last 512 bytes, and returns how many of them a restore leaves out (see
+        `Section.closing`). `title` returns a name for the heading lines of an SQL dump, so that damage can be
+        reported by table. `watch` is called with the bytes too, unless no manifest will be stored.
         """
-        what, algorithm = f"the dump of {kind} {name}".rstrip(), self._algorithm
+        what = f"the dump of {kind} {name}".rstrip()
         with start_download(
-            self._context, pod, argv, what=what, algorithm=algorithm, memory_limit=memory_limit, feed=feed
+            self._context,
+            pod,
+            argv,
+            what=what,
+            algorithm=self._algorithm,
+            memory_limit=memory_limit,
+            feed=feed,
         ) as started:
             return self.receive(
                 kind, name, started, end_marker=end_marker, closing=closing, title=title, watch=watch
@@ -181,16 +208,19 @@ class SectionWriter:
         watch: _Write | None = None,
         appendix: _Write | None = None,
     ) -> str:
-        """Like `stream`, for a command that is running. With `appendix`, the section ends before the first
-        zero byte, and that function gets what follows it, under the same proof.
+        """Write the output of a command that is already running as a section, and return its stderr.
+
+        The options are as in `stream`. With `appendix`, the section ends before the first zero byte of the
+        output, and `appendix` is called with the bytes after it. The same proof covers both.
         """
 
         def write(data: bytes | memoryview) -> None:
             self._sink.write(data)
-            if watch and not self._sink.reads:
+            if watch and not self._sink.reads_sections:
                 watch(data)
 
-        offset, digest = self._sink.position, self._digest(started.place, title)
+        offset = self._sink.position
+        digest = self._new_digest(started.place, title)
         self._sink.begin(kind, name)
         if appendix is None:
             proof = started.finish(write, digest)
@@ -199,17 +229,19 @@ class SectionWriter:
             proof = started.finish(divided.write, divided)
         require_end(started.what, started.place, digest.tail, end_marker)
         length = self._sink.position - offset
-        self._add((kind, name, offset, length), digest, closing)
+        self._add_section(kind, name, offset=offset, length=length, digest=digest, closing=closing)
         self._context.reporter.emit(StepDone("dump", f"{kind} {name}: {length} bytes, digest compared"))
         return proof.said
 
     @contextlib.contextmanager
     def range(self, kind: str, name: str, pod: Place, *, title: _Title | None = None) -> Iterator[_Write]:
-        """A section that is cut out of a longer `download` from `pod`; yields the function that writes it.
+        """Write a section that is cut out of a longer `download` from `pod`. Yields the write function.
 
-        It is proven when that has returned. If that raises, the dump MUST drop the section, or fail.
+        The section is proven only once `download` has returned. If `download` raises, the dump MUST drop the
+        section, or fail.
         """
-        offset, digest = self._sink.position, self._digest(pod, title)
+        offset = self._sink.position
+        digest = self._new_digest(pod, title)
 
         def write(data: bytes | memoryview) -> None:
             digest.update(data)
@@ -217,20 +249,50 @@ class SectionWriter:
 
         self._sink.begin(kind, name)
         yield write
-        self._add((kind, name, offset, self._sink.position - offset), digest, None)
+        self._add_section(kind, name, offset=offset, length=self._sink.position - offset, digest=digest)
 
-    def _digest(self, pod: Place, title: _Title | None) -> TailDigest:
-        if title and not self._sink.reads:
-            return PartsDigest(self._algorithm, title, self._parts)
-        return Tail() if self._sink.reads and is_scratch(pod) else TailDigest(self._algorithm)
+    def _new_digest(self, pod: Place, title: _Title | None) -> TailDigest:
+        """Return the digest for a new section, which computes no more than is needed.
 
-    def _add(self, section: tuple[str, str, int, int], digest: TailDigest, closing: _Closing | None) -> None:
-        left_out = closing(digest.tail) if closing else 0
+        With `title`, it also records the section's parts for the manifest. If no manifest is stored and the
+        bytes come through a local pipe, which loses nothing, it keeps only the last bytes.
+        """
+        if title and not self._sink.reads_sections:
+            return PartsDigest(self._algorithm, title, self._parts_left)
+        if self._sink.reads_sections and is_scratch(pod):
+            return Tail()
+        return TailDigest(self._algorithm)
+
+    def _add_section(
+        self,
+        kind: str,
+        name: str,
+        *,
+        offset: int,
+        length: int,
+        digest: TailDigest,
+        closing: _Closing | None = None,
+    ) -> None:
+        """Record a finished section, with its digests and parts, for the manifest.
+
+        `closing` returns how many of the section's last bytes a restore leaves out.
+        """
+        closing_length = closing(digest.tail) if closing else 0
         parts = digest.parts() if isinstance(digest, PartsDigest) else ()
-        self._parts -= len(parts)
-        body = digest.hexdigest(without=left_out) if left_out else ""
-        known = (*section, self._algorithm, digest.hexdigest())
-        self._sections.append(Section(*known, closing=left_out, body_digest=body, parts=parts))
+        self._parts_left -= len(parts)
+        body_digest = digest.hexdigest(without=closing_length) if closing_length else ""
+        section = Section(
+            kind=kind,
+            name=name,
+            offset=offset,
+            length=length,
+            algorithm=self._algorithm,
+            digest=digest.hexdigest(),
+            closing=closing_length,
+            body_digest=body_digest,
+            parts=parts,
+        )
+        self._sections.append(section)
 
 
 def require_end(what: str, place: Place, tail: bytes, marker: bytes) -> None:

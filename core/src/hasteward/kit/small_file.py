@@ -9,9 +9,10 @@ _LARGEST = 1024 * 1024
 
 
 def read_small(path: Path) -> bytes:
-    """The content of a small file of this machine, such as a password.
+    """Return the content of a small local file, such as a password file.
 
-    Raises OSError, also for a dump or a device that was named by mistake.
+    Raises OSError if the file cannot be read, or is too large, like a dump or a device that was named by
+    mistake.
     """
     with path.open("rb") as file:
         content = file.read(_LARGEST + 1)

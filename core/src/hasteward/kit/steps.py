@@ -61,13 +61,13 @@ Deeds = StepHandlers
 
 
 def walk(context: EngineContext, order: HealRequest, deeds: StepHandlers) -> None:
-    """Execute the acts that are not done yet, or undo those that have begun. `deeds` has a handler for each
-    kind.
+    """Execute the acts that are not done yet, or undo the acts that have begun, as `order.direction` says.
 
-    On an error it stops where it is, and the journal shows how far it came; the caller decides whether to
-    undo. Raises Refused if undo is no longer possible.
+    `deeds` has a handler for each kind of act. On an error the walk stops, and the journal shows how far it
+    came; the caller decides whether to undo. Raises Refused if an undo is no longer possible.
     """
-    unknown = sorted({e.act.kind for e in order.journal.record.entries} - {*deeds, RELEASE})
+    kinds = {entry.act.kind for entry in order.journal.record.entries}
+    unknown = sorted(kinds - {*deeds, RELEASE})
     if unknown:
         raise Refused(
             f"the journal names acts that this version does not know: {', '.join(unknown)}",
@@ -80,8 +80,12 @@ def walk(context: EngineContext, order: HealRequest, deeds: StepHandlers) -> Non
         _undo(context, order, deeds)
 
 
-def _execute(context: EngineContext, order: HealRequest, handlers: StepHandlers) -> None:
-    journal = order.journal
+def _execute(context: EngineContext, request: HealRequest, handlers: StepHandlers) -> None:
+    """Execute the treatment's remaining acts in order, recording each in the journal before and after.
+
+    An act whose handler returns a reason is postponed, and the next act follows.
+    """
+    journal = request.journal
     for index, entry in enumerate(journal.record.entries):
         if entry.state in {ActState.DONE, ActState.RELEASED}:
             continue
@@ -89,35 +93,44 @@ def _execute(context: EngineContext, order: HealRequest, handlers: StepHandlers)
         context.check_lease()
         context.reporter.emit(PhaseStarted("heal", act.text))
         if act.kind == RELEASE:
-            _release(context, order, handlers, index)
+            _release(context, request, handlers, index)
             continue
         handler = handlers[act.kind]
-        # a dead run may have changed the cluster already, so its memo counts, not the present state
-        memo = entry.memo if entry.state is ActState.DOING else handler.prepare(context, act, journal.record)
+        if entry.state is ActState.DOING:
+            # A dead run may have changed the cluster already, so its memo counts, not the present state.
+            memo = entry.memo
+        else:
+            memo = handler.prepare(context, act, journal.record)
         journal.begin(index, memo)
-        later = handler.do(context, act, journal.record, memo)
-        if later:
+        postpone_reason = handler.do(context, act, journal.record, memo)
+        if postpone_reason:
             journal.postpone(index)
-            context.reporter.emit(Warned("heal.later", f"postponed: {act.text} ({later})"))
+            context.reporter.emit(Warned("heal.later", f"postponed: {act.text} ({postpone_reason})"))
             continue
         journal.end(index)
         context.reporter.emit(StepDone("heal", act.text))
 
 
-def _release(context: EngineContext, order: HealRequest, handlers: StepHandlers, index: int) -> None:
-    """Undo an earlier act as part of the repair, for example delete the helper pod or remove the fence."""
-    journal = order.journal
+def _release(context: EngineContext, request: HealRequest, handlers: StepHandlers, index: int) -> None:
+    """Execute the `RELEASE` act at `index`, which undoes an earlier act as a planned part of the repair.
+
+    For example, it deletes the helper pod or removes the fence.
+    """
+    journal = request.journal
     act = journal.record.entries[index].act
-    at, entry = _entry_to_release(journal.record, act)
+    earlier_index, earlier = _entry_to_release(journal.record, act)
     journal.begin(index, {})
-    if entry.begun:
-        handlers[entry.act.kind].undo(context, entry.act, journal.record, entry.memo)
-        journal.release(at)
+    if earlier.begun:
+        handlers[earlier.act.kind].undo(context, earlier.act, journal.record, earlier.memo)
+        journal.release(earlier_index)
     journal.end(index)
     context.reporter.emit(StepDone("heal", act.text))
 
 
 def _entry_to_release(record: Record, act: Act) -> tuple[int, Entry]:
+    """Return the index and the entry of the act that a `RELEASE` act undoes. Raise Refused if it is
+    missing.
+    """
     wanted = act.args.get("of", "")
     for index, entry in enumerate(record.entries):
         if entry.act.id == wanted:
@@ -129,8 +142,9 @@ def _entry_to_release(record: Record, act: Act) -> tuple[int, Entry]:
     )
 
 
-def _undo(context: EngineContext, order: HealRequest, handlers: StepHandlers) -> None:
-    journal = order.journal
+def _undo(context: EngineContext, request: HealRequest, handlers: StepHandlers) -> None:
+    """Undo the acts that have begun, in reverse order. Raise Refused once a forward-only act has begun."""
+    journal = request.journal
     barrier = journal.record.point_of_no_return
     if barrier is not None:
         raise Refused(
@@ -142,38 +156,39 @@ def _undo(context: EngineContext, order: HealRequest, handlers: StepHandlers) ->
         entry = journal.record.entries[index]
         if not entry.begun or entry.act.kind == RELEASE:
             continue
-        changed = entry.act.reversal is Reversal.REVERSIBLE
-        if changed:
+        has_changes = entry.act.reversal is Reversal.REVERSIBLE
+        if has_changes:
             context.reporter.emit(PhaseStarted("undo", f"undoing: {entry.act.text}"))
-        _undo_act(context, order, handlers, index, changed=changed)
-        if changed:
+        _undo_act(context, request, handlers, index, has_changes=has_changes)
+        if has_changes:
             context.reporter.emit(StepDone("undo", f"undone: {entry.act.text}"))
 
 
 def _undo_act(
-    context: EngineContext, order: HealRequest, handlers: StepHandlers, index: int, *, changed: bool
+    context: EngineContext, request: HealRequest, handlers: StepHandlers, index: int, *, has_changes: bool
 ) -> None:
     """Undo one act, with retries, so that a network error does not leave a cluster half fenced.
 
-    The order matters (the first fence is removed last), so an act that cannot be undone ends the walk. The
-    journal stays, and `hasteward undo` continues there.
+    Without `has_changes` (a read-only act), only the journal is updated. The order of undos matters, because
+    the first fence is removed last. So an act that cannot be undone raises RunFailed; the journal stays, and
+    ``hasteward undo`` continues from there.
     """
-    entry = order.journal.record.entries[index]
+    entry = request.journal.record.entries[index]
     for attempt in range(1, _TRIES + 1):
         context.check_lease()
         try:
-            if changed:
-                handlers[entry.act.kind].undo(context, entry.act, order.journal.record, entry.memo)
-            order.journal.taken_back(index)
+            if has_changes:
+                handlers[entry.act.kind].undo(context, entry.act, request.journal.record, entry.memo)
+            request.journal.taken_back(index)
         except Held:
             raise
         except HastewardError as error:
             if attempt == _TRIES:
                 # the kubectl command that removes the cause has to run before the undo
-                first = f"{error.hint}\n" if error.hint.startswith("kubectl ") else ""
+                fix_first = f"{error.hint}\n" if error.hint.startswith("kubectl ") else ""
                 raise RunFailed(
                     f"could not undo: {entry.act.text}: {error.message}",
-                    hint=f"{first}continue with the same -e, -c and -n: hasteward undo",
+                    hint=f"{fix_first}continue with the same -e, -c and -n: hasteward undo",
                     code="undo.failed",
                 ) from error
             context.clock.sleep(_PAUSE_SECONDS * attempt)

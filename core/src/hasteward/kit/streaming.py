@@ -45,12 +45,12 @@ from hasteward.streams.wrapper import READ_MARK, STREAM_MARK, download_argv, loc
 
 _Write = Callable[[bytes | memoryview], None]
 _STDERR_KEPT = 4096
-#: of what the command of an upload prints, its proof has so much
+#: the proof of an upload holds this many of the last bytes that its command printed
 _OUTPUT_KEPT = 64 * 1024
 _CAPTURE_LIMIT = 64 * 1024 * 1024
 
 
-class _Asked(TypedDict, total=False):
+class _WrapperArguments(TypedDict, total=False):
     """Arguments that all wrappers take."""
 
     run: Required[str]
@@ -71,29 +71,31 @@ class Captured:
 
 @dataclass(slots=True)
 class _Ending:
-    """How a stream ended, as far as known."""
+    """What is known of a stream's end: its Status frame, the connection error, and the end of its stderr."""
 
     status: ExitStatus | None = None
     broken: StreamBroken | None = None
     stderr: bytearray = field(default_factory=bytearray)
 
-    def said(self) -> str:
-        """The last of what the producer wrote to stderr."""
+    def stderr_tail(self) -> str:
+        """Return the end of what the command wrote to stderr."""
         return self.stderr[-_STDERR_KEPT:].decode("utf-8", "replace")
 
     def stderr_suffix(self) -> str:
-        """The same, to append to an error message."""
-        text = self.said().strip()
+        """Return the end of stderr after a colon, to append to an error message; "" if stderr is empty."""
+        text = self.stderr_tail().strip()
         return f": {text}" if text else ""
 
 
 def stream_mark(place: Place, host: Host | None = None, via: HostRef | None = None) -> str:
-    """A mark for the streams of one Lease, or of one lock on a host.
+    """Return the mark in the command line of the streams that run under one Lease, or one lock on a host.
 
-    A pod belongs to one cluster, and so to one Lease. If the containers of a node share a PID namespace, the
-    marks tell their streams apart. The lock of a host depends on the machine, the user, the folder of the
+    The next holder of the Lease or lock finds a dead run's processes by this mark.
+
+    A pod belongs to one cluster, and so to one Lease. The mark includes the pod, because the containers of a
+    node may share a PID namespace. The lock of a host depends on the machine, the user, the folder of the
     locks (one per ``$HOME``) and the prefix, so the mark is a digest of these. A backup shares that lock with
-    those of other clusters (`via` has a reader), so its mark goes on with a digest of its cluster.
+    the backups of other clusters (`via` has a reader), so a digest of its cluster is appended.
     """
     if isinstance(place, HostRef):
         folder = str(getattr(host, "locks", ""))
@@ -101,19 +103,34 @@ def stream_mark(place: Place, host: Host | None = None, via: HostRef | None = No
     else:
         parts = (place.namespace, place.name)
     digest = hashlib.sha256("\0".join(parts).encode()).hexdigest()
-    reader = f"-{hashlib.sha256(via.reader.encode()).hexdigest()[:16]}" if via and via.reader else ""
-    return f"{STREAM_MARK}-{digest[:16]}{reader}"
+    mark = f"{STREAM_MARK}-{digest[:16]}"
+    if via and via.reader:
+        reader_digest = hashlib.sha256(via.reader.encode()).hexdigest()
+        mark += f"-{reader_digest[:16]}"
+    return mark
+
+
+def _mark_for_run(context: EngineContext, place: Place) -> str:
+    """Return the mark for this run's streams in `place`.
+
+    A run without a lock marks them as reads, so that the lock's holder does not kill them as orphans.
+    """
+    return READ_MARK if context.is_unlocked else stream_mark(place, context.host, context.via)
 
 
 def is_scratch(place: Place) -> bool:
-    """Whether it is a folder that this run made on this machine; see `HostRef.scratch`."""
+    """Return whether `place` is a scratch folder that this run made on this machine; see
+    `HostRef.scratch`.
+    """
     return isinstance(place, HostRef) and place.scratch
 
 
 @contextlib.contextmanager
 def open_stream(context: EngineContext, pod: Place, wrapped: Sequence[str]) -> Iterator[ExecStream]:
-    """Start the process. If the pod has disappeared since it was chosen, that is a failure of the run, not
-    invalid input.
+    """Start the command `wrapped` in a pod or on a host, and yield its stream.
+
+    If the pod has disappeared since it was chosen, RunFailed is raised, because the user's input was not at
+    fault.
     """
     if isinstance(pod, HostRef):
         with context.host.run(pod, wrapped, stall_seconds=context.tuning.stall_seconds) as stream:
@@ -129,7 +146,10 @@ def open_stream(context: EngineContext, pod: Place, wrapped: Sequence[str]) -> I
 
 
 def send_feed(stream: ExecStream, feed: str) -> None:
-    """Send `feed`, if any, before everything else: its lines, then a line with a single dot."""
+    """Send the text `feed`, such as a password, as the first input of a stream. An empty feed sends nothing.
+
+    A line with a single dot marks the end of the feed, so the feed itself must not contain such a line.
+    """
     if not feed:
         return
     lines = feed.splitlines()
@@ -140,15 +160,17 @@ def send_feed(stream: ExecStream, feed: str) -> None:
     stream.send("".join(f"{line}\n" for line in [*lines, "."]).encode("utf-8", "surrogateescape"))
 
 
-def _drain(stream: ExecStream, ending: _Ending, stdout: Callable[[memoryview], bool | None]) -> None:
-    """Read frames until the connection ends. `stdout` returns True when it has received everything. Then we
-    close the process's input, which it waits for before it exits.
+def _drain(stream: ExecStream, ending: _Ending, on_stdout: Callable[[memoryview], bool | None]) -> None:
+    """Read a stream to its end. Pass stdout to `on_stdout`, and record stderr and the outcome in `ending`.
+
+    `on_stdout` returns True when it has received everything. The process's input is then closed, which the
+    process waits for before it exits.
     """
     try:
         while (frame := stream.receive()) is not None:
             match frame:
                 case Output(Channel.STDOUT, data):
-                    if stdout(data):
+                    if on_stdout(data):
                         # output can still be read if the input is broken
                         with contextlib.suppress(StreamBroken):
                             stream.finish_input()
@@ -177,7 +199,9 @@ class _Receiver:
         self.length = 0
 
     def take(self, chunk: memoryview) -> bool:
-        """Process a chunk; returns whether the stream now ends with a trailer."""
+        """Pass on a chunk, holding back bytes that may be the trailer. Return whether the trailer has
+        arrived.
+        """
         for piece in self._hold.feed(chunk):
             self._pass_on(piece)
         return has_ended(self._hold.tail(), self._nonce)
@@ -190,14 +214,21 @@ class _Receiver:
         return tail
 
     def _pass_on(self, piece: memoryview) -> None:
+        """Write a piece of data, and add it to the digest and the length."""
         if self._digest is not None:
             self._digest.update(piece)
         self.length += len(piece)
         self._write(piece)
 
 
-def _conclude(what: str, where: Place, *, length: int, tail: bytes, nonce: str, ending: _Ending) -> Trailer:
-    """The trailer; raises if the stream did not end as a complete one does."""
+def _require_trailer(
+    what: str, where: Place, *, length: int, tail: bytes, nonce: str, ending: _Ending
+) -> Trailer:
+    """Return the trailer (the command's exit status and digest) from `tail`, the last bytes of a stream.
+
+    Raises RunFailed if the exec failed without a trailer, and Unproven if the trailer or a successful Status
+    frame is missing. A trailer with a non-zero exit status is returned for the caller to judge.
+    """
     trailer = parse_trailer(tail, nonce)
     status = ending.status
     if trailer is None:
@@ -205,9 +236,9 @@ def _conclude(what: str, where: Place, *, length: int, tail: bytes, nonce: str, 
             raise RunFailed(
                 f"{what} in {where} failed: {status.message}{ending.stderr_suffix()}", code="exec.failed"
             )
-        why = ending.broken.message if ending.broken else "the server reported success"
+        reason = ending.broken.message if ending.broken else "the server reported success"
         raise Unproven(
-            f"{what} from {where} stopped after {length} bytes without the producer's trailer ({why})"
+            f"{what} from {where} stopped after {length} bytes without the producer's trailer ({reason})"
             f"{ending.stderr_suffix()}",
             hint="nothing was kept; run the same command again",
             code="proof.no_trailer",
@@ -215,8 +246,8 @@ def _conclude(what: str, where: Place, *, length: int, tail: bytes, nonce: str, 
     if trailer.exit_status != 0:
         return trailer
     if ending.broken is not None or status is None:
-        why = ending.broken.message if ending.broken else "the connection closed"
-        raise Unproven(f"{what} from {where} ended without a Status frame ({why})", code="proof.no_status")
+        reason = ending.broken.message if ending.broken else "the connection closed"
+        raise Unproven(f"{what} from {where} ended without a Status frame ({reason})", code="proof.no_status")
     if not status.success:
         raise Unproven(f"{what} from {where} reported {status.message}", code="proof.status")
     return trailer
@@ -251,26 +282,34 @@ def download(
 
 
 class Download:
-    """A command that `start_download` has started. It runs until its pipes are full."""
+    """A command that `start_download` has started. Until `finish` reads it, it blocks on full pipes."""
 
     def __init__(self, stream: ExecStream, place: Place, what: str, nonce: str) -> None:
-        self.place, self.what = place, what
-        self._stream, self._nonce = stream, nonce
+        self.place = place
+        self.what = what
+        self._stream = stream
+        self._nonce = nonce
 
     def finish(self, write: _Write, digest: TailDigest, *, prompt: int = 0) -> StreamProof:
-        """Pass all its output to `write`. Returns and raises as `download` does."""
-        what, pod = self.what, self.place
-        receiver, ending = _Receiver(write, digest, self._nonce, prompt), _Ending()
+        """Pass the command's whole output to `write`, and return the proof that it is complete.
+
+        Raises RunFailed if the command failed, and Unproven if the output is cut off or its digest differs.
+        `prompt` is as in `download`.
+        """
+        receiver = _Receiver(write, digest, self._nonce, prompt)
+        ending = _Ending()
         _drain(self._stream, ending, receiver.take)
         tail = receiver.end()
-        trailer = _conclude(what, pod, length=receiver.length, tail=tail, nonce=self._nonce, ending=ending)
+        trailer = _require_trailer(
+            self.what, self.place, length=receiver.length, tail=tail, nonce=self._nonce, ending=ending
+        )
         if trailer.exit_status != 0:
-            said = f"{what} in {pod} exited with {trailer.exit_status}{ending.stderr_suffix()}"
-            raise RunFailed(said, code="dump.failed")
-        ours = digest.hexdigest()
-        if not is_scratch(pod):
-            _compare(what, pod, trailer.digest, ours)
-        return StreamProof(receiver.length, trailer.algorithm, ours, ending.said())
+            message = f"{self.what} in {self.place} exited with {trailer.exit_status}{ending.stderr_suffix()}"
+            raise RunFailed(message, code="dump.failed")
+        our_digest = digest.hexdigest()
+        if not is_scratch(self.place):
+            _require_same_digest(self.what, self.place, trailer.digest, our_digest)
+        return StreamProof(receiver.length, trailer.algorithm, our_digest, ending.stderr_tail())
 
 
 @contextlib.contextmanager
@@ -284,22 +323,29 @@ def start_download(
     memory_limit: int = 0,
     feed: str = "",
 ) -> Iterator[Download]:
-    """Start a `download` without reading it yet, so that several run side by side, in one thread and without
-    a buffer. The end of the block ends the command.
+    """Start the command of a `download` without reading its output yet. Leaving the block ends the command.
+
+    This lets several commands run side by side, in one thread and without a buffer.
     """
     nonce = secrets.token_hex(NONCE_BYTES)
-    asked: _Asked = {"run": context.run.id, "nonce": nonce, "algorithm": algorithm, "fed": bool(feed)}
+    arguments: _WrapperArguments = {
+        "run": context.run.id,
+        "nonce": nonce,
+        "algorithm": algorithm,
+        "fed": bool(feed),
+    }
     if is_scratch(pod):
-        wrapped = local_argv(argv, "download", **asked, memory_limit=memory_limit)
+        wrapped = local_argv(argv, "download", **arguments, memory_limit=memory_limit)
     else:
-        mark = READ_MARK if context.is_unlocked else stream_mark(pod, context.host, context.via)
-        wrapped = download_argv(argv, **asked, mark=mark, memory_limit=memory_limit, held=True)
+        mark = _mark_for_run(context, pod)
+        wrapped = download_argv(argv, **arguments, mark=mark, memory_limit=memory_limit, held=True)
     with open_stream(context, pod, wrapped) as stream:
         send_feed(stream, feed)
         yield Download(stream, pod, what, nonce)
 
 
-def _compare(what: str, pod: Place, theirs: str, ours: str) -> None:
+def _require_same_digest(what: str, pod: Place, theirs: str, ours: str) -> None:
+    """Raise Unproven if the digest computed in `pod` differs from the digest computed here."""
     if theirs != ours:
         raise Unproven(
             f"{what}: the digest made in {pod} ({theirs[:12]}) is not the one here ({ours[:12]})",
@@ -317,54 +363,57 @@ class Question:
     feed: str = ""
 
 
-class _Answer:
-    """The output of a `Question` while it arrives."""
+class _OutputCollector:
+    """Collects the output of one short command, and proves it complete. `wrapped` is the command to start."""
 
     def __init__(self, context: EngineContext, question: Question, limit: int) -> None:
         self._question = question
         self._limit = limit
-        self._parts = bytearray()
+        self._stdout = bytearray()
         self._ending = _Ending()
         self._nonce = secrets.token_hex(NONCE_BYTES)
-        self._receiver = _Receiver(self._keep, None, self._nonce)
-        asked: _Asked = {"run": context.run.id, "nonce": self._nonce, "fed": bool(question.feed)}
+        self._receiver = _Receiver(self._append, None, self._nonce)
+        arguments: _WrapperArguments = {
+            "run": context.run.id,
+            "nonce": self._nonce,
+            "fed": bool(question.feed),
+        }
         if is_scratch(question.place):
-            self.wrapped = local_argv(question.argv, "download", **asked)
+            self.wrapped = local_argv(question.argv, "download", **arguments)
         else:
-            self.wrapped = download_argv(question.argv, **asked, mark=READ_MARK, short=True, held=True)
+            self.wrapped = download_argv(question.argv, **arguments, mark=READ_MARK, short=True, held=True)
 
-    def _keep(self, data: bytes | memoryview) -> None:
-        if len(self._parts) + len(data) > self._limit:
+    def _append(self, data: bytes | memoryview) -> None:
+        """Append output to the buffer. Raise Unproven if the output exceeds the size limit."""
+        if len(self._stdout) + len(data) > self._limit:
             question = self._question
             raise Unproven(
                 f"{question.argv[0]} in {question.place} answered with more than {self._limit} bytes"
             )
-        self._parts.extend(data)
+        self._stdout.extend(data)
 
     def begin(self, stream: ExecStream) -> None:
-        """Send `feed`."""
+        """Send the question's `feed`, if it has one, to the command's standard input."""
         send_feed(stream, self._question.feed)
 
     def take(self, stream: ExecStream) -> None:
-        """Read everything until the connection ends."""
+        """Read the command's output until the connection ends."""
         _drain(stream, self._ending, self._receiver.take)
 
     def proven(self) -> Captured:
-        """The output, if it is provably complete."""
-        tail, asked, ending = self._receiver.end(), self._question, self._ending
-        trailer = _conclude(
-            asked.argv[0],
-            asked.place,
-            length=self._receiver.length,
-            tail=tail,
-            nonce=self._nonce,
-            ending=ending,
+        """Return the collected output. Raise Unproven unless trailer and digest show that it is complete."""
+        tail = self._receiver.end()
+        program = self._question.argv[0]
+        place = self._question.place
+        trailer = _require_trailer(
+            program, place, length=self._receiver.length, tail=tail, nonce=self._nonce, ending=self._ending
         )
-        if not is_scratch(asked.place):
+        stdout = bytes(self._stdout)
+        if not is_scratch(place):
             digest = new_digest(trailer.algorithm)
-            digest.update(bytes(self._parts))
-            _compare(asked.argv[0], asked.place, trailer.digest, digest.hexdigest())
-        return Captured(bytes(self._parts), ending.said(), trailer.exit_status, trailer.algorithm)
+            digest.update(stdout)
+            _require_same_digest(program, place, trailer.digest, digest.hexdigest())
+        return Captured(stdout, self._ending.stderr_tail(), trailer.exit_status, trailer.algorithm)
 
 
 def capture(
@@ -375,7 +424,7 @@ def capture(
     Raises Unproven for an incomplete answer (which must become Unread, never a fact) and for one of more
     than `limit` bytes.
     """
-    answer = _Answer(context, Question(pod, argv, feed), limit)
+    answer = _OutputCollector(context, Question(pod, argv, feed), limit)
     with open_stream(context, pod, answer.wrapped) as stream:
         answer.begin(stream)
         answer.take(stream)
@@ -391,13 +440,13 @@ def capture_each(
     the last command has to wait.
     """
     answers: list[Captured | HastewardError] = []
-    with contextlib.ExitStack() as opened:
-        asked = [_start(opened, context, question, limit) for question in questions]
-        for each in asked:
-            if isinstance(each, HastewardError):
-                answers.append(each)
+    with contextlib.ExitStack() as streams:
+        attempts = [_start_capture(streams, context, question, limit) for question in questions]
+        for attempt in attempts:
+            if isinstance(attempt, HastewardError):
+                answers.append(attempt)
                 continue
-            answer, stream = each
+            answer, stream = attempt
             try:
                 answer.take(stream)
                 answers.append(answer.proven())
@@ -406,12 +455,16 @@ def capture_each(
     return answers
 
 
-def _start(
-    opened: contextlib.ExitStack, context: EngineContext, question: Question, limit: int
-) -> tuple[_Answer, ExecStream] | HastewardError:
-    answer = _Answer(context, question, limit)
+def _start_capture(
+    streams: contextlib.ExitStack, context: EngineContext, question: Question, limit: int
+) -> tuple[_OutputCollector, ExecStream] | HastewardError:
+    """Start a short command, and return its output collector and its stream, or the error if it cannot start.
+
+    The stream stays open until `streams` is closed.
+    """
+    answer = _OutputCollector(context, question, limit)
     try:
-        stream = opened.enter_context(open_stream(context, question.place, answer.wrapped))
+        stream = streams.enter_context(open_stream(context, question.place, answer.wrapped))
         answer.begin(stream)
     except HastewardError as error:
         return error
@@ -419,9 +472,69 @@ def _start(
 
 
 def _gather_trailer(answer: bytearray, piece: memoryview) -> bool:
-    """The only output of an upload is its trailer; returns whether all of it has arrived."""
+    """Append an upload's output, which is only its trailer, to `answer`. Return whether all has arrived."""
     answer += piece
     return len(answer) >= TRAILER_LENGTH
+
+
+class _Sender:
+    """Sends the data of an upload, and collects the command's trailer.
+
+    The data is added to `digest`, unless that is None. `has_sent_all` stays False if the command stops
+    reading early.
+    """
+
+    def __init__(self, digest: Digest | None) -> None:
+        self._digest = digest
+        self.length = 0
+        self.has_sent_all = False
+        self.stdout = bytearray()
+        self.ending = _Ending()
+
+    def run(
+        self, stream: ExecStream, feed: str, chunks: Iterable[bytes | memoryview], *, has_known_length: bool
+    ) -> None:
+        """Send `feed` and `chunks`, then read the stream to its end. A lost connection goes into `ending`.
+
+        If the command knows the length of its input, the input stays open until the trailer has arrived.
+        """
+        try:
+            send_feed(stream, feed)
+            self.has_sent_all = self._send_chunks(stream, chunks)
+            if self.has_sent_all and not has_known_length:
+                stream.finish_input()
+        except StreamBroken as error:
+            self.ending.broken = error
+            return
+        if has_known_length:
+            _drain(stream, self.ending, partial(_gather_trailer, self.stdout))
+        else:
+            _drain(stream, self.ending, self.stdout.extend)
+
+    def _send_chunks(self, stream: ExecStream, chunks: Iterable[bytes | memoryview]) -> bool:
+        """Send, count and digest the chunks. Return False if the command stops reading before their end."""
+        for chunk in chunks:
+            if self._digest is not None:
+                self._digest.update(chunk)
+            self.length += len(chunk)
+            if not stream.send(chunk):
+                return False
+        return True
+
+    def require_success(self, what: str, pod: Place, nonce: str) -> Trailer:
+        """Return the upload's trailer if the command has read all data and succeeded.
+
+        Raises RunFailed if the command failed, and Unproven if the stream or the data was cut off.
+        """
+        tail = bytes(self.stdout)
+        trailer = parse_trailer(tail, nonce)
+        if trailer is not None and trailer.exit_status != 0:
+            message = f"{what} in {pod} exited with {trailer.exit_status}{self.ending.stderr_suffix()}"
+            raise RunFailed(message, code="load.failed")
+        trailer = _require_trailer(what, pod, length=self.length, tail=tail, nonce=nonce, ending=self.ending)
+        if not self.has_sent_all:
+            raise Unproven(f"{what} in {pod} ended before it had read all data", code="proof.digest")
+        return trailer
 
 
 def upload(
@@ -436,53 +549,46 @@ def upload(
     short: bool = False,
     known: str = "",
 ) -> StreamProof:
-    """Pass `chunks` to the standard input of a command in `pod`; returns the proof of what arrived there.
+    """Pass `chunks` to the standard input of a command in `pod`, and return the proof of what arrived there.
 
-    If we die, the command sees a normal end of file, so it must not make anything final: first compare the
-    proof, then commit in a separate command. Raises RunFailed if the command failed, Unproven if what arrived
-    is not provably what was sent. `feed` is as in `download`, but the command reads it from `FED_DESCRIPTOR`.
-    Set `short` for a script that fits into memory: it starts and ends sooner, and leaves more space for
-    arguments. If the digest of `chunks` is `known` already, it is not computed again, unless `pod` is a
-    scratch folder, where nothing else computes it.
+    If hasteward dies, the command sees a normal end of file, so it must not make anything final: first
+    compare the proof, then commit in a separate command. Raises RunFailed if the command failed, and Unproven
+    if what arrived is not provably what was sent.
+
+    `feed` is as in `download`, but the command reads it from `FED_DESCRIPTOR`. Set `short` for a script that
+    fits into memory: it starts and ends sooner, and leaves more space for arguments. If the digest of
+    `chunks` is `known` already, it is not computed again, unless `pod` is a scratch folder, where nothing
+    else computes it.
     """
-    local = is_scratch(pod)
-    digested = local == bool(known)
-    nonce, digest = secrets.token_hex(NONCE_BYTES), new_digest(algorithm)
-    answer, ending, sent, whole = bytearray(), _Ending(), 0, False
-    asked: _Asked = {"run": context.run.id, "nonce": nonce, "algorithm": algorithm, "fed": bool(feed)}
-    # a process that knows the length of its input waits for us, instead of for a moment; see `upload_argv`
-    held = short and not local
-    script = b"".join(map(bytes, chunks)) if held else b""
-    if local:
-        wrapped = local_argv(argv, "upload", **asked)
+    is_local = is_scratch(pod)
+    nonce = secrets.token_hex(NONCE_BYTES)
+    digest = new_digest(algorithm)
+    arguments: _WrapperArguments = {
+        "run": context.run.id,
+        "nonce": nonce,
+        "algorithm": algorithm,
+        "fed": bool(feed),
+    }
+    length = None
+    if is_local:
+        # A local pipe loses nothing, so a digest is needed only to check the data against `known`.
+        needs_digest = bool(known)
+        wrapped = local_argv(argv, "upload", **arguments)
     else:
-        mark = READ_MARK if context.is_unlocked else stream_mark(pod, context.host, context.via)
-        wrapped = upload_argv(argv, **asked, mark=mark, short=short, length=len(script) if held else None)
+        needs_digest = not known
+        if short:
+            # A process that knows the length of its input can end without a fixed delay; see `upload_argv`.
+            script = b"".join(map(bytes, chunks))
+            chunks = [script]
+            length = len(script)
+        wrapped = upload_argv(argv, **arguments, mark=_mark_for_run(context, pod), short=short, length=length)
+    sender = _Sender(digest if needs_digest else None)
     with open_stream(context, pod, wrapped) as stream:
-        try:
-            send_feed(stream, feed)
-            for chunk in [script] if held else chunks:
-                if digested:
-                    digest.update(chunk)
-                sent += len(chunk)
-                if not stream.send(chunk):
-                    break
-            else:
-                whole = True
-                if not held:
-                    stream.finish_input()
-        except StreamBroken as error:
-            ending.broken = error
-        else:
-            _drain(stream, ending, partial(_gather_trailer, answer) if held else answer.extend)
-    trailer = parse_trailer(bytes(answer), nonce)
-    if trailer is not None and trailer.exit_status != 0:
-        said = f"{what} in {pod} exited with {trailer.exit_status}{ending.stderr_suffix()}"
-        raise RunFailed(said, code="load.failed")
-    trailer = _conclude(what, pod, length=sent, tail=bytes(answer), nonce=nonce, ending=ending)
-    if not whole:
-        raise Unproven(f"{what} in {pod} ended before it had read all data", code="proof.digest")
-    made = digest.hexdigest()
-    theirs, ours = (made, known or made) if local else (trailer.digest, known or made)
-    _compare(what, pod, theirs, ours)
-    return StreamProof(sent, trailer.algorithm, ours, ending.stderr.decode("utf-8", "replace"))
+        sender.run(stream, feed, chunks, has_known_length=length is not None)
+    trailer = sender.require_success(what, pod, nonce)
+    computed = digest.hexdigest()
+    expected = known or computed
+    arrived = computed if is_local else trailer.digest
+    _require_same_digest(what, pod, theirs=arrived, ours=expected)
+    stderr = sender.ending.stderr.decode("utf-8", "replace")
+    return StreamProof(sender.length, trailer.algorithm, expected, stderr)

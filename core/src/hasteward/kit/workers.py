@@ -1,9 +1,9 @@
-"""Do the pieces of a restore side by side. The first failure ends them all.
+"""Run the pieces of a restore in parallel. The first failure ends them all.
 
-The stored file is read once, in order, by the thread that has made the `Workers`. That thread starts pieces,
-and passes them their bytes through a `Feed`. A section that it reads raises Unproven at its end if it is
-damaged, and each `upload` compares what has arrived; so when the ``with`` block has ended well, every byte
-was covered by a digest, and no piece is running.
+The stored file is read once, in order, by the reading thread: the thread that created the `Workers`. It
+starts pieces, and passes them their bytes through a `Feed`. A damaged section raises Unproven at its end, and
+each `upload` compares what has arrived. So when the ``with`` block ends without an error, every byte was
+covered by a digest, and no piece is running.
 """
 
 from __future__ import annotations
@@ -24,9 +24,9 @@ from hasteward.ports.context import EngineContext
 
 #: bytes that were read and wait for a worker
 _BUFFERED = 16 * 1024 * 1024
-_TELL_SECONDS = 0.5
+_PROGRESS_SECONDS = 0.5
 #: after a failure, `stop` is called this often, with a second between
-_STOPS = 30
+_STOP_ATTEMPTS = 30
 
 
 class CancelledError(RunFailed):
@@ -38,7 +38,11 @@ class CancelledError(RunFailed):
 
 @dataclass(eq=False, slots=True)
 class Piece:
-    """Work that was given to `Workers.start`."""
+    """A unit of work that was given to `Workers.start`.
+
+    Among the pieces that can run, the lowest `rank` starts first. `waits_for` counts the unfinished pieces
+    that this piece depends on, and `followers` are the pieces that depend on it.
+    """
 
     work: Callable[[], object]
     name: str
@@ -52,11 +56,11 @@ class Workers:
     """Runs at most `size` pieces at a time. Use it in a ``with`` block, whose end waits for all of them.
 
     If a piece or the block raises, nothing more is started, feeds raise in their readers, and `stop` is
-    called until all pieces have ended: it must end their sessions in the server. Then that first error is
-    raised. If `stop` fails too, the pieces are not waited for.
+    called until all pieces have ended. `stop` must end the pieces' sessions in the server. Then the first
+    error is raised. If `stop` fails too, the pieces are not waited for.
 
-    `work` is the total of what the pieces pass to `advance`, in a unit of the caller's choice, and `about`
-    that of the bytes.
+    `work` is the total of what the pieces pass to `advance`, in a unit of the caller's choice. `about` is the
+    estimated total of bytes.
     """
 
     def __init__(
@@ -69,22 +73,27 @@ class Workers:
         about: int | None = None,
     ) -> None:
         self.size = size
-        self._about = about
+        self._total_bytes = about
         self._context = context
         self._stop = stop
         self._changed = threading.Condition()
         self._ready: list[tuple[tuple[float, int], Piece]] = []
         self._numbers = count()
-        self._running = self._buffered = 0
+        self._running = 0
+        self._buffered = 0
         self._failure: BaseException | None = None
-        self._work, self._worked, self._sent = max(1, work), 0, 0
-        self._told: float | None = None
+        self._total_work = max(1, work)
+        self._done_work = 0
+        self._sent_bytes = 0
+        self._reported_at: float | None = None
 
     def start(
         self, work: Callable[[], object], *, after: Iterable[Piece] = (), name: str = "", weight: float = 0
     ) -> Piece:
-        """Run `work` when the pieces `after` have ended well; returns at once. Of those that could run, the
-        heaviest is first, and then the oldest. The time of a piece that has a `name` is reported.
+        """Schedule `work` to run once the pieces in `after` have succeeded, and return at once.
+
+        Among the pieces that can run, the highest `weight` starts first, then the oldest. If the piece has a
+        `name`, its duration is reported.
         """
         with self._changed:
             self.check()
@@ -98,7 +107,10 @@ class Workers:
 
     @contextlib.contextmanager
     def feed(self) -> Iterator[Feed]:
-        """A feed that ends with the block. Start its readers first, and fill only one feed at a time."""
+        """Yield a `Feed` that passes bytes to pieces. It is complete when the block ends without an error.
+
+        Start the feed's readers first, and fill only one feed at a time.
+        """
         feed = Feed(self)
         yield feed
         with self._changed:
@@ -106,25 +118,28 @@ class Workers:
             self._changed.notify_all()
 
     def check(self) -> None:
-        """Raise if something has failed. A piece of several steps calls it between them."""
+        """Raise RunFailed if the restore has failed elsewhere. A long piece calls this between its steps."""
         if self._failure is not None:
             raise CancelledError
 
     def advance(self, work: int, *, sent: int = 0) -> None:
-        """So much more of the work is done, and so many more bytes have reached the server."""
+        """Record that `work` more units are done, and that `sent` more bytes have reached the server.
+
+        Progress is reported at most twice a second, and when the work is complete.
+        """
         with self._changed:
-            self._worked += work
-            # what each session is sent first would count many times
-            self._sent = min(self._sent + sent, self._about or self._sent + sent)
+            self._done_work += work
+            self._sent_bytes += sent
+            if self._total_bytes:
+                # Every session is sent the same preamble, which would push the count past the total.
+                self._sent_bytes = min(self._sent_bytes, self._total_bytes)
             now = self._context.clock.monotonic()
-            if (
-                self._told is None
-                or now - self._told >= _TELL_SECONDS
-                or (work and self._worked >= self._work)
-            ):
-                self._told = now
-                share = round(min(1.0, self._worked / self._work), 4)
-                self._context.reporter.emit(Progress("restore", self._sent, self._about, share))
+            is_due = self._reported_at is None or now - self._reported_at >= _PROGRESS_SECONDS
+            has_just_finished = work != 0 and self._done_work >= self._total_work
+            if is_due or has_just_finished:
+                self._reported_at = now
+                share = round(min(1.0, self._done_work / self._total_work), 4)
+                self._context.reporter.emit(Progress("restore", self._sent_bytes, self._total_bytes, share))
 
     def __enter__(self) -> Self:
         self.advance(0)
@@ -133,6 +148,7 @@ class Workers:
     def __exit__(
         self, kind: type[BaseException] | None, error: BaseException | None, trace: TracebackType | None
     ) -> None:
+        """Wait for all pieces. After a failure, stop them and raise the first error."""
         if error is None:
             try:
                 self._wait(lambda: not self._running)
@@ -140,15 +156,20 @@ class Workers:
             except BaseException as late:  # noqa: BLE001  also a signal; raised below
                 error = late
             else:
-                self.advance(max(0, self._work - self._worked))
+                self.advance(max(0, self._total_work - self._done_work))
                 return
         self._fail(error)
         self._end_all()
         assert self._failure is not None  # noqa: S101  for the type checker
-        raise self._failure if isinstance(error, Exception) else error
+        if not isinstance(error, Exception):
+            raise error  # an interrupt takes precedence over an earlier failure
+        raise self._failure
 
     def _wait(self, until: Callable[[], bool]) -> None:
-        """Wait in the reading thread. Progress is repeated meanwhile: the time left changes."""
+        """Block the reading thread until `until()` is true. Raise CancelledError if a piece fails.
+
+        Progress is reported again every second, because the estimated time left keeps changing.
+        """
         with self._changed:
             while not self._changed.wait_for(lambda: self._failure is not None or until(), 1.0):
                 assert self._running, "a feed has no reader"  # noqa: S101  a mistake of ours
@@ -156,15 +177,21 @@ class Workers:
             self.check()
 
     def _dispatch(self, pieces: Iterable[Piece]) -> None:
+        """Queue the `pieces` that wait for no other piece, and start queued pieces while workers are free.
+
+        The caller holds the lock. Nothing is started after a failure.
+        """
         for piece in pieces:
             if not piece.waits_for:
                 heapq.heappush(self._ready, (piece.rank, piece))
         while self._ready and self._running < self.size and self._failure is None:
             self._running += 1
-            # a daemon: it may hang on a server that is gone
-            threading.Thread(target=self._run, args=(heapq.heappop(self._ready)[1],), daemon=True).start()
+            _, next_piece = heapq.heappop(self._ready)
+            # The thread is a daemon, because it may hang on a server that is gone.
+            threading.Thread(target=self._run, args=(next_piece,), daemon=True).start()
 
     def _run(self, piece: Piece) -> None:
+        """Run a piece in its worker thread, record a failure, and start the pieces that can run next."""
         clock = self._context.clock
         try:
             begun = clock.monotonic()
@@ -187,24 +214,31 @@ class Workers:
             self._changed.notify_all()
 
     def _fail(self, error: BaseException) -> None:
+        """Record `error` unless an earlier failure is recorded, and wake all waiting threads."""
         with self._changed:
             if self._failure is None:
                 self._failure = error
             self._changed.notify_all()
 
     def _end_all(self) -> None:
-        """A piece may connect just after `stop`, so that is repeated."""
+        """After a failure, call `stop` until no piece is running, or until `stop` fails or attempts run out.
+
+        One call is not enough, because a piece may connect to the server just after it.
+        """
         with contextlib.suppress(HastewardError):
-            for attempt in range(_STOPS):
+            for attempt in range(_STOP_ATTEMPTS):
+                timeout = 0.1 if attempt == 0 else 1.0
                 with self._changed:
-                    if self._changed.wait_for(lambda: not self._running, 1.0 if attempt else 0.1):
+                    if self._changed.wait_for(lambda: not self._running, timeout):
                         return
                 self._stop()
 
 
 class Feed:
-    """Bytes on their way from the reading thread to pieces. If several iterate over it, each block goes to
-    one of them. The iteration ends normally only if the feed is `complete`.
+    """A queue of bytes from the reading thread to pieces.
+
+    If several pieces iterate over the feed, each block goes to one of them. The iteration ends normally only
+    if the feed is `complete`.
     """
 
     # ruff: noqa: SLF001 - it shares the lock and the buffer of its workers
@@ -212,25 +246,28 @@ class Feed:
     def __init__(self, workers: Workers) -> None:
         self._workers = workers
         self._blocks: deque[bytes] = deque()
-        self._is_read = False
+        self._has_reader = False
         self.complete = False
 
     def put(self, block: bytes | memoryview) -> None:
         """Add a copy of `block`. Waits while too much is buffered."""
-        workers, kept = self._workers, bytes(block)
+        workers = self._workers
+        copy = bytes(block)
         with workers._changed:
-            # readers of this feed may occupy all workers, while the buffer is full for pieces that wait
-            workers._wait(lambda: workers._buffered < _BUFFERED or (self._is_read and not self._blocks))
-            self._blocks.append(kept)
-            workers._buffered += len(kept)
+            # An empty feed that has a reader may exceed the limit. Otherwise its readers could occupy all
+            # workers while blocks for queued pieces fill the buffer, which would be a deadlock.
+            workers._wait(lambda: workers._buffered < _BUFFERED or (self._has_reader and not self._blocks))
+            self._blocks.append(copy)
+            workers._buffered += len(copy)
             workers._changed.notify_all()
 
     def __iter__(self) -> Iterator[bytes]:
+        """Yield blocks as they arrive, until the feed is complete. Raise CancelledError after a failure."""
         workers = self._workers
         while True:
             with workers._changed:
-                if not self._is_read:
-                    self._is_read = True
+                if not self._has_reader:
+                    self._has_reader = True
                     workers._changed.notify_all()
                 workers._changed.wait_for(lambda: self._blocks or self.complete or workers._failure)
                 workers.check()

@@ -9,7 +9,10 @@ _BELOW_HOME = {"CONFIG": ".config", "CACHE": ".cache", "DATA": ".local/share", "
 
 
 def xdg_path(environment: Mapping[str, str], kind: str, name: str) -> Path | None:
-    """`name` below ``XDG_<kind>_HOME`` or its default; None without a home, as in a scratch image."""
+    """Return the path `name` below ``XDG_<kind>_HOME``, or below that variable's default in ``$HOME``.
+
+    Returns None if neither variable is set, as in a scratch image.
+    """
     if base := environment.get(f"XDG_{kind}_HOME"):
         return Path(base, name)
     home = environment.get("HOME")
