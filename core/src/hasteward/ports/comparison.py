@@ -61,8 +61,9 @@ class TableNote:
 
 @dataclass(frozen=True, slots=True)
 class ComparedTable:
-    """A table, by the name that ``--table`` takes. If it could not be compared, `counts` is None and `notes`
-    name the cause.
+    """The result of comparing one table. `name` is spelled as ``--table`` takes it.
+
+    If the table could not be compared, `counts` is None and `notes` give the cause.
     """
 
     name: str

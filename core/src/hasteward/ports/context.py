@@ -26,10 +26,10 @@ class Clock(Protocol):
     """The time. Hooks use this clock only, so that tests can control it."""
 
     def now(self) -> datetime:
-        """The current time in UTC."""
+        """Return the current time in UTC."""
 
     def monotonic(self) -> float:
-        """Seconds of a clock that never goes backwards."""
+        """Return seconds of a clock that never goes backwards."""
 
     def sleep(self, seconds: float) -> None:
         """Wait for `seconds`."""
@@ -50,18 +50,20 @@ class Reporter(Protocol):
 
 
 class Approve(Protocol):
-    """Shows the plan and returns whether the run may carry it out. In a dry run the answer is
-    always False.
-    """
+    """Shows the plan and returns whether the run may carry it out; in a dry run, always False."""
 
     def __call__(self, plan: Plan) -> bool:
-        """Raises Refused if the plan replaces or loses something and this was not confirmed."""
+        """Show the plan, and return whether to carry it out.
+
+        Raises Refused if the plan replaces or loses something and this was not confirmed.
+        """
 
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """One invocation of hasteward. Its backups record `zone`, which is empty for UTC, and `host`, the name of
-    the machine that it runs on.
+    """One invocation of hasteward.
+
+    Its backups record `zone`, which is empty for UTC, and `host`, the name of the machine that it runs on.
     """
 
     id: str
@@ -77,8 +79,10 @@ class Run:
 
 @dataclass(frozen=True, slots=True)
 class Tuning:
-    """Timeouts in seconds. A stream may take any time; `stall_seconds` limits how long it may make no
-    progress. `parallel` is the number of sessions that a restore uses; 0 lets the engine choose.
+    """The timeouts of a run in seconds, and its parallelism.
+
+    A stream may take any time; `stall_seconds` limits how long it may make no progress. `parallel` is the
+    number of sessions that a restore uses; 0 lets the engine choose.
     """
 
     stall_seconds: float = 300.0
@@ -100,7 +104,7 @@ class Depth(IntEnum):
 
 
 def _no_lease() -> None:
-    """The default of `check_lease`: hooks that only read need no Lease."""
+    """Do nothing. This is the default of `check_lease`, because hooks that only read need no Lease."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,13 +112,18 @@ class EngineContext:
     """Everything that a hook needs to do its work; every hook that works on a cluster receives one.
 
     `check_lease` raises Refused if another run may have taken the cluster's Lease: call it right before every
-    destructive act. `options` are the engine's own options by name, in the declared kinds. `via` is set if
-    the run works without Kubernetes: commands are then run on that host, and `kubernetes` MUST NOT be used.
-    `own_paths` lists what hasteward needs on this machine (repositories, passwords, configuration, state): a
-    restore of files MUST NOT move or replace them. `databases` are those that a backup or a restore names: a
-    login may be allowed into no other. `share` is the cluster's part of a server that it shares with others.
-    In `memo`, an engine keeps what the hooks of one operation must agree on, such as the chosen member.
-    A run that `is_unlocked` reads beside other runs, so neither may take the other's streams for orphans.
+    destructive act. `is_unlocked` means that the run reads beside other runs, so no run may mistake another's
+    streams for orphans.
+
+    `options` are the engine's own options by name, in the declared kinds. In `memo`, an engine keeps what the
+    hooks of one operation must agree on, such as the chosen member.
+
+    `via` is set if the run works without Kubernetes: commands are then run on that host, and `kubernetes`
+    MUST NOT be used. `own_paths` lists the paths that hasteward needs on this machine (repositories,
+    passwords, configuration, state): a restore of files MUST NOT move or replace them.
+
+    `databases` are the databases that a backup or a restore names; the login may have no access to any other.
+    `share` is the cluster's part of a server that it shares with other clusters.
     """
 
     kubernetes: Kubernetes
@@ -136,9 +145,7 @@ class EngineContext:
 
 
 class DumpSink(Protocol):
-    """Receives the bytes of a dump. They become a backup only after core has checked the proof of all of
-    them.
-    """
+    """Receives the bytes of a dump. They become a backup only after core has checked the whole proof."""
 
     @property
     def position(self) -> int:
@@ -152,15 +159,17 @@ class TreeSink(Protocol):
     """Lets restic read directories of this machine itself, file by file, instead of a dump."""
 
     def save(self, paths: Sequence[str], exclude: Sequence[str] = ()) -> None:
-        """Save the absolute `paths`, without what matches restic's patterns in `exclude`. Call it after the
-        plan was approved, and write nothing to the sink. Raises RunFailed if a file could not be read.
+        """Save the absolute `paths`, without the files that match restic's patterns in `exclude`.
 
-        Only the last call makes the backup; each earlier one leaves an unproven snapshot.
+        Call this after the plan was approved, and write nothing to the `DumpSink`. Raises RunFailed if a file
+        could not be read. Only the last call makes the backup; each earlier call leaves an unproven snapshot.
         """
 
 
-def _unflagged(_databases: Sequence[str]) -> None:
-    """The default of `flag_incomplete`, for a dump that is no backup."""
+def _ignore_databases(_databases: Sequence[str]) -> None:
+    """Do nothing. This is the default of `flag_incomplete` and `announce`, for a dump that is not a
+    backup.
+    """
 
 
 @dataclass(frozen=True, slots=True)
@@ -173,28 +182,29 @@ class DumpOptions:
     Core records `selection`. The engine MUST raise InvalidInput for a selected database that does not exist,
     and warn of an exclusion that matches nothing. Escrows and captures are always whole.
 
-    A database with a user's name that a restore has marked as loading MUST be dumped, without the mark. Name
-    these with `flag_incomplete` before the first byte: ``latest`` and retention then pass over them.
+    A database with a user's name that a restore has marked as loading MUST be dumped, without the mark. Pass
+    the names of such databases to `flag_incomplete` before the first byte: ``latest`` and retention then skip
+    them.
 
-    `earlier` gives the manifests of the cluster's proven backups that may hold these names of the layout's
-    selection, newest first. Each costs a read of the repository.
+    `earlier` takes names from the layout's selection, and yields the manifests of the cluster's proven
+    backups that may hold them, newest first. Each manifest costs a read of the repository.
 
-    `expected` gives the databases that the last backup of the series had, or had lost by a gap. For one that
-    is left out and is not known to be dropped, the engine MUST emit a `Gap`.
+    `expected` returns the databases that the last backup of the series had, or had lost through a gap. If
+    such a database is left out and is not known to be dropped, the engine MUST emit a `Gap`.
 
     An engine whose catalog has ``databases`` SHOULD `announce` their names before the first byte. The next
-    backup then need not read this one's manifest to see which were dropped.
+    backup then need not read this backup's manifest to see which databases were dropped.
 
-    `previous` gives the last backup of the series; None if there is none that can be read.
+    `previous` returns the last backup of the series, or None if there is none that can be read.
     """
 
     instance: int | None = None
     trees: TreeSink | None = None
     selection: Selection = WHOLE
-    flag_incomplete: Callable[[Sequence[str]], None] = field(default=_unflagged, compare=False)
+    flag_incomplete: Callable[[Sequence[str]], None] = field(default=_ignore_databases, compare=False)
     earlier: Callable[[Sequence[str]], Iterator[Manifest]] | None = field(default=None, compare=False)
     expected: Callable[[], Collection[str]] = field(default=tuple, compare=False)
-    announce: Callable[[Sequence[str]], None] = field(default=_unflagged, compare=False)
+    announce: Callable[[Sequence[str]], None] = field(default=_ignore_databases, compare=False)
     previous: Callable[[], RestoreSource | None] = field(default=lambda: None, compare=False)
 
 
@@ -202,16 +212,18 @@ class DumpOptions:
 class DumpProof:
     """The result of `dump`. `sections` MUST cover every byte that was written.
 
-    `catalog` is stored in the manifest; its content is up to the engine. For databases by name it may hold
-    ``sizes`` (bytes on disk, by table) and ``counts`` (objects, by kind), which `hasteward diff` compares.
-    For a tree, ``directories`` maps the names of the directories whose files it compares to the saved paths.
-    ``without_rows`` MUST list, by database, the tables whose rows the selection has left out.
     `planned_only` is True if the plan was not approved and nothing was written.
 
-    Core compares the size of each name in the catalog's ``databases`` and ``folders`` with the last backup:
-    the length of the sections with that name, or else the catalog's ``bytes``. For ``folders``, `file_sizes`
-    SHOULD have the bytes of each, and of each file and folder at its top, by full path. `may_shrink` are
-    patterns for the parts that raise no alert, in addition to the user's.
+    `catalog` is stored in the manifest; its content is up to the engine. For each database it may hold
+    ``sizes`` (bytes on disk, by table) and ``counts`` (objects, by kind), which `hasteward diff` compares.
+    For a tree, ``directories`` maps the name of each directory to compare to its saved path. ``without_rows``
+    MUST list, by database, the tables whose rows the selection has left out.
+
+    Core compares the size of each name in the catalog's ``databases`` and ``folders`` with the last backup.
+    The size is the length of the sections with that name, or else the catalog's ``bytes``. For ``folders``,
+    `file_sizes` SHOULD have the bytes of each folder, and of each file and folder at its top level, by full
+    path. `may_shrink` are patterns for the parts that may shrink without an alert, in addition to the user's
+    patterns.
     """
 
     member: str
@@ -227,13 +239,13 @@ class SectionBytes(Protocol):
     """The bytes of a stored section, in chunks. Each chunk is valid until the next one is requested."""
 
     def __iter__(self) -> Iterator[memoryview]:
-        """All bytes in order; can be iterated once. Raises Unproven at the end if they do not match the
-        digest.
-        """
+        """Yield all bytes in order, once. Raises Unproven at the end if they do not match the digest."""
 
     def fed(self) -> Iterator[memoryview]:
-        """The same without the section's `closing` bytes, and without a check of the digest: the receiver
-        MUST compare what arrives with `Section.fed_digest`. `upload` does this if it is given that digest.
+        """Yield the bytes that a restore loads: all but the section's `closing` bytes.
+
+        The digest is not checked here, so the receiver MUST compare what arrives with `Section.fed_digest`.
+        `upload` does this if it is given that digest.
         """
 
 
@@ -249,10 +261,10 @@ class RestoreSource(Protocol):
         """The snapshot's manifest."""
 
     def read(self, keys: Collection[str]) -> Iterator[tuple[Section, SectionBytes]]:
-        """The sections with these `keys`, in stored order. Read each one to its end before you request the
-        next.
+        """Yield the sections with these `keys` and their bytes, in stored order.
 
-        Raises Unproven if the bytes of a section do not match its digest.
+        Read each section to its end before you request the next. Raises Unproven if the bytes of a section do
+        not match its digest.
         """
 
 
@@ -263,8 +275,8 @@ class RestoreOptions:
     `databases` limits the restore to these (empty: all). `keep_old` keeps the replaced data beside the new.
     `force` overrides the gates that allow it.
 
-    `as_superuser` loads the dump with all rights of the database. Without it, an engine MUST load the content
-    with only the rights that it needs, or refuse.
+    `as_superuser` loads the dump with all privileges of the database. Without it, an engine MUST load the
+    content with only the privileges that it needs, or refuse.
 
     With `rename`, the one database in `databases` is restored under this name. With `table` too, only that
     table is restored, into the live database, and `rename` is its new name. `table` alone brings a dropped
@@ -273,7 +285,7 @@ class RestoreOptions:
     another cluster's; the target then MUST keep its passwords, and what its operator manages.
 
     `force_is_inherited` means that `force` comes from the environment or a configuration file. `skip_broken`
-    gives `may_skip` and overrides no gate.
+    turns `may_skip` on, and overrides no gate.
     """
 
     instance: int | None = None
@@ -325,19 +337,23 @@ class RestoreOptions:
 
     @property
     def is_copy(self) -> bool:
-        """Whether the original may still be at work. Subscriptions, jobs and events MUST then arrive switched
-        off.
+        """Whether the restore makes a copy whose original may still be running.
+
+        Subscriptions, jobs and events MUST then be restored switched off.
         """
         return bool(self.rename or self.from_cluster) and not self.original_is_gone
 
 
 @dataclass(frozen=True, slots=True)
 class TakeoverOptions(RestoreOptions):
-    """The options with ``--original-is-gone``. A field would change the tokens of all other restores."""
+    """The options of a restore with ``--original-is-gone``.
+
+    This is a subclass because a new field would change the plan tokens of all other restores.
+    """
 
     @property
     def original_is_gone(self) -> bool:
-        """Always True."""
+        """Always True: a person has confirmed that the target replaces the snapshot's lost source."""
         return True
 
 
@@ -375,12 +391,12 @@ class RestoreOutcome:
 
 @dataclass(frozen=True, slots=True)
 class NativeOutcome:
-    """A backup that the database's own operator has completed. `planned_only` is True if the plan was not
-    approved.
+    """A backup that the database's own operator has completed.
 
     `name` is the object that requested the backup, `method` how the cluster is configured to make it, and
     `details` what the operator reports (location, covered period), never a secret. Times are as the operator
     writes them. Where a program takes the place of the operator, the detail ``reporter`` names it.
+    `planned_only` is True if the plan was not approved.
     """
 
     name: str
@@ -415,19 +431,19 @@ class Journal(Protocol):
         """The record as it is stored now."""
 
     def begin(self, index: int, memo: Mapping[str, str]) -> None:
-        """Act `index` is about to begin. `memo` is what undo will need."""
+        """Record that act `index` is about to begin. `memo` is what an undo will need."""
 
     def end(self, index: int) -> None:
-        """The act is done."""
+        """Record that act `index` is done."""
 
     def postpone(self, index: int) -> None:
-        """The act is not possible yet and has changed nothing."""
+        """Record that act `index` is not possible yet and has changed nothing."""
 
     def release(self, index: int) -> None:
-        """The act was undone by a later act of the same treatment, as planned, and not by a rollback."""
+        """Record that a later act of the treatment has undone act `index`, as planned, not in a rollback."""
 
     def taken_back(self, index: int) -> None:
-        """The act was undone."""
+        """Record that a rollback has undone act `index`."""
 
 
 class Captures(Protocol):
@@ -436,8 +452,9 @@ class Captures(Protocol):
     def save(
         self, ordinal: int, file: str, dump_format: str, produce: Callable[[DumpSink], DumpProof]
     ) -> str:
-        """Store what `produce` writes as ``<ns>/<cluster>/<ordinal>-<file>``; returns the id of the proven
-        snapshot.
+        """Store what `produce` writes as ``<ns>/<cluster>/<ordinal>-<file>``.
+
+        Returns the id of the proven snapshot.
         """
 
 
@@ -450,15 +467,18 @@ class Direction(IntEnum):
 
 @dataclass(frozen=True, slots=True)
 class HealRequest:
-    """What `heal` has to do. `journal` holds the acts and how far each has come, also those of an earlier
-    process.
+    """What the hook `heal` has to do.
 
-    The rest is for an undo. `report` is a plain triage made just before, None if that failed. With `force`,
-    a person wants the fences lifted whatever they protect, so `Held` is not raised. `replans` is set if a new
-    repair follows at once: an engine may then keep a fence that it would only have to set again.
+    `journal` holds the acts and the state of each, including the progress of an earlier process.
 
-    `only_pause` is set for a treatment past its point of no return. The engine may then resume the database's
-    operator, if that loses no data and the treatment can still be finished. Otherwise it refuses like `walk`.
+    `report`, `force` and `replans` are for an undo. `report` is a plain triage made just before, or None if
+    that failed. With `force`, a person wants the fences lifted whatever they protect, so `Held` is not
+    raised. `replans` is set if a new repair follows at once: an engine may then keep a fence that it would
+    only have to set again.
+
+    `only_pause` is set for the undo of a treatment past its point of no return. The engine may then resume
+    the database's operator, if that loses no data and the treatment can still be finished. Otherwise it
+    refuses like `walk`.
     """
 
     journal: Journal

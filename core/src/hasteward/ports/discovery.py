@@ -35,18 +35,22 @@ class ClusterObject:
 
 @dataclass(frozen=True, slots=True)
 class FoundCluster:
-    """A cluster that exists.
+    """A cluster that the hook `discover` has found.
 
-    `declared_by` is None if no object declares it. `options` are values for the engine's own options that
-    follow from the object; every run on the cluster uses them. `problem` is the reason why hasteward cannot
-    work on it, "" if it can. `untriaged` is the reason why the engine backs up this cluster, but does not
-    triage or repair it like its others. `paused` is set if its servers were stopped on purpose; the operator
-    then treats it as suspended. With `untriaged_without_exec`, it is no failure of ``get status`` if a role
-    that may not exec cannot tell its state.
+    `declared_by` is None if no object declares the cluster. `options` are values for the engine's own options
+    that follow from the object; every run on the cluster uses them. `problem` is the reason why hasteward
+    cannot work on the cluster, or "".
 
-    `failover_off` is set while the database's operator is paused in the way that a repair pauses it.
-    `scratch_clusters` are the names of the temporary clusters of its recoveries. Each has a `temporary_lease`
-    while its run is alive, and ``discard`` removes it.
+    `untriaged` is the reason why the engine backs this cluster up, but does not triage or repair it. With
+    `untriaged_without_exec`, ``get status`` does not fail if a role without the exec permission cannot read
+    the cluster's state.
+
+    `paused` is set if the servers were stopped on purpose; hasteward's operator then treats the cluster as
+    suspended. `failover_off` is set while the database's operator is paused in the way that a repair pauses
+    it.
+
+    `scratch_clusters` are the names of the temporary clusters of this cluster's recoveries. Each has a
+    `temporary_lease` while its run is alive, and ``discard`` removes it.
     """
 
     cluster: ClusterRef
@@ -61,9 +65,10 @@ class FoundCluster:
 
     @classmethod
     def of(cls, engine: str, resource: Resource, body: Json) -> FoundCluster:
-        """A cluster that is named like its object."""
+        """Return the cluster that the Kubernetes object `body` declares, named like that object."""
         meta = body["metadata"]
-        namespace, name = str(meta["namespace"]), str(meta["name"])
+        namespace = str(meta["namespace"])
+        name = str(meta["name"])
         created = meta.get("creationTimestamp")
         declared_by = ClusterObject(
             resource=resource,
@@ -82,14 +87,16 @@ class FoundCluster:
         return self.declared_by.annotations if self.declared_by else {}
 
     def annotation(self, name: str) -> str:
-        """One of hasteward's annotations, named without its prefix; "" if it is missing."""
+        """Return the value of hasteward's annotation `name` (given without prefix), or "" if it is
+        missing.
+        """
         return self.annotations.get(LABEL_PREFIX + name, "").strip()
 
 
-def annotated_time(found: FoundCluster, name: str) -> datetime | None:
-    """The time in an annotation of the cluster's object; None if it is missing or invalid."""
+def annotated_time(cluster: FoundCluster, name: str) -> datetime | None:
+    """Return the time in an annotation of the cluster's object; None if it is missing or invalid."""
     try:
-        time = datetime.fromisoformat(found.annotation(name))
+        time = datetime.fromisoformat(cluster.annotation(name))
     except ValueError:
         return None
     return time if time.tzinfo and time.year >= _FIRST_YEAR else None
@@ -102,8 +109,9 @@ class LocalCluster:
     `name` is a proposal; core makes it valid and unique. `about` says in a line what was found. `prefix` is
     the value of ``via``, and `options` are values for the engine's own options.
 
-    `socket` is the path at which a server listens. `is_reached` tells whether a cluster of this machine with
-    these options and this prefix is that server; by default it is if it has all of `options`.
+    `socket` is the path at which the server listens. `is_reached` takes the options and the prefix of a
+    cluster of this machine, and returns whether that cluster is this server. By default, a cluster matches if
+    it has all of `options`.
 
     `namespace` is for a cluster with members on several machines, and MUST be the same on all of them. By
     default the namespace is the name of this machine.

@@ -12,13 +12,15 @@ from hasteward.ports.context import DumpProof, DumpSink, RestoreOutcome, Restore
 
 @dataclass(frozen=True, slots=True)
 class DrillOptions:
-    """Where the scratch server runs. With `programs`, a folder of the server's programs, it runs on this
-    machine. Otherwise it runs in a pod in `namespace`, with `image` (default: the cluster's image), and its
-    data on a volume of `storage_class` (default: the default class).
+    """The options that say where and how the scratch server runs.
 
-    `as_superuser` is as in `RestoreOptions`. `settings` are pairs of name and value for the server. They are
-    the user's own, and override what the manifest recorded of the source. `user` is the uid that the pod
-    runs as (default: that of the cluster's pods). `pull_secrets` are Secrets in `namespace` for the image.
+    With `programs`, a folder of the server's programs, it runs on this machine. Otherwise it runs in a pod in
+    `namespace`, with `image` (default: the cluster's image), and its data on a volume of `storage_class`
+    (default: the default class). `user` is the uid that the pod runs as (default: the uid of the cluster's
+    pods). `pull_secrets` are Secrets in `namespace` for the image.
+
+    `as_superuser` is as in `RestoreOptions`. `settings` are the user's settings for the server, as pairs of
+    name and value. They override what the manifest recorded of the source.
     """
 
     namespace: str = ""
@@ -32,18 +34,19 @@ class DrillOptions:
 
 
 class Inventory(Protocol):
-    """Reads a dump while it is written and records what it contains. Core compares the inventories of the
-    stored dump and of the dump of the scratch server.
+    """Reads a dump while it is written, and records what it contains.
+
+    Core compares the inventories of the stored dump and of the scratch server's dump.
     """
 
     def begin(self, kind: str, name: str) -> None:
-        """The next bytes belong to the section `kind`:`name`."""
+        """Begin a new section: the next bytes belong to `kind`:`name`."""
 
     def write(self, data: bytes | memoryview) -> None:
         """Read the next bytes; `data` is valid until this returns."""
 
     def things(self) -> Mapping[str, DumpObject]:
-        """Everything that the dump contains, by names that people recognise, with database and table."""
+        """Return the dump's objects, keyed by names that people recognise, with database and table."""
 
 
 class ScratchServer(Protocol):
@@ -58,13 +61,17 @@ class ScratchServer(Protocol):
         """
 
     def dump(self, sink: DumpSink) -> DumpProof | None:
-        """Dump the server, as the hook `dump` would. Return None if reading the content needs a key that was
-        not provided; whatever can be compared without it is written all the same.
+        """Dump the server, as the hook `dump` would.
+
+        Return None if reading the content needs a key that was not provided. Whatever can be compared without
+        the key is written all the same.
         """
 
     def inventory(self) -> Inventory:
-        """A new, empty inventory. It MUST ignore differences that the database's own tools cause between a
-        dump and a dump of its restore.
+        """Return a new, empty inventory.
+
+        It MUST ignore differences that the database's own tools cause between a dump and a dump of its
+        restore.
         """
 
 
@@ -73,6 +80,7 @@ class Rewording(Protocol):
     """A `ScratchServer` that may word a definition differently once it has read it. Optional."""
 
     def reworded(self, stored: Inventory, restored: Inventory) -> Collection[str]:
-        """The names of the things that differ in these inventories, but that the server understands to be
-        the same. Called after `dump`, and only if something differs. MUST NOT name rows.
+        """Return the names of the objects whose definitions differ in text, but mean the same to the server.
+
+        This is called after `dump`, and only if the inventories differ. The result MUST NOT name rows.
         """

@@ -40,9 +40,7 @@ Place = PodRef | HostRef
 
 
 class Host(Protocol):
-    """Runs commands on a `HostRef`. The stream is the same as that of an exec in a pod, and is proven the
-    same way.
-    """
+    """Runs commands on a `HostRef`. Their streams behave, and are proven, like an exec in a pod."""
 
     def run(
         self, host: HostRef, argv: Sequence[str], *, stall_seconds: float
@@ -54,11 +52,10 @@ class Host(Protocol):
         """
 
     def lock(self, host: HostRef) -> AbstractContextManager[None]:
-        """Prevent other runs of the same user on this machine from working on `host`. Raises Refused
-        (``lock.held``).
+        """Prevent other runs of the same user on this machine from working on `host`.
 
-        With a `HostRef.reader`, it admits the runs that have another one.
-        The lock ends with the process that holds it.
+        Raises Refused (``lock.held``) if another run holds the lock. If `HostRef.reader` is set, the lock is
+        shared with runs that have a different reader. The lock ends with the process that holds it.
         """
 
 
@@ -68,10 +65,10 @@ class NoHost:
     def run(
         self, host: HostRef, argv: Sequence[str], *, stall_seconds: float
     ) -> AbstractContextManager[ExecStream]:
-        """Raise DependencyError."""
+        """Raise DependencyError, because this run cannot start processes on a host."""
         del argv, stall_seconds
         raise DependencyError(f"this run was given no way to start processes on {host}", code="host.none")
 
     def lock(self, host: HostRef) -> AbstractContextManager[None]:
-        """Raise DependencyError."""
+        """Raise DependencyError, because this run cannot lock a host."""
         raise DependencyError(f"this run was given no way to lock {host}", code="host.none")

@@ -10,8 +10,9 @@ from typing import Protocol
 
 @dataclass(frozen=True, slots=True)
 class Key:
-    """A key of the repository. `user` and `host` are those that created it; `current` marks the key that
-    opened the repository just now.
+    """A key of the repository, created by `user` on `host`.
+
+    `current` marks the key that opened the repository just now.
     """
 
     id: str
@@ -22,17 +23,15 @@ class Key:
 
     @property
     def short_id(self) -> str:
-        """The first eight characters, as restic prints them."""
+        """The first eight characters of the id, as restic prints it."""
         return self.id[:8]
 
 
 class KeyRing(Protocol):
-    """All keys of one repository. The first argument of each method is the password that opens the
-    repository.
-    """
+    """All keys of one repository. In each method, `password` is a password that opens the repository."""
 
     def list(self, password: str) -> list[Key]:
-        """Every key. Raises WrongPassword."""
+        """Return all keys of the repository. Raises WrongPassword."""
 
     def add(self, password: str, new: str) -> None:
         """Add a key for the password `new`."""
@@ -52,15 +51,19 @@ class PasswordPlace(Protocol):
         """The name of the place, for messages."""
 
     def read(self) -> str:
-        """The current password, read again on every call."""
+        """Return the current password, read again on every call."""
 
     def following(self) -> str:
-        """The next password. The first call creates and stores it; later calls return the same one."""
+        """Return the password that will replace the current password.
+
+        The first call creates and stores it; later calls return the same password.
+        """
 
     def replace(self, key: Key) -> None:
-        """Make the next password the current one, in one step. The old one, which opened `key`, stays stored,
-        because it may also open other repositories.
+        """Make the next password the current password, in one step.
+
+        The old password, which opened `key`, stays stored, because it may also open other repositories.
         """
 
     def replaced(self) -> Collection[str]:
-        """The short ids of the keys whose passwords were replaced here."""
+        """Return the short ids of the keys whose passwords were replaced here."""

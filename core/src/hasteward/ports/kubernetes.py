@@ -24,7 +24,7 @@ class Resource:
 
     @property
     def title(self) -> str:
-        """``plural.group``, as in RBAC rules."""
+        """The resource's name as RBAC rules have it: ``plural.group``."""
         return f"{self.plural}.{self.group}" if self.group else self.plural
 
 
@@ -73,7 +73,7 @@ class ApiUnauthorized(PermissionDenied):
 
 
 class ApiForbidden(PermissionDenied):
-    """403: the message names the missing right."""
+    """403: the message names the missing permission."""
 
     code = "kubernetes.forbidden"
 
@@ -132,7 +132,7 @@ class ExecStream(Protocol):
     """One process in a pod, used from one thread. Every wait is limited by the stall timeout."""
 
     def receive(self) -> Output | ExitStatus | None:
-        """The next frame; None if the server closed the connection normally.
+        """Return the next frame; None if the server closed the connection normally.
 
         Raises StreamBroken or StreamStalled.
         """
@@ -149,22 +149,24 @@ class ExecStream(Protocol):
 
 
 class Kubernetes(Protocol):
-    """An authenticated client of the API server. Every method can raise `ApiNotFound`, `ApiForbidden`,
-    `ApiConflict`, or another `HastewardError` if the server does not answer.
+    """An authenticated client of the API server.
+
+    Every method can raise `ApiNotFound`, `ApiForbidden`, `ApiConflict`, or another `HastewardError` if the
+    server does not answer.
     """
 
     def get(self, resource: Resource, namespace: str, name: str) -> Json:
         """Read one object."""
 
     def list(self, resource: Resource, namespace: str, *, labels: str = "") -> list[Json]:
-        """All objects in a namespace ("" for all namespaces), optionally only those that match a label
-        selector.
+        """Return the objects in a namespace ("" for all namespaces) that match the selector `labels`, if
+        any.
         """
 
     def pages(self, resource: Resource, namespace: str, *, labels: str = "") -> Iterator[Page]:
-        """The same as `list`, in pages, for callers that continue with `watch`. There is at least one page.
+        """Yield the objects of `list` in one or more pages, for callers that continue with `watch`.
 
-        Raises ApiConflict (``kubernetes.expired``) if it took too long: start again.
+        Raises ApiConflict (``kubernetes.expired``) if the listing took too long: start again.
         """
 
     def create(self, resource: Resource, namespace: str, body: Mapping[str, Any]) -> Json:
@@ -201,14 +203,18 @@ class Kubernetes(Protocol):
         """Watch events after the resourceVersion `since`, for at most `seconds`."""
 
     def log(self, pod: PodRef, *, previous: bool = False, lines: int = 500) -> str:
-        """The last lines of a container's log; with `previous`, of the container before its last restart.
+        """Return the last lines of a container's log; with `previous`, from before its last restart.
+
         Raises ApiNotFound if the pod does not exist.
         """
 
     def may(
         self, verb: str, resource: Resource, namespace: str, subresource: str = "", *, name: str = ""
     ) -> bool:
-        """Whether we have a right, by SelfSubjectAccessReview. `name` asks about a single object."""
+        """Return whether the client has a permission, by SelfSubjectAccessReview.
+
+        With `name`, the question is about a single object.
+        """
 
     def exec(
         self, pod: PodRef, argv: Sequence[str], *, stdin: bool, stall_seconds: float

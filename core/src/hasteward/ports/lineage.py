@@ -11,12 +11,15 @@ from typing import Protocol
 
 
 class Lineage(Protocol):
-    """Clusters are given by their identifiers. If the record is lost, a restore may ask for a
-    confirmation.
+    """The record of where each restored cluster's data came from.
+
+    Clusters are given by their identifiers. If the record is lost, a restore may ask for a confirmation.
     """
 
     def origin(self, cluster: Mapping[str, str]) -> Mapping[str, str]:
-        """The identifiers of the cluster whose snapshot was restored into `cluster`; empty if unknown."""
+        """Return the identifiers of the cluster whose snapshot was restored into `cluster`; empty if
+        unknown.
+        """
 
     def remember(self, cluster: Mapping[str, str], origin: Mapping[str, str]) -> None:
         """Record that a snapshot of `origin` is now live in `cluster`."""

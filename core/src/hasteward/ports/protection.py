@@ -12,11 +12,13 @@ class StoreProtection(Protocol):
     """The locks that a store has on the files of one repository; the answer to `store_protection`."""
 
     def checks(self) -> Iterable[Check]:
-        """How well the files are protected, for ``doctor``. MUST NOT change anything."""
+        """Return checks for ``doctor`` on how well the files are protected. MUST NOT change anything."""
 
     def renew(self) -> int:
-        """After a prune, lock the remaining files as if they were new, and return their number: a new
-        snapshot also needs old files. After a `HastewardError`, the prune ends with exit status 5.
+        """After a prune, lock the remaining files as if they were new, and return their number.
+
+        Old files need this because new snapshots use them too. If this raises a `HastewardError`, the prune
+        exits with status 5.
         """
 
 
@@ -25,4 +27,4 @@ class AppendOnlyStore(Protocol):
     """A `StoreProtection` that can tell beforehand whether a prune would be denied."""
 
     def is_append_only(self) -> bool:
-        """Whether the credentials may not remove files. MUST NOT change a file of the repository."""
+        """Return whether the credentials may not remove files. MUST NOT change a file of the repository."""

@@ -16,8 +16,10 @@ from hasteward.ports.drill import DrillOptions
 
 @dataclass(frozen=True, slots=True)
 class RecoveryTarget:
-    """Where a recovery stops: after the last commit up to `time`, which has a zone, or just `before` the
-    `LoggedChange` with this id. With neither, it goes to the end of the logs.
+    """The point at which a recovery stops.
+
+    It stops after the last commit up to `time`, which has a time zone, or just `before` the `LoggedChange`
+    with this id. With neither, it goes to the end of the logs.
     """
 
     time: datetime | None = None
@@ -28,16 +30,18 @@ class RecoveryTarget:
 class RecoveryOptions:
     """What the hook `recover` is asked for.
 
-    `restore` is the restore that will follow, if one does, and `selection` what is dumped for it. `keep`
-    means that `RecoveredServer.keep` will be called, last. `scratch` sets the server up. `backups` gives the
-    cluster's proven backups up to the target, newest first, for logs that are replayed onto a dump; each
-    manifest costs a read of the repository. `force` is ``--force``, also if no restore follows.
-    `flag_earlier` takes the id of a backup that precedes `target.before`, so that a refusal can suggest it.
+    `restore` is the restore that will follow, if any, and `selection` is what is dumped for it. `compares`
+    means that `selection` is dumped for ``diff --rows``, and no restore follows. `keep` means that
+    `RecoveredServer.keep` will be called at the end. `scratch` configures the scratch server. `force` is
+    ``--force``, even if no restore follows.
 
-    Backups are dated by the clock of the machine that made them. An engine that knows better finds those
-    dated after `target.time` in `later_backups`, oldest first, and tells `flag_earlier` and `flag_later`.
+    `backups` returns the cluster's proven backups up to the target, newest first, for engines that replay
+    logs onto a dump. Each manifest costs a read of the repository. `flag_earlier` takes the id of a backup
+    that precedes `target.before`, so that a refusal can suggest it.
 
-    `compares` means that `selection` is dumped for ``diff --rows``, and no restore follows.
+    Backups are dated by the clock of the machine that made them. `later_backups` returns the backups dated
+    after `target.time`, oldest first. An engine that knows on which side of the target a backup really lies
+    passes the backup's id to `flag_earlier` or `flag_later`.
     """
 
     target: RecoveryTarget = field(default_factory=RecoveryTarget)
@@ -60,8 +64,9 @@ class RecoveryOptions:
 
 @dataclass(frozen=True, slots=True)
 class LastCommit:
-    """The newest transaction in recovered data. `position` names it as the database does. If none followed
-    the base backup, both are those of that backup.
+    """The newest transaction in recovered data. `position` names it as the database does.
+
+    If no transaction followed the base backup, `time` and `position` describe that backup.
     """
 
     time: datetime
@@ -70,7 +75,10 @@ class LastCommit:
 
 @dataclass(frozen=True, slots=True)
 class KeptServer:
-    """A recovered server that stays. `name` is that of its `KeptData`, and the command `connect` logs in."""
+    """A recovered server that outlasts its run.
+
+    `name` is its `KeptData.name`, and `connect` is the command that logs in.
+    """
 
     name: str
     connect: str
@@ -81,13 +89,13 @@ class RecoveredServer(Protocol):
 
     @property
     def last_commit(self) -> LastCommit:
-        """What the server has reached, as opposed to what it was asked for."""
+        """The last commit that the server has actually replayed, as opposed to the requested target."""
 
     def dump(self, sink: DumpSink, options: DumpOptions) -> DumpProof:
         """Dump the server as the hook `dump` would have dumped its source, but without a plan."""
 
     def keep(self) -> KeptServer:
-        """Leave it running, and isolated, after the run. The hooks `kept` and `discard` then manage it."""
+        """Leave the server running, and isolated, after the run. The hooks `kept` and `discard` manage it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,7 +112,7 @@ class PlannedRecovery:
 
 @dataclass(frozen=True, slots=True)
 class RecoveryWindow:
-    """The moments that the logs in `source` allow a recovery to. `notes` name what may not be exact."""
+    """The period to which the logs in `source` allow a recovery. `notes` say what may be inexact."""
 
     source: str
     earliest: datetime
@@ -114,8 +122,10 @@ class RecoveryWindow:
 
 @dataclass(frozen=True, slots=True)
 class LoggedChange:
-    """A transaction that may have been an accident. `action` is ``DROP TABLE``, ``DELETE`` or the like, and
-    `subject` the table or database. `rows` is None if the log does not tell how many it has changed.
+    """A transaction that may have been an accident.
+
+    `action` is ``DROP TABLE``, ``DELETE`` or the like, and `subject` is the table or database. `rows` is the
+    number of changed rows, or None if the log does not record it.
     """
 
     id: str

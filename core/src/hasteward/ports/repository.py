@@ -22,9 +22,7 @@ class RepositoryInfo:
 
 @dataclass(frozen=True, slots=True)
 class Saved:
-    """A new snapshot. `size` is the number of bytes that restic read, `added` how much the
-    repository grew.
-    """
+    """A new snapshot. `size` is the number of bytes that restic read, `added` the repository's growth."""
 
     snapshot_id: str
     size: int
@@ -32,8 +30,9 @@ class Saved:
 
 
 class SaveStream(Protocol):
-    """A snapshot that is being written. Only `commit` creates it; if the process ends in any other way,
-    nothing is saved.
+    """A snapshot that is being written.
+
+    Only `commit` creates the snapshot. If the process ends in any other way, nothing is saved.
     """
 
     def write(self, data: bytes | memoryview) -> None:
@@ -50,8 +49,9 @@ class SaveStream(Protocol):
 
 
 class Repository(Protocol):
-    """A restic repository. Methods raise RepositoryMissing, RepositoryLocked, WrongPassword or
-    DependencyError.
+    """A restic repository.
+
+    Its methods raise RepositoryMissing, RepositoryLocked, WrongPassword or DependencyError.
     """
 
     def prefetch(self, question: Literal["open", "snapshots", "read_small"], *arguments: str) -> None:
@@ -67,12 +67,14 @@ class Repository(Protocol):
         """Check that the repository exists and the password is correct. Never creates one."""
 
     def init(self, like: Repository | None = None) -> RepositoryInfo:
-        """Create the repository; InvalidInput if it exists. With `like`, it uses the same chunker parameters
-        as that repository, so that copied and new snapshots are deduplicated against each other.
+        """Create the repository. Raises InvalidInput if it exists.
+
+        With `like`, it uses the same chunker parameters as that repository, so that copied and new snapshots
+        are deduplicated against each other.
         """
 
     def snapshots(self) -> list[Snapshot]:
-        """Every snapshot with our tags, in no particular order."""
+        """Return every snapshot with hasteward's tags, in no particular order."""
 
     def save(
         self, path: str, tags: SnapshotTags, time: datetime, *, stall_seconds: float
@@ -82,21 +84,22 @@ class Repository(Protocol):
     def read(
         self, snapshot_id: str, path: str, *, stall_seconds: float
     ) -> AbstractContextManager[Iterator[memoryview]]:
-        """The bytes of a stored file, in order. Each chunk is valid until the next one is requested.
+        """Return the bytes of a stored file, in order. Each chunk is valid until the next one is requested.
 
         Raises RunFailed during the iteration if the repository did not deliver the whole file.
         """
 
     def read_small(self, snapshot_id: str, path: str) -> bytes:
-        """The content of a stored file of at most a few MiB."""
+        """Return the content of a stored file of at most a few MiB."""
 
 
 class HoldingRepository(Protocol):
-    """What a `Repository` may offer in addition."""
+    """A `Repository` that can block prunes while a snapshot is read. Optional."""
 
     def hold(self, snapshot_id: str) -> AbstractContextManager[Callable[[], bool]]:
-        """Begin to keep prunes out of the repository, until the context ends or this process dies.
+        """Begin to lock prunes out of the repository, until the context ends or this process dies.
 
-        Its value waits, and tells whether that is so and the snapshot exists. It MUST NOT raise or wait long
-        if the repository is read-only or locked: reading does not depend on it.
+        The context yields a function that waits for the lock, and returns whether it is held and the snapshot
+        exists. It MUST NOT raise or wait long if the repository is read-only or locked: reading does not
+        depend on it.
         """

@@ -32,9 +32,12 @@ class ClusterRequest:
     `options` are the engine's own options. `flags` are the command-line flags that lead to the same cluster,
     in addition to its engine, namespace and name. They are added to the commands that messages suggest.
     `time_zone` is the zone of the cluster's policy, which backups record; by default this machine's.
+
     `own_paths` are the files that the settings name; see `EngineContext.own_paths`. `selection` has the
-    cluster's databases, if it shares its server; see `EngineContext.share`. `selects_member` is set only on
-    the way to a claim's Job, so that an image which would ignore such options cannot read the request.
+    cluster's databases, if it shares its server; see `EngineContext.share`.
+
+    `selects_member` is set only in a request that is sent to a PVC's Job. An image that would ignore the
+    options which select a member then fails to read the request.
     """
 
     cluster: ClusterRef
@@ -49,9 +52,11 @@ class ClusterRequest:
     selects_member: bool = field(default=False, compare=False)
 
     def command(self, *verb: str, flags: tuple[str, ...] | None = None) -> str:
-        """A command line for the same cluster."""
-        named = ("-e", self.cluster.engine, "-c", self.cluster.name, "-n", self.cluster.namespace)
-        return shlex.join(["hasteward", *verb, *named, *(self.flags if flags is None else flags)])
+        """Return the command line that runs `verb` on this cluster. `flags` replace the request's flags."""
+        if flags is None:
+            flags = self.flags
+        cluster_flags = ("-e", self.cluster.engine, "-c", self.cluster.name, "-n", self.cluster.namespace)
+        return shlex.join(["hasteward", *verb, *cluster_flags, *flags])
 
 
 @dataclass(frozen=True, slots=True)
@@ -94,14 +99,18 @@ Password = PasswordText | PasswordFile | PasswordCommand | PasswordSecret
 
 @dataclass(frozen=True, slots=True)
 class RepositoryRequest:
-    """A restic repository. `credentials` are the variables of its backend (``AWS_ACCESS_KEY_ID``,
-    ``RESTIC_REST_USERNAME``, ...); None takes those of our own environment.
+    """A restic repository, and how to open it.
 
-    `access` leads to the Secret that holds the password, if one does. `name` is the value of
-    ``--backups-path`` if that is not the location (``kubernetes:NAME``). `table` is its name in the
-    configuration file, and `flags` are the other flags that lead to it; suggested commands use them. `claim`
-    is the PersistentVolumeClaim that holds it. If the snapshots with the full ids in `needed` all exist,
-    the others need not be listed. With `expected_ids`, a repository with any other id is refused.
+    `credentials` are the variables of its backend (``AWS_ACCESS_KEY_ID``, ``RESTIC_REST_USERNAME``, ...);
+    with None they are taken from hasteward's own environment. `access` leads to the API server, if a Secret
+    holds the password. `claim` is the PVC that holds the repository, if any.
+
+    `name` is the value of ``--backups-path`` if that is not the location (``kubernetes:NAME``). `table` is
+    the repository's name in the configuration file, and `flags` are the other flags that lead to it.
+    Suggested commands use these three.
+
+    If the snapshots with the full ids in `needed` all exist, the others need not be listed. With
+    `expected_ids`, a repository with any other id is refused.
     """
 
     location: str
@@ -122,19 +131,21 @@ class RepositoryRequest:
 
     @property
     def words(self) -> tuple[str, ...]:
-        """The flags for a suggested command. A location with a password is not included."""
+        """The flags that name this repository in a suggested command, without a URL that has a password."""
         place = self.table or self.name or self.location
-        return (*(("--backups-path", place) if without_passwords(place) == place else ()), *self.flags)
+        has_password = without_passwords(place) != place
+        path_flags = () if has_password else ("--backups-path", place)
+        return (*path_flags, *self.flags)
 
 
 class Worker(Protocol):
     """Carries out requests in another place, as part of this run."""
 
     def perform(self, request: Any) -> Any:
-        """The result of the request. Raises its error."""
+        """Carry out the request in the other place, and return its result or raise its error."""
 
     def close(self) -> None:
-        """No more requests follow. MUST NOT raise."""
+        """End the worker, because no more requests follow. MUST NOT raise."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,7 +1,7 @@
 """Trees: directories of this machine that restic reads and writes itself, file by file.
 
-restic saves a tree without asking, also if it could not read all of it. So the manifest comes last here, and
-names the tree; without it the snapshot is unproven.
+restic saves a tree even if it could not read all of it, and cannot be told to wait for a commit. So the
+manifest is saved last, and names the tree. Without a manifest the snapshot is unproven.
 """
 
 from __future__ import annotations
@@ -33,12 +33,13 @@ class TreeSource(RestoreSource, Protocol):
     """What `restore` and `export` receive for a tree. It has no sections; paths are those that were saved."""
 
     def read_path(self, path: str) -> AbstractContextManager[Iterator[memoryview]]:
-        """The bytes of a file, or a tar of what is in a directory, with full names. The tar has no pipes and
-        no devices, and hard links are separate files in it.
+        """Read the bytes of a file, or a tar of a directory's contents with full names.
+
+        The tar has no pipes and no devices, and hard links are separate files in it.
         """
 
     def list_path(self, path: str, *, recursive: bool = False) -> Iterator[TreeNode]:
-        """`path` and what is in it, by name; nothing if the tree lacks it."""
+        """Yield the nodes of `path` and of its contents, by name; nothing if the tree has no such path."""
 
     def restore_path(self, path: str, into: str, *, include: Sequence[str] = ()) -> None:
         """Write the directory `path`, under its own name, into the directory `into` of this machine.
@@ -50,7 +51,10 @@ class TreeSource(RestoreSource, Protocol):
 
 @dataclass(frozen=True, slots=True)
 class Walk:
-    """What restic is to save. `exclude` are its patterns. It reads no file again that is as in `parent`."""
+    """The `paths` that restic is to save, without the files that match its patterns in `exclude`.
+
+    Files that are unchanged since the snapshot `parent` are not read again.
+    """
 
     paths: Sequence[str]
     exclude: Sequence[str]
@@ -69,14 +73,16 @@ class TreeRepository(Protocol):
         stall_seconds: float,
         tell: Callable[[int], None],
     ) -> Saved:
-        """Save a snapshot; `tell` receives the bytes so far. Raises RunFailed if a file could not be read,
-        with the code `DAMAGED_PARENT` if the parent could not; either leaves a snapshot.
+        """Save directories as a snapshot. `tell` is called with the number of bytes read so far.
+
+        Raises RunFailed if a file could not be read, and RunFailed with the code `DAMAGED_PARENT` if the
+        parent snapshot could not be read. A snapshot is left in both cases.
         """
 
     def list_tree(
         self, snapshot_id: str, path: str, *, recursive: bool, stall_seconds: float
     ) -> Iterator[TreeNode]:
-        """See `TreeSource.list_path`."""
+        """Yield the nodes of `path` and of its contents in a snapshot; see `TreeSource.list_path`."""
 
     def restore_tree(
         self,
@@ -88,4 +94,7 @@ class TreeRepository(Protocol):
         verify: bool,
         stall_seconds: float,
     ) -> None:
-        """See `TreeSource.restore_path`. With `verify`, the written files are read again and compared."""
+        """Write a snapshot's directory `path` into the local directory `into`; see `TreeSource.restore_path`.
+
+        With `verify`, the written files are read again and compared.
+        """
