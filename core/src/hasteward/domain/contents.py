@@ -90,10 +90,10 @@ def holds(manifest: Manifest, databases: Sequence[str], table: str) -> bool | No
 
 def _part_names(manifest: Manifest, database: str) -> list[str]:
     """Return the names of the objects recorded for a database's dump, such as ``table public.orders``."""
+    sections = [section for section in manifest.sections if section.name == database]
     names: list[str] = []
-    for section in manifest.sections:
-        if section.name == database:
-            names.extend(name for name, *_ in section.parts)
+    for section in sections:
+        names.extend(name for name, *_ in section.parts)
     return names
 
 

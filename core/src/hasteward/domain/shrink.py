@@ -16,7 +16,7 @@ NOISE = 4096
 
 
 def usual_size(
-    entries: Sequence[SnapshotEntry],
+    found: Sequence[SnapshotEntry],
     wanted: SnapshotFilter,
     but: str,
     identity: Mapping[str, str] | None = None,
@@ -28,7 +28,7 @@ def usual_size(
     """
     earlier = [
         entry.snapshot
-        for entry in entries
+        for entry in found
         if entry.proven and wanted.matches(entry.snapshot) and entry.snapshot.id != but
     ]
     same_cluster = {IdentityMatch.SAME, IdentityMatch.CHANGED}
