@@ -12,55 +12,68 @@ from collections.abc import Callable
 from hasteward.streams.proof import Algorithm, TailDigest
 
 _HEADING = b"\n\n--\n-- "
-_TITLE = 400
+_MAX_TITLE_BYTES = 400
 #: hexadecimal digits of each part's digest; the proof is the digest of the whole section
 _DIGITS = 16
 
+#: a part's name, the offset of its end, and the digest of the dump up to that offset
 Part = tuple[str, int, str]
 
 
 class PartsDigest(TailDigest):
-    """Records at most `most` parts. `title` turns the text of a heading into the part's name; if it returns
-    "", the heading is an ordinary comment within the current part.
+    """A digest of an SQL dump that also records up to `most` parts.
+
+    `title` turns the text of a heading into the part's name. If it returns "", the heading is an ordinary
+    comment within the current part.
     """
 
     def __init__(self, algorithm: Algorithm, title: Callable[[bytes], str], most: int) -> None:
         super().__init__(algorithm)
-        self._name = title
-        self._most = most
+        self._name_from_title = title
+        self._max_parts = most
         self._size = 0
         #: the text of the last heading as far as it has arrived; None before the first
         self._title: bytes | None = None
-        self._last = ""
+        self._part_name = ""
         self._parts: list[Part] = []
 
     def update(self, data: bytes | memoryview) -> None:
-        """Add bytes."""
+        """Add bytes to the digest, and end the current part at each heading in them."""
         if self._title is not None and b"\n" not in self._title:
-            self._title += bytes(data[:_TITLE])
-        before = self.tail[1 - len(_HEADING) :]
-        window, done, at = b"".join((before, data)), 0, -1
+            self._title += bytes(data[:_MAX_TITLE_BYTES])
+        # A heading may begin in the previous chunk.
+        overlap = self.tail[1 - len(_HEADING) :]
+        window = b"".join((overlap, data))
         # Nearly all data are rows. Without a dash they need no search; the others take half the time if they
         # are searched backwards, and not for the space, which is frequent.
-        found = b"-" in window and window.rfind(_HEADING[:-1]) >= 0
-        while found and len(self._parts) < self._most and (at := window.find(_HEADING, at + 1)) >= 0:
-            end = at - len(before)
-            if end > done:
-                super().update(data[done:end])
-                done = end
-            self._end(self._size + end, without=max(0, done - end))
-            begin = at + len(_HEADING)
-            self._title = window[begin : begin + _TITLE]
-        super().update(data[done:])
+        may_have_heading = b"-" in window and window.rfind(_HEADING[:-1]) >= 0
+        digested = 0
+        heading = -1
+        while may_have_heading and len(self._parts) < self._max_parts:
+            heading = window.find(_HEADING, heading + 1)
+            if heading < 0:
+                break
+            end = heading - len(overlap)  # Negative if the part ended in the previous chunk.
+            if end > digested:
+                super().update(data[digested:end])
+                digested = end
+            self._end_part(self._size + end, without=max(0, digested - end))
+            title_start = heading + len(_HEADING)
+            self._title = window[title_start : title_start + _MAX_TITLE_BYTES]
+        super().update(data[digested:])
         self._size += len(data)
 
-    def _end(self, size: int, *, without: int) -> None:
-        line = (self._title or b"").partition(b"\n")[0][:_TITLE]
-        self._last = self._name(line) or self._last
-        if self._last:
-            self._parts.append((self._last, size, self.hexdigest(without=without)[:_DIGITS]))
+    def _end_part(self, offset: int, *, without: int) -> None:
+        """Record that the current part ends at `offset`. `without` bytes beyond it were already digested.
+
+        A part whose heading gives no name keeps the name of the previous part.
+        """
+        line = (self._title or b"").partition(b"\n")[0][:_MAX_TITLE_BYTES]
+        self._part_name = self._name_from_title(line) or self._part_name
+        if self._part_name:
+            self._parts.append((self._part_name, offset, self.hexdigest(without=without)[:_DIGITS]))
 
     def parts(self) -> tuple[Part, ...]:
-        """Name, end and digest of each part. Call it once, at the end of the dump."""
-        self._end(self._size, without=0)
+        """Return the name, end and digest of each part. Call this once, at the end of the dump."""
+        self._end_part(self._size, without=0)
         return tuple(self._parts)

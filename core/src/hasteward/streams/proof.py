@@ -11,16 +11,19 @@ from typing import Protocol
 
 NONCE_BYTES = 16
 _TRAILER = re.compile(rb"([0-9a-f]{32}) ([a-z0-9-]{1,11}) *([0-9 ]{3}) +([0-9a-z]{1,64})\n")
-#: a trailer is recognised even if so many characters of its nonce are wrong
-_DAMAGED = 4
+#: a trailer is recognised even if this many characters of its nonce are wrong
+_MAX_WRONG_CHARACTERS = 4
 PIECE_BYTES = 256 * 1024
 #: How many bytes at the end of a dump are searched for its end marker.
 TAIL_BYTES = 512
+#: The nonce in hex, the algorithm, the exit status and the digest, each followed by a space or a newline.
 TRAILER_LENGTH = NONCE_BYTES * 2 + 1 + 11 + 1 + 3 + 1 + 64 + 1
 
 
 class Algorithm(StrEnum):
-    """The digest of a stream. What the pod's image offers decides; the name is recorded."""
+    """The digest algorithm of a stream. It depends on what the pod's image offers, so its name is
+    recorded.
+    """
 
     BLAKE2B_256 = "blake2b-256"
     SHA256 = "sha256"
@@ -33,21 +36,21 @@ class Digest(Protocol):
         """Add bytes."""
 
     def hexdigest(self) -> str:
-        """The digest of all bytes so far."""
+        """Return the digest of all bytes so far."""
 
     def copy(self) -> Digest:
-        """An independent copy of the current state."""
+        """Return an independent copy of the current state."""
 
 
-_NEW: Mapping[Algorithm, Callable[[], Digest]] = {
+_DIGEST_FACTORIES: Mapping[Algorithm, Callable[[], Digest]] = {
     Algorithm.BLAKE2B_256: lambda: hashlib.blake2b(digest_size=32),
     Algorithm.SHA256: hashlib.sha256,
 }
 
 
 def new_digest(algorithm: Algorithm) -> Digest:
-    """A new digest object for `algorithm`."""
-    return _NEW[algorithm]()
+    """Return a new digest object for `algorithm`."""
+    return _DIGEST_FACTORIES[algorithm]()
 
 
 class TailDigest:
@@ -58,7 +61,7 @@ class TailDigest:
         self.tail = b""
 
     def update(self, data: bytes | memoryview) -> None:
-        """Add bytes."""
+        """Add bytes. The last `TAIL_BYTES` of the stream stay in `tail`, and are not digested yet."""
         size = len(data)
         if size < TAIL_BYTES:
             data = self.tail + bytes(data)
@@ -70,15 +73,16 @@ class TailDigest:
         self.tail = bytes(data[cut:])
 
     def hexdigest(self, *, without: int = 0) -> str:
-        """The digest of all bytes so far, except for the last `without` (at most 512)."""
+        """Return the digest of all bytes so far, except for the last `without` bytes (at most 512)."""
         digest = self._digest.copy()
         digest.update(self.tail[: len(self.tail) - without])
         return digest.hexdigest()
 
     def fork(self) -> TailDigest:
-        """A plain digest of the same bytes, which goes on by itself."""
-        other = TailDigest(Algorithm.SHA256)
-        other._digest, other.tail = self._digest.copy(), self.tail
+        """Return an independent copy of the current state, as a plain `TailDigest`."""
+        other = TailDigest(Algorithm.SHA256)  # Any algorithm will do, because the digest is replaced.
+        other._digest = self._digest.copy()
+        other.tail = self.tail
         return other
 
 
@@ -89,16 +93,16 @@ class Tail(TailDigest):
         self.tail = b""
 
     def update(self, data: bytes | memoryview) -> None:
-        """Add bytes."""
+        """Keep the last `TAIL_BYTES` of the stream, without computing a digest."""
         self.tail = (self.tail + bytes(data[-TAIL_BYTES:]))[-TAIL_BYTES:]
 
     def hexdigest(self, *, without: int = 0) -> str:
-        """No digest."""
+        """Return "", because this class computes no digest."""
         del without
         return ""
 
     def fork(self) -> TailDigest:
-        """No digest either."""
+        """Return a new, empty `Tail`, because there is no digest to copy."""
         return Tail()
 
 
@@ -122,23 +126,30 @@ class StreamProof:
 
 
 def parse_trailer(tail: bytes, nonce: str) -> Trailer | None:
-    """Parse the last `TRAILER_LENGTH` bytes of a stream; None if they are not the trailer with this nonce."""
+    """Parse the last `TRAILER_LENGTH` bytes of a stream. Return None unless they are a trailer with `nonce`.
+
+    A trailer is one line: ``<nonce> sha256        0 <hex digest>``, where 0 is the exit status.
+    """
     match = _TRAILER.fullmatch(tail)
-    if match is None or match[1].decode() != nonce or match[2].decode() not in set(Algorithm):
+    if match is None:
         return None
-    return Trailer(Algorithm(match[2].decode()), int(match[3]), match[4].decode())
+    received_nonce, algorithm, exit_status, digest = match.groups()
+    if received_nonce.decode() != nonce or algorithm.decode() not in set(Algorithm):
+        return None
+    return Trailer(Algorithm(algorithm.decode()), int(exit_status), digest.decode())
 
 
 def has_ended(tail: bytes, nonce: str) -> bool:
-    """Whether the last `TRAILER_LENGTH` bytes are our trailer, even if it was damaged in transit.
+    """Return whether the last `TRAILER_LENGTH` bytes are our trailer, even if it was damaged in transit.
 
     The process in the pod waits until we have read its trailer. If we waited for an intact one, neither side
     would end before the timeout.
     """
-    # asked for each chunk of a stream, so without a loop
+    # This runs for every chunk, so it avoids a loop: XOR gives a zero byte for each matching character.
     size = len(nonce)
     differing = int.from_bytes(tail[:size].ljust(size)) ^ int.from_bytes(nonce.encode())
-    return differing.to_bytes(size).count(0) >= size - _DAMAGED
+    matching_characters = differing.to_bytes(size).count(0)
+    return matching_characters >= size - _MAX_WRONG_CHARACTERS
 
 
 class TrailerHold:
@@ -149,37 +160,40 @@ class TrailerHold:
     """
 
     def __init__(self, piece: int = PIECE_BYTES, *, prompt: int = 0) -> None:
-        self._prompt = prompt
-        self._view = memoryview(bytearray(piece + TRAILER_LENGTH))
-        self._size = 0
-        self._worth = piece // 4 + TRAILER_LENGTH
+        self._prompt_bytes_left = prompt
+        self._buffer = memoryview(bytearray(piece + TRAILER_LENGTH))
+        self._buffered = 0
+        self._large_chunk_bytes = piece // 4 + TRAILER_LENGTH
 
     def feed(self, chunk: memoryview) -> Iterator[memoryview]:
-        """Add `chunk` and yield the pieces that are complete. A piece is valid until the next one is
-        requested.
+        """Add `chunk`, and yield the data that is ready, except for the last bytes, which may be the trailer.
+
+        Small chunks are collected in a buffer that is reused, so a piece is valid only until the next piece
+        is requested.
         """
-        if len(chunk) >= self._worth:
-            if self._size:
-                yield self._view[: self._size]
+        if len(chunk) >= self._large_chunk_bytes:
+            if self._buffered:
+                yield self._buffer[: self._buffered]
             yield chunk[:-TRAILER_LENGTH]
-            chunk, self._size = chunk[-TRAILER_LENGTH:], 0
+            chunk = chunk[-TRAILER_LENGTH:]
+            self._buffered = 0
         while len(chunk):
-            part = chunk[: len(self._view) - self._size]
-            self._view[self._size : self._size + len(part)] = part
-            self._size += len(part)
+            part = chunk[: len(self._buffer) - self._buffered]
+            self._buffer[self._buffered : self._buffered + len(part)] = part
+            self._buffered += len(part)
             chunk = chunk[len(part) :]
-            ready = self._size - TRAILER_LENGTH
-            if self._size == len(self._view) or (self._prompt > 0 and ready > 0):
-                yield self._view[:ready]
-                self._prompt -= ready
-                self._view[:TRAILER_LENGTH] = self.tail()
-                self._size = TRAILER_LENGTH
+            ready = self._buffered - TRAILER_LENGTH
+            if self._buffered == len(self._buffer) or (self._prompt_bytes_left > 0 and ready > 0):
+                yield self._buffer[:ready]
+                self._prompt_bytes_left -= ready
+                self._buffer[:TRAILER_LENGTH] = self.tail()
+                self._buffered = TRAILER_LENGTH
 
     def tail(self) -> bytes:
-        """The last bytes so far, which may be a trailer."""
-        return bytes(self._view[max(0, self._size - TRAILER_LENGTH) : self._size])
+        """Return the last bytes so far, which may be a trailer."""
+        return bytes(self._buffer[max(0, self._buffered - TRAILER_LENGTH) : self._buffered])
 
     def end(self) -> tuple[memoryview, bytes]:
-        """The last piece, and the bytes that may be the trailer."""
-        cut = max(0, self._size - TRAILER_LENGTH)
-        return self._view[:cut], bytes(self._view[cut : self._size])
+        """At the end of the stream, return the remaining data and the bytes that should be the trailer."""
+        cut = max(0, self._buffered - TRAILER_LENGTH)
+        return self._buffer[:cut], bytes(self._buffer[cut : self._buffered])

@@ -125,7 +125,7 @@ done
 { kill "$p"; wait "$p"; }"""
 
 #: gives the server time to send the output
-_MOMENT = """
+_BRIEF_PAUSE = """
 sleep .1 || sleep 1"""
 
 #: The text for the program arrives first, up to a line with a single dot. It is kept in a shell variable and
@@ -146,6 +146,7 @@ r=$?
 printf '%s %-11s %3s %64s\n' "${0##*:}" "$a" "$r" none >&3
 exit "$r"
 """
+#: The line that runs the command, by direction and by whether the command is fed a text first.
 _LOCAL_RUNS = {
     ("download", False): '"$@" </dev/null 3>&- 8<&-',
     ("download", True): """printf %s "$i" 3>&- 8<&- | "$@" 3>&- 8<&-""",
@@ -154,16 +155,31 @@ _LOCAL_RUNS = {
 }
 
 
-def _begin(*, short: bool) -> str:
+def _preamble(*, short: bool) -> str:
+    """Return the start of a wrapper script, which chooses the digest programs and sets the limits.
+
+    With `short`, it prefers the programs that start fastest to those with the best throughput.
+    """
     return _CHOOSE + (_SHORT if short else _LONG) + _CHOSEN
 
 
-def _download(*, fed: bool, short: bool, held: bool = False) -> str:
-    feed, run = "", '$n "$@" </dev/null'
+def _download_script(*, fed: bool, short: bool, held: bool = False) -> str:
+    """Return the script that runs a command, digests its output on the way to us, and appends the trailer.
+
+    A background subshell kills the process group when standard input closes. Descriptor 3 is the real output,
+    4 collects the exit status, 5 leads to the digest, and 8 is the real input. For the options see
+    `download_argv`.
+    """
+    feed = ""
+    run = '$n "$@" </dev/null'
     if fed:
-        feed, run = _FEED, 'printf %s "$i" 3>&- 4>&- 5>&- 8<&- | $n "$@"'
+        feed = _FEED
+        run = 'printf %s "$i" 3>&- 4>&- 5>&- 8<&- | $n "$@"'
+    wait = ""
+    if held:
+        wait = _SHORTLY_HELD if short else _HELD
     return (
-        _begin(short=short)
+        _preamble(short=short)
         + f"exec 3>&1 8<&0\n{feed}"
         + r"""(
   trap : TERM
@@ -180,19 +196,25 @@ o=$( trap : TERM; { { trap : TERM; { trap : TERM; """
 { kill -KILL "$l"; wait "$l"; } 2>/dev/null
 """
         + _TRAILER
-        + ((_SHORTLY_HELD if short else _HELD) if held else "")
+        + wait
         + _END
     )
 
 
-def _upload(*, fed: bool, short: bool, length: int | None = None) -> str:
+def _upload_script(*, fed: bool, short: bool, length: int | None = None) -> str:
+    """Return the script that digests its input on the way to a command, and then writes the trailer.
+
+    Descriptor 3 is the real output, 4 collects the exit status, 5 leads to the digest, and 8 is the real
+    input. For the options see `upload_argv`.
+    """
     feed, before, after = "", "", ""
     copy = '$c "$p" <&8' if length is None else f'head -c {length} <&8 3>&- 4>&- 5>&- 8<&- | $c "$p"'
     if fed:
         feed = _FEED
-        before, after = 'printf %s "$i" 3>&- 8<&- | { trap : TERM; exec 7<&0 </dev/null; ', "; } "
+        before = 'printf %s "$i" 3>&- 8<&- | { trap : TERM; exec 7<&0 </dev/null; '
+        after = "; } "
     return (
-        _begin(short=short)
+        _preamble(short=short)
         + f"exec 3>&1 8<&0 </dev/null\n{feed}"
         + f"o=$( trap : TERM; {before}"
         + "{ { trap : TERM; { trap : TERM; "
@@ -202,7 +224,7 @@ def _upload(*, fed: bool, short: bool, length: int | None = None) -> str:
   | $d 3>&- 4>&- 8<&-; } 4>&1 """
         + f"{after})"
         + _TRAILER
-        + (_MOMENT if length is None else _SHORTLY_HELD)
+        + (_BRIEF_PAUSE if length is None else _SHORTLY_HELD)
         + _END
     )
 
@@ -224,7 +246,7 @@ def download_argv(
     With `fed`, the text that is sent first is the command's standard input. `short` starts faster, but costs
     more for each byte. With `held`, the process waits after the trailer until its input is closed.
     """
-    script = _download(fed=fed, short=short, held=held)
+    script = _download_script(fed=fed, short=short, held=held)
     kib = memory_limit // 1024
     return ["sh", "-c", script, f"{mark}:{run}:{nonce}", algorithm, str(kib), *argv]
 
@@ -246,7 +268,7 @@ def upload_argv(
     `download_argv`. With a `length`, the command's input ends after that many bytes, and the process waits
     after the trailer until its own input is closed.
     """
-    script = _upload(fed=fed, short=short, length=length)
+    script = _upload_script(fed=fed, short=short, length=length)
     return ["sh", "-c", script, f"{mark}:{run}:{nonce}", algorithm, "0", *argv]
 
 
@@ -260,16 +282,19 @@ def local_argv(
     memory_limit: int = 0,
     fed: bool = False,
 ) -> list[str]:
-    """Wrap a command whose streams are pipes of this machine. The trailer proves that the command has ended,
-    and has no digest. `algorithm` is the one that we use ourselves.
+    """Wrap a command whose streams are pipes on this machine.
+
+    Its trailer only proves that the command has ended, and has no digest. `algorithm` names the digest that
+    we compute ourselves.
     """
     script = _LOCAL.replace("$run", _LOCAL_RUNS[direction, fed]).replace("$feed", _FEED if fed else "")
     return ["sh", "-c", script, f"{READ_MARK}:{run}:{nonce}", algorithm, str(memory_limit // 1024), *argv]
 
 
 def coprocess_argv(argv: Sequence[str], *, run: str, fed: bool) -> list[str]:
-    """Wrap a command that keeps its input and output. With `fed`, it reads the text that is sent first from
-    `FED_DESCRIPTOR`.
+    """Wrap a command that keeps its own input and output, without a digest or a trailer.
+
+    With `fed`, the command reads the text that is sent first from `FED_DESCRIPTOR`.
     """
     script = f'exec 8<&0\n{_FEED}printf %s "$i" 8<&- | "$@" 7<&0 <&8 8<&-' if fed else 'exec "$@"'
     return ["sh", "-c", script, f"hasteward-coprocess:{run}", *argv]
