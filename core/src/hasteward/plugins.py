@@ -13,7 +13,7 @@ import inspect
 import os
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
-from typing import TYPE_CHECKING, Any, Literal, Protocol, cast
+from typing import TYPE_CHECKING, Any, Literal, NamedTuple, Protocol, cast
 
 import pluggy
 
@@ -34,13 +34,13 @@ if TYPE_CHECKING:
     from hasteward.ports.kubernetes import Kubernetes
     from hasteward.ports.request import Access, RepositoryRequest
 
-#: finds the address, the password and the credentials of a repository that has a name
+#: A function that finds the address, the password and the credentials of a named repository.
 Lookup = Callable[["Kubernetes", "Access"], "RepositoryRequest"]
 
 DISABLE_VARIABLE = "HASTEWARD_DISABLE_PLUGINS"
 #: seconds that core waits for a hook of an observer
 OBSERVER_SECONDS = 10.0
-#: names no distribution, which pip would look for in a public index
+#: This hint names no distribution, because pip would look for it in a public index.
 INSTALL_AN_ENGINE = "install hasteward from the root of its repository, which brings every engine"
 #: the hooks that an engine may lack
 OptionalHook = (
@@ -95,20 +95,27 @@ class Broken:
     is_engine: bool = False
 
 
-class _Hooks:
-    """Calls the hooks of one engine, on its own manager. `Engine` gives it the type `EngineSpec`."""
+class _EngineHooks:
+    """A proxy that turns a method call into a hook call on one engine's own plugin manager.
+
+    `Engine` gives the proxy the type `EngineSpec`.
+    """
 
     def __init__(self, plugin: object, manager: pluggy.PluginManager) -> None:
         self._plugin = plugin
         self._manager = manager
 
     def __getattr__(self, name: str) -> Any:
-        if not _implements(self._manager, name):
+        """Return a function that calls the hook `name`, or the plugin's own attribute if it is no hook."""
+        if not implements_hook(self._manager, name):
             return getattr(self._plugin, name)
 
         def call(*args: Any, **kwargs: Any) -> Any:
-            _self, *names = inspect.signature(getattr(EngineSpec, name)).parameters if args else ("self",)
-            return _call(self._manager, name, dict(zip(names, args, strict=False)) | kwargs)
+            if args:
+                # pluggy accepts only keyword arguments, so the specification supplies the names.
+                _self, *names = inspect.signature(getattr(EngineSpec, name)).parameters
+                kwargs = dict(zip(names, args, strict=False)) | kwargs
+            return call_hook(self._manager, name, kwargs)
 
         return call
 
@@ -116,7 +123,7 @@ class _Hooks:
 class Engine:
     """An installed engine. Core calls it only through `hooks`, or through `require`, which returns them.
 
-    `info` is what the engine says of itself, with the capabilities that follow from the `implemented` hooks.
+    `info` is the engine's own description, plus the capabilities that follow from the `implemented` hooks.
     """
 
     def __init__(
@@ -133,23 +140,28 @@ class Engine:
         self.commands: tuple[CommandSpec, ...] = ()
         self.info = replace(info, capabilities={**implied, **info.capabilities})
         self.options = options
-        self.hooks = cast("EngineSpec", _Hooks(plugin, manager or _managed(info.name, plugin, EngineSpec)))
+        self.hooks = cast(
+            "EngineSpec", _EngineHooks(plugin, manager or new_manager(info.name, plugin, EngineSpec))
+        )
         self._plugin = plugin
         self._implemented = implemented
 
     def supports(self, hook: OptionalHook) -> bool:
-        """Whether the engine implements `hook` and does not declare it as unsupported."""
+        """Return whether the engine implements `hook` and does not declare it as unsupported."""
         declared = self.info.capability(Capability(hook)) if hook in self.info.capabilities else None
         return hook in self._implemented and not isinstance(declared, Unsupported)
 
     def layout(self, options: Mapping[str, Value]) -> DumpLayout:
-        """File name and format of the engine's dumps with `options`."""
+        """Return the file name and the format that the engine's dumps have with `options`."""
         if self.supports("layout"):
             return self.hooks.layout(options=options)
         return DumpLayout(self.info.dump_file, self.info.dump_format, features=self.info.features)
 
     def require_features(self, wanted: Mapping[Feature, str], options: Mapping[str, Value]) -> None:
-        """Raise InvalidInput, which names the flag, for the first of `wanted` that is not offered."""
+        """Raise InvalidInput if the engine does not offer a wanted feature.
+
+        `wanted` maps each feature to the flag that asks for it, which the error names.
+        """
         for feature, flag in wanted.items():
             layout = self.layout(options)
             if feature not in layout.features:
@@ -166,11 +178,11 @@ class Engine:
         return type(self._plugin).__module__
 
     def load(self, capability: Capability) -> None:
-        """Import the engine's code for `capability` in advance, if it is in a module of this name next to the
-        plugin.
+        """Import the engine's code for `capability` in advance.
 
-        Hooks import their code on the first call. The caller does it earlier, while it waits for the API
-        server. An ImportError is ignored here; the hook will raise it.
+        The code is expected in a module of that name next to the plugin. Hooks import their code on the first
+        call; the caller saves that time by importing it while it waits for the API server. An ImportError is
+        ignored here, because the hook will raise it.
         """
         package = self.module.rpartition(".")[0]
         if package:
@@ -178,7 +190,7 @@ class Engine:
                 importlib.import_module(f"{package}.{capability}")
 
     def require(self, capability: Capability) -> EngineSpec:
-        """The hooks, if the engine supports `capability`; otherwise InvalidInput with the engine's reason."""
+        """Return the engine's hooks, or raise InvalidInput if the engine does not support `capability`."""
         match self.info.capability(capability):
             case Unsupported(reason):
                 raise InvalidInput(
@@ -193,7 +205,7 @@ class Engine:
             case _:
                 return self.hooks
 
-    # released names for `supports` and `hooks`
+    # Kept for compatibility. New code uses `supports` and `hooks`.
     puts_back = property(lambda self: self.hooks if self.supports("put_back") else None)
     identifies = property(lambda self: self.hooks if self.supports("identify") else None)
     captures = property(lambda self: self.hooks if self.supports("capture") else None)
@@ -209,65 +221,74 @@ class Observer:
         self._manager = manager
 
     def implements(self, hook: str) -> bool:
-        """Whether the plugin implements `hook`."""
-        return _implements(self._manager, hook)
+        """Return whether the plugin implements `hook`."""
+        return implements_hook(self._manager, hook)
 
     def call(self, hook: str, **kwargs: Any) -> None:
         """Call `hook`; exceptions propagate."""
         getattr(self._manager.hook, hook)(**kwargs)
 
-    # released names
+    # Kept for compatibility.
     hears = implements
     tell = call
 
 
 def observer(name: str, plugin: ObserverSpec, seconds: float = OBSERVER_SECONDS) -> Observer:
     """Wrap an observer that does not come from an entry point; its signatures are checked as well."""
-    return Observer(name, _managed(name, plugin, ObserverSpec), seconds)
+    return Observer(name, new_manager(name, plugin, ObserverSpec), seconds)
 
 
 class Plugin:
     """A loaded plugin or engine, with the hooks that any plugin may implement."""
 
     def __init__(self, entry: EntryPoint, manager: pluggy.PluginManager) -> None:
-        self.name, self.origin = entry.name, entry.value
+        self.name = entry.name
+        self.origin = entry.value
         self.is_engine = entry.group == ENGINE_GROUP
-        self.is_built_in = isinstance(entry, _BuiltIn)
+        self.is_built_in = isinstance(entry, BuiltInEntryPoint)
         self._manager = manager
-        #: the names of the hooks that it implements
-        self.hooks = tuple(
-            sorted(hook.name for hook in manager.get_hookcallers(manager.get_plugin(entry.name)) or ())
-        )
+        callers = manager.get_hookcallers(manager.get_plugin(entry.name)) or ()
+        #: the names of the hooks that the plugin implements
+        self.hooks = tuple(sorted(hook.name for hook in callers))
         self.commands: tuple[CommandSpec, ...] = tuple(self.call("commands") or ())
         self.options: tuple[OptionSpec, ...] = tuple(self.call("options") or ())
 
     def call(self, hook: str, **kwargs: Any) -> Any:
-        """Its answer to a hook; None if it does not implement it."""
-        return _call(self._manager, hook, kwargs) if hook in self.hooks else None
+        """Call `hook` and return its result, or None if the plugin does not implement the hook."""
+        return call_hook(self._manager, hook, kwargs) if hook in self.hooks else None
 
     def observers(
         self, options: Mapping[str, Value], log: Callable[[str], None], *, of_part: bool = False
     ) -> list[Observer]:
-        """Its observers for one run, or for a part of one."""
-        return [
-            observer(name, made, getattr(made, "patience", OBSERVER_SECONDS))
-            for name, made in (self.call("observers", options=options, log=log) or {}).items()
-            if not (of_part and getattr(made, "whole_runs_only", False))
-        ]
+        """Create the plugin's observers for one run.
+
+        `of_part` means that the run is part of a larger run. Observers with ``whole_runs_only`` are then
+        left out.
+        """
+        implementations = self.call("observers", options=options, log=log) or {}
+        observers = []
+        for name, implementation in implementations.items():
+            if of_part and getattr(implementation, "whole_runs_only", False):
+                continue
+            seconds = getattr(implementation, "patience", OBSERVER_SECONDS)
+            observers.append(observer(name, implementation, seconds))
+        return observers
 
     def repository(self, location: str) -> Lookup | None:
-        """The function that looks the repository up, if `location` is a name of this plugin."""
+        """Return a function that looks up the repository `location`, or None if it is not this plugin's."""
         return cast("Lookup | None", self.call("repository", location=location))
 
     def repository_missing(self, request: RepositoryRequest) -> str:
-        """How to get a deleted or replaced repository back; "" if it knows no way."""
+        """Return the plugin's advice on how to get a deleted or replaced repository back, or ""."""
         return str(self.call("repository_missing", request=request) or "")
 
 
 @dataclass(frozen=True, slots=True)
 class Plugins:
-    """All installed plugins. `clashes` are the commands that were left out, because their names are taken.
-    Those that are switched `off` are not loaded.
+    """All installed plugins.
+
+    `clashes` are the commands that were left out because their names are taken. `off` are the entry points
+    that are switched off, and therefore not loaded.
     """
 
     engines: Mapping[str, Engine]
@@ -279,25 +300,28 @@ class Plugins:
     off: tuple[EntryPoint, ...] = ()
 
     def collect(self, hook: str, **kwargs: Any) -> list[Any]:
-        """What the plugins answer to a hook of `PluginSpec`, in their order, without None."""
-        return [answer for plugin in self.loaded if (answer := plugin.call(hook, **kwargs)) is not None]
+        """Call a hook of `PluginSpec` on each plugin in turn, and return the results that are not None."""
+        results = [plugin.call(hook, **kwargs) for plugin in self.loaded]
+        return [result for result in results if result is not None]
 
     def is_off(self, name: str) -> bool:
-        """Whether the plugin is switched off, by its own name or by that of its group."""
+        """Return whether the plugin is switched off, by its own name or by the name of its group."""
         return any(entry.name == name for entry in self.off)
 
     def is_missing(self, name: str) -> bool:
-        """Whether the plugin is switched off, or could not be loaded."""
+        """Return whether the plugin is switched off or could not be loaded."""
         return self.is_off(name) or self._load_failure(name) is not None
 
     def _load_failure(self, name: str) -> Broken | None:
+        """Return why the plugin `name` could not be loaded, or None if it has not failed."""
         if any(plugin.name == name for plugin in self.loaded):
-            return None  # only a namesake can have failed
+            return None  # Any failure belongs to another plugin with the same name.
         return next((broken for broken in self.broken if broken.name == name), None)
 
     def require(self, name: str, what: str) -> None:
-        """Raise InvalidInput if the plugin is switched off, or could not be loaded. `what` is the setting or
-        guard that needs it.
+        """Raise InvalidInput if the plugin is switched off or could not be loaded.
+
+        `what` is the setting or guard that needs the plugin.
         """
         self.require_switched_on(name, what)
         if broken := self._load_failure(name):
@@ -308,30 +332,44 @@ class Plugins:
             )
 
     def require_switched_on(self, name: str, what: str) -> None:
-        """Like `require`, but a broken plugin passes: a backup or a restore must not wait for its repair."""
+        """Raise InvalidInput if the plugin is switched off. `what` names the thing that needs the plugin.
+
+        Unlike in `require`, a broken plugin passes: a backup or a restore must not wait until it is fixed.
+        """
         for entry in self.off:
             if entry.name == name:
-                word = min(_names_of(entry) & switched_off(), default=name)
+                disabled_as = min(plugin_and_group_names(entry) & switched_off(), default=name)
                 raise InvalidInput(
-                    f"{what} needs the plugin {word}, which is switched off",
-                    hint=f"remove {word} from {DISABLE_VARIABLE}",
+                    f"{what} needs the plugin {disabled_as}, which is switched off",
+                    hint=f"remove {disabled_as} from {DISABLE_VARIABLE}",
                     code="plugin.disabled",
                 )
 
     def kind(self, engine: str, options: Mapping[str, Value], stored_format: str = "") -> str:
-        """What people call a cluster with these options or backups. By default, the name of its engine."""
+        """Return the kind of database to display for a cluster with these options or this backup format.
+
+        The default is the name of the engine.
+        """
         kind = self.engines[engine].info.kind if engine in self.engines else ""
-        return (kind if isinstance(kind, str) else kind(options, stored_format)) or engine
+        if isinstance(kind, str):
+            return kind or engine
+        return kind(options, stored_format) or engine
 
     def require_command(self, words: str) -> None:
-        """The same for a command, or a group of commands, that was not found."""
+        """Raise InvalidInput if the command or command group `words` belongs to a switched-off plugin.
+
+        This explains why a command was not found.
+        """
         for plugin in self.dormant().loaded:
             if any(f"{spec.name} ".startswith(f"{words} ") for spec in plugin.commands):
                 self.require(plugin.name, f"the command {words!r}")
 
     def require_known(self) -> None:
-        """Raise InvalidInput if a name that should switch something off is misspelt."""
-        if unknown := switched_off().difference(*map(_names_of, self.off)):
+        """Raise InvalidInput if a name in ``HASTEWARD_DISABLE_PLUGINS`` matches no plugin and no group."""
+        unknown = switched_off()
+        for entry in self.off:
+            unknown -= plugin_and_group_names(entry)
+        if unknown:
             raise InvalidInput(
                 f"{DISABLE_VARIABLE}: there is no plugin or group {min(unknown)!r}",
                 hint=f"env -u {DISABLE_VARIABLE} hasteward plugins",
@@ -339,11 +377,15 @@ class Plugins:
             )
 
     def dormant(self) -> Plugins:
-        """What our plugins that are off declare, to refuse it by name. Others are never imported."""
-        return _built_in(tuple(entry.value for entry in self.off if isinstance(entry, _BuiltIn)), frozenset())
+        """Load the built-in plugins that are switched off, to see which commands and options they declare.
+
+        An error can then name the plugin to switch on. Other switched-off plugins are never imported.
+        """
+        modules = tuple(entry.value for entry in self.off if isinstance(entry, BuiltInEntryPoint))
+        return _load_built_in(modules, frozenset())
 
     def command(self, name: str) -> CommandSpec | None:
-        """The command with this name."""
+        """Return the command called `name`, or None."""
         return next((spec for spec in self.commands if spec.name == name), None)
 
     @property
@@ -352,11 +394,11 @@ class Plugins:
         return {name: engine.options for name, engine in sorted(self.engines.items())}
 
     def engine(self, name: str) -> Engine:
-        """The engine called `name`; otherwise InvalidInput with the names that are installed."""
+        """Return the engine called `name`. Raise InvalidInput if it is switched off, broken or unknown."""
         if name in self.engines:
             return self.engines[name]
         self.require_switched_on(name.lower(), f"a cluster of engine {name}")
-        broken = next((b for b in self.broken if b.name == name), None)
+        broken = next((failure for failure in self.broken if failure.name == name), None)
         if broken is not None:
             raise InvalidInput(
                 f"engine {name} is installed but could not be loaded: {broken.reason}",
@@ -380,81 +422,103 @@ NO_PLUGINS = Plugins({}, (), ())
 
 
 def installed_entry_points() -> Iterable[EntryPoint]:
-    """The installed entry points of both groups. One that two distributions declare alike counts once: an
-    engine may have been installed by itself, and then again as a part of hasteward.
+    """Return the installed entry points of engines and of other plugins.
+
+    Identical entry points of two distributions count once: an engine may have been installed by itself, and
+    then again as a part of hasteward.
     """
     import importlib_metadata
 
-    found = importlib_metadata.entry_points()
-    ours = (*found.select(group=ENGINE_GROUP), *found.select(group=PLUGIN_GROUP))
-    return list({(one.group, one.name, one.value): one for one in ours}.values())
+    installed = importlib_metadata.entry_points()
+    ours = (*installed.select(group=ENGINE_GROUP), *installed.select(group=PLUGIN_GROUP))
+    distinct = {(entry.group, entry.name, entry.value): entry for entry in ours}
+    return list(distinct.values())
 
 
 @dataclass(frozen=True, slots=True)
-class _BuiltIn:
-    """One of our own plugins, as an entry point."""
+class BuiltInEntryPoint:
+    """The `EntryPoint` of a built-in plugin. `value` is the full name of its module."""
 
     value: str
     group = PLUGIN_GROUP
 
     @property
     def name(self) -> str:
+        """The last component of the module's name."""
         return self.value.rpartition(".")[2]
 
     def load(self) -> Any:
+        """Import the plugin's module."""
         return importlib.import_module(self.value)
 
 
 def built_in() -> Plugins:
-    """Our own plugins. They need no search for entry points, which takes longer than a quick command."""
-    return _built_in(importlib.import_module("hasteward.builtin").DEFAULT_PLUGINS, switched_off())
+    """Load only the built-in plugins.
+
+    They need no search for entry points, which takes longer than a quick command.
+    """
+    return _load_built_in(importlib.import_module("hasteward.builtin").DEFAULT_PLUGINS, switched_off())
 
 
 @functools.cache
-def _built_in(modules: tuple[str, ...], off: frozenset[str]) -> Plugins:
-    return _load([_BuiltIn(module) for module in modules], (), NO_PLUGINS, off)
+def _load_built_in(modules: tuple[str, ...], disabled: frozenset[str]) -> Plugins:
+    """Load the built-in plugins in `modules`, except the `disabled` plugins and groups."""
+    return _load(
+        [BuiltInEntryPoint(module) for module in modules], reserved=(), after=NO_PLUGINS, disabled=disabled
+    )
 
 
 def switched_off() -> frozenset[str]:
-    """The names of plugins and groups in ``HASTEWARD_DISABLE_PLUGINS``."""
+    """Return the names of the plugins and groups in ``HASTEWARD_DISABLE_PLUGINS``."""
     return frozenset(os.environ.get(DISABLE_VARIABLE, "").lower().replace(",", " ").split())
 
 
-def _names_of(entry: EntryPoint) -> set[str]:
-    """The name of a plugin, and that of its group: the folder in ``builtin`` that it lies in."""
-    return set(entry.value.split(".")[2:]) if isinstance(entry, _BuiltIn) else {entry.name.lower()}
+def plugin_and_group_names(entry: EntryPoint) -> set[str]:
+    """Return the names by which a plugin can be switched off: its own name, and the name of its group.
+
+    Only built-in plugins have a group. ``hasteward.builtin.operator.policies`` is in the group ``operator``.
+    """
+    if isinstance(entry, BuiltInEntryPoint):
+        return set(entry.value.split(".")[2:])
+    return {entry.name.lower()}
 
 
 def load(
     entry_points: Iterable[EntryPoint], reserved: Collection[str] = (), *, after: Plugins = NO_PLUGINS
 ) -> Plugins:
-    """Load every entry point, in addition to the plugins `after`. If two engines have the same name, neither
-    is used.
+    """Load every entry point, in addition to the already loaded plugins `after`.
 
-    `reserved` are the names of core's own settings: a plugin cannot declare an option with one of them.
+    If two engines have the same name, neither is used. `reserved` are the names of core's own settings, which
+    a plugin cannot use for its options.
     """
     return _load(sorted(entry_points, key=lambda entry: entry.name), reserved, after, switched_off())
 
 
 def _load(
-    found: Sequence[EntryPoint], reserved: Collection[str], after: Plugins, unwanted: frozenset[str]
+    entry_points: Sequence[EntryPoint], reserved: Collection[str], after: Plugins, disabled: frozenset[str]
 ) -> Plugins:
-    off = (*after.off, *(entry for entry in found if _names_of(entry) & unwanted))
-    found = [entry for entry in found if not _names_of(entry) & unwanted]
-    taken = (*reserved, *(option.name for plugin in after.loaded for option in plugin.options))
-    shapes: dict[str, tuple[Kind, str]] = dict.fromkeys(taken, (Kind.TEXT, ""))
-    engines, broken = dict(after.engines), list(after.broken)
-    observers, loaded = list(after.observers), list(after.loaded)
-    names = [entry.name for entry in found if entry.group == ENGINE_GROUP]
-    for entry in found:
+    """Return the plugins `after`, plus the entry points whose name or group is not `disabled`.
+
+    A plugin that fails to load, or that declares a `reserved` option name, is recorded as broken. It does
+    not affect the other plugins.
+    """
+    off = [entry for entry in entry_points if plugin_and_group_names(entry) & disabled]
+    enabled = [entry for entry in entry_points if not plugin_and_group_names(entry) & disabled]
+    reservations = initial_reservations(reserved, after.loaded)
+    engines = dict(after.engines)
+    broken = list(after.broken)
+    observers = list(after.observers)
+    loaded = list(after.loaded)
+    names = [entry.name for entry in enabled if entry.group == ENGINE_GROUP]
+    for entry in enabled:
         try:
             if entry.group == ENGINE_GROUP and names.count(entry.name) > 1:
                 raise InvalidInput(f"{names.count(entry.name)} installed engines are called {entry.name!r}")
-            implementation, manager = _register(entry)
+            implementation, manager = register(entry)
             plugin = Plugin(entry, manager)
-            engine = _engine(entry, implementation, manager, plugin.options) if plugin.is_engine else None
-            _reserve_options(plugin, shapes)
-        except (Exception, SystemExit) as error:  # noqa: BLE001  code of others can raise anything
+            engine = new_engine(entry, implementation, manager, plugin.options) if plugin.is_engine else None
+            reserve_options(plugin, reservations)
+        except (Exception, SystemExit) as error:  # noqa: BLE001  third-party code can raise anything
             reason = f"{type(error).__name__}: {error}"
             broken.append(Broken(entry.name, entry.value, reason, is_engine=entry.group == ENGINE_GROUP))
             continue
@@ -464,22 +528,39 @@ def _load(
             engines[entry.name] = engine
         elif not plugin.is_built_in:
             observers.append(Observer(entry.name, manager))
-    commands, clashes = _distinct_commands(loaded)
-    return Plugins(engines, tuple(broken), commands, tuple(observers), tuple(loaded), clashes, off)
+    commands, clashes = distinct_commands(loaded)
+    return Plugins(
+        engines=engines,
+        broken=tuple(broken),
+        commands=commands,
+        observers=tuple(observers),
+        loaded=tuple(loaded),
+        clashes=clashes,
+        off=(*after.off, *off),
+    )
 
 
-def _distinct_commands(plugins: Iterable[Plugin]) -> tuple[tuple[CommandSpec, ...], tuple[Broken, ...]]:
-    """The first command of each name, and the others. A word cannot be both a command and a group."""
+def distinct_commands(plugins: Iterable[Plugin]) -> tuple[tuple[CommandSpec, ...], tuple[Broken, ...]]:
+    """Return the plugins' commands, and a `Broken` for each command whose name was already taken.
+
+    A word cannot be both a command and a group. A further mode of an existing command only extends its help.
+    """
     commands: dict[str, CommandSpec] = {}
     owners: dict[str, str] = {}
     clashes = []
     for plugin in plugins:
         for spec in plugin.commands:
             group = spec.name.rpartition(" ")[0]
-            if spec.mode and (base := commands.get(spec.name)) and base.mode is not None:
+            base = commands.get(spec.name)
+            if spec.mode and base and base.mode is not None:
                 commands[spec.name] = replace(base, help=f"{base.help} {spec.help}")
                 continue
-            if taken := spec.name if spec.name in owners else group if group in commands else "":
+            taken = ""
+            if spec.name in owners:
+                taken = spec.name
+            elif group in commands:
+                taken = group
+            if taken:
                 reason = f"its command {spec.name!r} is left out: {owners[taken]} already has {taken!r}"
                 clashes.append(Broken(plugin.name, plugin.origin, reason))
                 continue
@@ -489,36 +570,40 @@ def _distinct_commands(plugins: Iterable[Plugin]) -> tuple[tuple[CommandSpec, ..
     return tuple(commands.values()), tuple(clashes)
 
 
-def _register(entry: EntryPoint) -> tuple[PluginSpec, pluggy.PluginManager]:
-    """Each plugin has its own manager, so an unknown hook or a wrong signature fails for this plugin only."""
+def register(entry: EntryPoint) -> tuple[PluginSpec, pluggy.PluginManager]:
+    """Import the plugin of an entry point, and return it with a new plugin manager.
+
+    Each plugin has its own manager, so an unknown hook or a wrong signature fails for this plugin only.
+    """
     loaded = entry.load()
     plugin = loaded() if isinstance(loaded, type) else loaded
     if hasattr(plugin, "plugin"):  # the entry point names a module, and the plugin is its `plugin`
         plugin = plugin.plugin
-    manager = _managed(entry.name, plugin, EngineSpec if entry.group == ENGINE_GROUP else ObserverSpec)
+    manager = new_manager(entry.name, plugin, EngineSpec if entry.group == ENGINE_GROUP else ObserverSpec)
     return cast("PluginSpec", plugin), manager
 
 
-class _Manager(pluggy.PluginManager):
-    """Skips dunder names, and the specifications of hooks that the plugin does not implement. They would slow
-    down every start.
-    """
+class _FastPluginManager(pluggy.PluginManager):
+    """A plugin manager that inspects as few attributes as possible, because that slows down every start."""
 
     def parse_hookimpl_opts(self, plugin: object, name: str) -> pluggy.HookimplOpts | None:
-        return None if name.startswith("__") else super().parse_hookimpl_opts(plugin, name)
+        """Skip dunder names in the search for hook implementations."""
+        if name.startswith("__"):
+            return None
+        return super().parse_hookimpl_opts(plugin, name)
 
     def parse_hookspec_opts(self, module_or_class: Any, name: str) -> pluggy.HookspecOpts | None:
-        return (
-            super().parse_hookspec_opts(module_or_class, name)
-            if hasattr(self.hook, name) and not name.startswith("__")
-            else None
-        )
+        """Skip dunder names, and the specifications of hooks that the plugin does not implement."""
+        if not hasattr(self.hook, name) or name.startswith("__"):
+            return None
+        return super().parse_hookspec_opts(module_or_class, name)
 
 
-def _managed(name: str, plugin: object, contract: type[PluginSpec]) -> pluggy.PluginManager:
-    manager = _Manager(PROJECT)
+def new_manager(name: str, plugin: object, contract: type[PluginSpec]) -> pluggy.PluginManager:
+    """Return a manager for this plugin alone, after checking the plugin's hooks against `contract`."""
+    manager = _FastPluginManager(PROJECT)
     manager.register(plugin, name=name)
-    with contextlib.suppress(ValueError):  # it implements none of them
+    with contextlib.suppress(ValueError):  # The plugin implements none of these hooks.
         manager.add_hookspecs(contract)
     manager.check_pending()
     if contract is EngineSpec:
@@ -528,7 +613,10 @@ def _managed(name: str, plugin: object, contract: type[PluginSpec]) -> pluggy.Pl
 
 
 def _check_engine_hook(hook: pluggy.HookCaller) -> None:
-    """Exactly one function answers: a wrapper could swallow an error, or return before the data is stored."""
+    """Raise InvalidInput unless a single plain function implements this hook of an engine.
+
+    A wrapper could swallow an error, or return before the data is stored.
+    """
     implementations = hook.get_hookimpls()
     if any(implementation.wrapper or implementation.hookwrapper for implementation in implementations):
         raise InvalidInput(f"{hook.name}() is marked as a wrapper, but nothing may wrap a hook of an engine")
@@ -536,35 +624,38 @@ def _check_engine_hook(hook: pluggy.HookCaller) -> None:
         raise InvalidInput(f"the engine implements the hook {hook.name}() more than once")
 
 
-def _call(manager: pluggy.PluginManager, name: str, arguments: Mapping[str, Any]) -> Any:
-    """The answer of the manager's one plugin, which gets the arguments that it names."""
+def call_hook(manager: pluggy.PluginManager, name: str, arguments: Mapping[str, Any]) -> Any:
+    """Call a hook of the manager's only plugin with the arguments that it accepts, and return the result."""
     hook = getattr(manager.hook, name)
     function = hook.get_hookimpls()[-1].function
-    if arguments and any(
-        map(_is_by_name, inspect.signature(function, follow_wrapped=False).parameters.values())
-    ):
+    if arguments and _has_keyword_only_parameters(function):
         # pluggy passes nothing to a keyword-only parameter or to ``**kwargs``
         parameters = inspect.signature(function).parameters
         takes_all = any(parameter.kind is parameter.VAR_KEYWORD for parameter in parameters.values())
-        return function(**{key: value for key, value in arguments.items() if takes_all or key in parameters})
-    return next(iter(hook(**arguments)), None)
+        accepted = {key: value for key, value in arguments.items() if takes_all or key in parameters}
+        return function(**accepted)
+    results = hook(**arguments)
+    return next(iter(results), None)
 
 
-def _is_by_name(parameter: inspect.Parameter) -> bool:
-    return parameter.kind in {parameter.KEYWORD_ONLY, parameter.VAR_KEYWORD}
+def _has_keyword_only_parameters(function: Callable[..., object]) -> bool:
+    parameters = inspect.signature(function, follow_wrapped=False).parameters.values()
+    return any(parameter.kind in {parameter.KEYWORD_ONLY, parameter.VAR_KEYWORD} for parameter in parameters)
 
 
-def _implements(manager: pluggy.PluginManager, hook: str) -> bool:
+def implements_hook(manager: pluggy.PluginManager, hook: str) -> bool:
+    """Return whether the manager's plugin implements `hook`."""
     caller = getattr(manager.hook, hook, None)
     return bool(caller and cast("Callable[[], list[Any]]", caller.get_hookimpls)())
 
 
-def _engine(
+def new_engine(
     entry: EntryPoint, plugin: PluginSpec, manager: pluggy.PluginManager, options: tuple[OptionSpec, ...]
 ) -> Engine:
-    if not _implements(manager, "info"):
+    """Wrap a registered plugin as an `Engine`. Raise InvalidInput if its ``info()`` is missing or wrong."""
+    if not implements_hook(manager, "info"):
         raise InvalidInput("an engine must implement the hook info()")
-    hooks = cast("EngineSpec", _Hooks(plugin, manager))
+    hooks = cast("EngineSpec", _EngineHooks(plugin, manager))
     info = hooks.info()
     if not isinstance(info, EngineInfo):
         raise InvalidInput(f"info() returned {type(info).__name__}, not EngineInfo")
@@ -574,16 +665,36 @@ def _engine(
     return Engine(info, cast("EngineSpec", plugin), implemented, options, manager=manager)
 
 
-def _reserve_options(plugin: Plugin, shapes: dict[str, tuple[Kind, str]]) -> None:
-    """Reserve the names of the plugin's options. Only engines can share one, and only of the same shape."""
-    own: dict[str, tuple[Kind, str]] = {}
+class Reservation(NamedTuple):
+    """The use of an option name: the shape of its value, and the engine that declared it first."""
+
+    shape: Kind
+    #: "" if the name belongs to core or to a plugin that is no engine
+    engine: str
+
+
+def initial_reservations(reserved: Collection[str], loaded: Iterable[Plugin]) -> dict[str, Reservation]:
+    """Reserve the names of core's own settings, and the options of the plugins that are already loaded."""
+    names = list(reserved)
+    for plugin in loaded:
+        names.extend(option.name for option in plugin.options)
+    return dict.fromkeys(names, Reservation(Kind.TEXT, engine=""))
+
+
+def reserve_options(plugin: Plugin, reservations: dict[str, Reservation]) -> None:
+    """Add the plugin's options to `reservations`, or raise InvalidInput if a name is invalid or taken.
+
+    Only engines can share an option name, and only if its value has the same shape for all of them.
+    """
+    engine = plugin.name if plugin.is_engine else ""
+    own: dict[str, Reservation] = {}
     for option in plugin.options:
         if option.problem:
             raise InvalidInput(option.problem)
         if option.name in own:
             raise InvalidInput(f"it declares option {option.name!r} twice")
-        shape, owner = shapes.get(option.name, (option.shape, plugin.name if plugin.is_engine else ""))
-        if option.name in shapes and not owner:
+        shape, owner = reservations.get(option.name, Reservation(option.shape, engine))
+        if option.name in reservations and not owner:
             raise InvalidInput(f"option {option.name!r} has the name of one of hasteward's own settings")
         if owner and not plugin.is_engine:
             raise InvalidInput(f"option {option.name!r} has the name of an option of engine {owner}")
@@ -591,5 +702,5 @@ def _reserve_options(plugin: Plugin, shapes: dict[str, tuple[Kind, str]]) -> Non
             raise InvalidInput(
                 f"option {option.name!r} is {option.shape.value} here and {shape.value} for engine {owner}"
             )
-        own[option.name] = (shape, owner)
-    shapes.update(own)
+        own[option.name] = Reservation(shape, owner)
+    reservations.update(own)

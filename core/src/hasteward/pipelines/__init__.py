@@ -1,3 +1,5 @@
-"""The sequence of each operation, in a module of its own. They use the ports and the engine of
-one cluster.
+"""The sequence of steps of each operation, in a package of its own.
+
+A pipeline uses the ports and the engine of one cluster. `snapshots` and `common` hold what several pipelines
+share.
 """

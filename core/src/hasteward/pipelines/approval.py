@@ -26,21 +26,24 @@ def guarded(
     hold: AbstractContextManager[Callable[[], None]] | None = None,
     lock: ClusterRef | None = None,
 ) -> Iterator[EngineContext]:
-    """The context for a hook. What its `approve` has taken is released at the end of the block.
+    """Yield a context for a hook, whose `approve` confirms the plan, holds the snapshot and takes the lock.
 
-    `confirm` is by default ``context.approve``, and `hold` a `snapshot_hold`.
+    `confirm` replaces ``context.approve``, `hold` is a `snapshot_hold`, and `lock` is the cluster to lock.
+    The hold and the lock are released at the end of the block. With a `lock`, the context's `check_lease`
+    raises Refused until a plan was approved.
     """
     with ExitStack() as stack:
         take_hold = stack.enter_context(hold) if hold else None
-        check_lock = _no_lock
+        confirm_plan = confirm or context.approve
+        check_lock = _refuse_without_lock
 
         def approve(plan: Plan) -> bool:
             nonlocal check_lock
-            if not (confirm or context.approve)(plan):
+            if not confirm_plan(plan):
                 return False
             if take_hold:
                 take_hold()
-            if lock and check_lock is _no_lock:
+            if lock and check_lock is _refuse_without_lock:
                 check_lock = _lock(context, lock, stack)
             return True
 
@@ -53,10 +56,10 @@ def guarded(
 
 
 def _lock(context: EngineContext, cluster: ClusterRef, stack: ExitStack) -> Callable[[], None]:
-    """Take the cluster's Lease, and return its check.
+    """Take the cluster's Lease until `stack` is closed. Return a function that checks it is still held.
 
-    Without Kubernetes, a lock on this machine takes its place. It cannot see runs that reach the target in
-    another way, so engines add a lock at the target (`EngineInfo.locks`).
+    Without Kubernetes, a lock on this machine replaces the Lease. That lock cannot see runs that reach the
+    target in another way, so engines add a lock at the target (`EngineInfo.locks`).
     """
     if context.via is None:
         return stack.enter_context(held(context, cluster)).check
@@ -64,7 +67,8 @@ def _lock(context: EngineContext, cluster: ClusterRef, stack: ExitStack) -> Call
     return lambda: None  # unlike a Lease, the lock cannot expire
 
 
-def _no_lock() -> None:
+def _refuse_without_lock() -> None:
+    """Raise Refused. This stands in for the check of the Lease until a plan was approved."""
     raise Refused(
         "the plan was not approved, so no Lease is held and nothing may be changed",
         hint="run it again, without --dry-run",
@@ -75,8 +79,10 @@ def _no_lock() -> None:
 def sharing_host(
     engine: Engine, context: EngineContext, cluster: ClusterRef, *, reading: bool = False
 ) -> EngineContext:
-    """`context` for a run that leaves other targets on its host free, if it is only `reading` or the engine
-    locks its target.
+    """Return a context that locks only this target, so that other targets on the same host stay free.
+
+    That is safe if the run is only `reading`, or if the engine locks the target itself. Otherwise, and on
+    Kubernetes, `context` is returned unchanged.
     """
     if context.via is None or not (reading or engine.info.locks):
         return context
@@ -88,5 +94,8 @@ def sharing_host(
 def leased_on_approval(
     context: EngineContext, cluster: ClusterRef, stack: ExitStack, *, also: Callable[[], None] = lambda: None
 ) -> EngineContext:
-    """The released form of `guarded`."""
+    """Return a context that locks the cluster once a plan is approved, until `stack` is closed.
+
+    `also` is called with every check of the Lease. Kept for compatibility; new code uses `guarded`.
+    """
     return stack.enter_context(guarded(replace(context, check_lease=also), lock=cluster))

@@ -6,6 +6,7 @@ from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import replace
 from datetime import datetime
+from typing import NamedTuple
 
 from hasteward.domain.errors import InvalidInput, Refused, RunFailed, Unproven
 from hasteward.domain.events import Event, Warned
@@ -22,19 +23,19 @@ from hasteward.domain.snapshot import (
     newest_proven,
 )
 from hasteward.domain.tags import selection_tag
-from hasteward.pipelines.dropped import OLDER, dated, history_of, with_required
+from hasteward.pipelines.dropped import OLDER, dated, history_of, is_proven_match, with_required
 from hasteward.pipelines.manifests import read_manifest
 from hasteward.pipelines.narrowed import holds_databases, no_longer_saved
 from hasteward.ports.repository import Repository
 
 LATEST = "latest"
-#: the newest one that a drill has verified
+#: the newest backup that has passed a restore test
 LATEST_VERIFIED = "latest-verified"
 _SHORTEST_ID = 4
 
 
 def backups(repository: Repository, wanted: SnapshotFilter) -> list[SnapshotEntry]:
-    """The data snapshots that match `wanted`, newest first, with their verdicts."""
+    """Return the data snapshots that match `wanted`, newest first, with their verdicts."""
     return [entry for entry in entries(repository.snapshots()) if wanted.matches(entry.snapshot)]
 
 
@@ -56,87 +57,104 @@ def find(
     now: datetime | None = None,
     listed: Sequence[SnapshotEntry] | None = None,
 ) -> SnapshotEntry:
-    """The snapshot that `reference` means: ``latest`` (the newest proven one that matches and is not known to
-    be damaged or incomplete), ``latest-verified`` (the newest of those that is verified) or the beginning of
-    an id.
+    """Return the snapshot that `reference` means: ``latest``, ``latest-verified`` or the start of an id.
 
-    If several of `wanted` match snapshots of the same job, the first one is preferred. `tell` receives
-    warnings. Raises InvalidInput if there is no such snapshot, if the id is ambiguous, or if the
-    snapshot does not match `wanted`; Unproven if all that ``latest`` could mean are damaged. `listed` are the
-    repository's entries, if the caller has them.
+    ``latest`` is the newest proven snapshot that matches a `wanted` filter and is not known to be damaged or
+    incomplete. ``latest-verified`` must also have passed a restore test. If several filters match snapshots
+    of the same job, the first filter wins. `chosen` replaces the rule that the newest candidate is taken.
+    `tell` receives warnings. `listed` are the repository's entries, if the caller already has them.
+
+    Raises InvalidInput if there is no such snapshot, if the id is ambiguous, or if the snapshot does not
+    match `wanted`. Raises Unproven if all candidates for ``latest`` are damaged.
     """
-    found = entries(repository.snapshots(), now) if listed is None else listed
-    names = (one.path or f"{one.namespace}/{one.cluster}".strip("/") or "any cluster" for one in wanted)
-    what = " or ".join(dict.fromkeys(names))
+    candidates = entries(repository.snapshots(), now) if listed is None else listed
+    what = " or ".join(dict.fromkeys(map(_describe_filter, wanted)))
     if reference not in {LATEST, LATEST_VERIFIED}:
-        return _by_id(found, reference, wanted, what, tell)
+        return _find_by_id(candidates, reference, wanted, what, tell)
+
     verified = reference == LATEST_VERIFIED
-    found = [one for one in found if one.verified or not verified]
+    candidates = [entry for entry in candidates if entry.verified or not verified]
     if wanted[0].selection:
         what += f" with {', '.join(wanted[0].selection)}"
-        known = list(_holding(repository, found, wanted, selections or {}))
-        if newest_proven(known, *wanted):
-            found = known
-        elif old := newest_proven(found, *wanted):
-            # before selections were recorded only the name counted, and scripts may rely on that
+        with_selections = list(_fill_in_selections(repository, candidates, wanted, selections or {}))
+        if newest_proven(with_selections, *wanted):
+            candidates = with_selections
+        elif old := newest_proven(candidates, *wanted):
+            # Before selections were recorded only the name counted, and scripts may rely on that.
             text = f"there is no backup of {what}; {old.snapshot.short_id} is used because of its name"
             tell(Warned("snapshot.other_selection", text))
-    whole = [entry for entry in found if not flagged_in(entry.snapshot, wanted[0].selected)]
-    best = _most_complete(whole, wanted)
+
+    unflagged = [entry for entry in candidates if not flagged_in(entry.snapshot, wanted[0].selected)]
+    best = _most_complete(unflagged, wanted)
     entry = chosen(best, wanted) if chosen else newest_proven(best, *wanted)
     if entry is None:
-        if flagged := newest_proven(found, *wanted):
-            raise _only_incomplete(flagged.snapshot)
+        if flagged := newest_proven(candidates, *wanted):
+            raise _only_incomplete_error(flagged.snapshot)
         raise InvalidInput(
             f"the repository holds no {'verified' if verified else 'proven'} {_noun(wanted[0].type)}"
             f" of {what}",
             hint="hasteward verify" if verified else "hasteward get backups",
             code="snapshot.none",
         )
-    entry = _instead_of(entry, best, wanted, tell) if entry.damaged else entry
+    if entry.damaged:
+        entry = _fall_back_to_undamaged(entry, best, wanted, tell)
     if wanted[0].required:
-        entry = with_required(repository, history_of(entry, whole, wanted), wanted[0], now, tell)
-    _tell_partial(entry.snapshot, whole, wanted, tell, now)
-    matching = [other for other in found if newest_proven([other], *wanted)]
-    for warning in _doubts(entry, matching, wanted[0].selected, now):
+        entry = with_required(repository, history_of(entry, unflagged, wanted), wanted[0], now, tell)
+
+    _warn_if_partial(entry.snapshot, unflagged, wanted, tell, now)
+    matching = [other for other in candidates if is_proven_match(other, wanted)]
+    for warning in _warnings_about_latest(entry, matching, wanted[0].selected, now):
         tell(warning)
     return entry
 
 
-def _by_id(
-    found: Sequence[SnapshotEntry],
+def _describe_filter(wanted: SnapshotFilter) -> str:
+    """Return the filter's path, or else its cluster, for a message."""
+    return wanted.path or f"{wanted.namespace}/{wanted.cluster}".strip("/") or "any cluster"
+
+
+def _find_by_id(
+    listed: Sequence[SnapshotEntry],
     reference: str,
     wanted: Sequence[SnapshotFilter],
     what: str,
-    tell: Callable[[Event], None],
+    warn: Callable[[Event], None],
 ) -> SnapshotEntry:
-    entry = called(found, reference)
-    have = entry.snapshot
-    # the engine says what a snapshot lacks of a selection
-    if not any(replace(one, selection=()).matches(_as_backup(have)) for one in wanted):
+    """Return the snapshot whose id begins with `reference`, and warn if it is damaged or incomplete.
+
+    Raises InvalidInput if the snapshot matches none of the `wanted` filters, which `what` describes.
+    """
+    entry = called(listed, reference)
+    snapshot = entry.snapshot
+    # The selection is ignored here, because the engine reports which part of it a snapshot lacks.
+    filters = [replace(snapshot_filter, selection=()) for snapshot_filter in wanted]
+    if not any(snapshot_filter.matches(_as_backup(snapshot)) for snapshot_filter in filters):
         raise InvalidInput(
-            f"snapshot {have.short_id} is a {_noun(have.tags.type)} of {have.tags.engine}/{have.cluster}"
-            f" at {have.path}, not of {what}",
+            f"snapshot {snapshot.short_id} is a {_noun(snapshot.tags.type)}"
+            f" of {snapshot.tags.engine}/{snapshot.cluster} at {snapshot.path}, not of {what}",
             hint="hasteward get backups",
             code="snapshot.other",
         )
     if entry.damaged:
-        tell(Warned("snapshot.damaged", f"a check has found snapshot {have.short_id} to be damaged"))
-    if flagged := flagged_in(have, wanted[0].selected):
-        tell(Warned("snapshot.incomplete", incomplete_in(have.id, flagged)))
+        warn(Warned("snapshot.damaged", f"a check has found snapshot {snapshot.short_id} to be damaged"))
+    if flagged := flagged_in(snapshot, wanted[0].selected):
+        warn(Warned("snapshot.incomplete", incomplete_in(snapshot.id, flagged)))
     return entry
 
 
 def _as_backup(snapshot: Snapshot) -> Snapshot:
-    """By its id, a recovered snapshot serves wherever a backup does."""
+    """Return the snapshot with the type ``backup`` if it is a recovered snapshot.
+
+    A recovered snapshot that is named by its id can be used wherever a backup can.
+    """
     if not snapshot.is_recovered:
         return snapshot
     return replace(snapshot, tags=replace(snapshot.tags, type=SnapshotType.BACKUP))
 
 
-def require_one_cluster(found: Sequence[SnapshotEntry], wanted: SnapshotFilter) -> None:
+def require_one_cluster(listed: Sequence[SnapshotEntry], wanted: SnapshotFilter) -> None:
     """Raise InvalidInput if ``latest`` could be a backup of several clusters."""
-    matching = (entry.snapshot for entry in found if entry.proven and wanted.matches(entry.snapshot))
+    matching = (entry.snapshot for entry in listed if entry.proven and wanted.matches(entry.snapshot))
     clusters = sorted({(snapshot.cluster, snapshot.tags.engine) for snapshot in matching})
     if len(clusters) > 1:
         raise InvalidInput(
@@ -147,11 +165,12 @@ def require_one_cluster(found: Sequence[SnapshotEntry], wanted: SnapshotFilter) 
 
 
 def flagged_in(snapshot: Snapshot, selected: Selection) -> list[str]:
-    """The selected databases that may be incomplete in it."""
+    """Return the selected databases that are flagged as possibly incomplete in the snapshot."""
     return [name for name in snapshot.incomplete if selected.holds(name)]
 
 
-def _only_incomplete(snapshot: Snapshot) -> Refused:
+def _only_incomplete_error(snapshot: Snapshot) -> Refused:
+    """Return the error for the case that ``latest`` could only mean a backup that may be incomplete."""
     return Refused(
         f"{incomplete_in(snapshot.id, snapshot.incomplete)}, and there is no better backup",
         hint=f"--snapshot {snapshot.short_id} takes it as it is; --database selects other databases",
@@ -159,16 +178,21 @@ def _only_incomplete(snapshot: Snapshot) -> Refused:
     )
 
 
-def _doubts(
+def _warnings_about_latest(
     taken: SnapshotEntry, matching: Sequence[SnapshotEntry], selected: Selection, now: datetime | None
 ) -> Iterator[Warned]:
-    """Why `taken` may not be what the user expects of ``latest``."""
+    """Yield the reasons why `taken` may not be the snapshot that the user expects of ``latest``.
+
+    It may depend on damaged data, a newer backup may have been skipped as incomplete, or a wrong clock may
+    have confused the order of the `matching` backups.
+    """
     snapshot = taken.snapshot
     if taken.suspect:
         text = f"snapshot {snapshot.short_id} is newer than damage that a check has found"
         yield Warned("repository.damaged", f"{text}, and may need the damaged data too")
     newer = (entry.snapshot for entry in matching if entry.position >= taken.position)
-    if flagged := next((other for other in newer if flagged_in(other, selected)), None):
+    flagged = next((other for other in newer if flagged_in(other, selected)), None)
+    if flagged:
         text = incomplete_in(flagged.id, flagged_in(flagged, selected))
         text += f"; so an older one is used: {dated(snapshot, now)}"
         if len(selected.databases) != 1:
@@ -180,44 +204,54 @@ def _doubts(
     last = max(matching, key=lambda entry: entry.snapshot.time)
     if last.followers or (now and last.snapshot.time > now + SKEW):
         text = f"a clock was or is wrong: snapshot {dated(last.snapshot)} is dated"
-        text += (
-            " after a backup that followed it"
-            if now is None or last.snapshot.time <= now
-            else " in the future"
-        )
+        is_in_future = now is not None and last.snapshot.time > now
+        text += " in the future" if is_in_future else " after a backup that followed it"
         if last.snapshot.id != snapshot.id:
             text += f"; {dated(snapshot)} is used (--snapshot {last.snapshot.short_id} selects the other)"
         yield Warned("snapshot.clock", text)
 
 
-def _most_complete(found: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter]) -> list[SnapshotEntry]:
-    """Of each cluster, the backups that hold all that is wanted and still backed up; else those with the
-    wanted databases; else all. A better backup of a namesake does not count.
+class _Completeness(NamedTuple):
+    """How much of the wanted data a backup's selection covers. The greater value is the better backup."""
+
+    has_everything: bool = False
+    has_named_databases: bool = False
+
+
+def _most_complete(listed: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter]) -> list[SnapshotEntry]:
+    """Return the backups that cover as much of the wanted data as the best backup of their cluster does.
+
+    Best is a backup with everything that is wanted and still being backed up; next is a backup with the
+    databases that were asked for by name. Clusters that share a name are ranked separately.
     """
     usable: dict[str, list[SnapshotEntry]] = defaultdict(list)
-    for entry in found:
-        if not entry.damaged and newest_proven([entry], *wanted):
+    for entry in listed:
+        if not entry.damaged and is_proven_match(entry, wanted):
             usable[entry.snapshot.tags.identity].append(entry)
     given_up = {identity: no_longer_saved(backups, wanted[0]) for identity, backups in usable.items()}
 
-    def rank(entry: SnapshotEntry) -> tuple[bool, bool]:
+    def rank(entry: SnapshotEntry) -> _Completeness:
         snapshot = entry.snapshot
         missing = set(wanted[0].misses(snapshot)) - given_up.get(snapshot.tags.identity, set())
-        return not missing, holds_databases(snapshot, wanted[0])
+        return _Completeness(
+            has_everything=not missing, has_named_databases=holds_databases(snapshot, wanted[0])
+        )
 
     best = {identity: max(map(rank, backups)) for identity, backups in usable.items()}
-    return [entry for entry in found if rank(entry) >= best.get(entry.snapshot.tags.identity, (False, False))]
+    return [
+        entry for entry in listed if rank(entry) >= best.get(entry.snapshot.tags.identity, _Completeness())
+    ]
 
 
-def _tell_partial(
+def _warn_if_partial(
     taken: Snapshot,
-    found: Sequence[SnapshotEntry],
+    listed: Sequence[SnapshotEntry],
     wanted: Sequence[SnapshotFilter],
-    tell: Callable[[Event], None],
+    warn: Callable[[Event], None],
     now: datetime | None,
 ) -> None:
     """Warn if the newest backup of the cluster leaves out something that is wanted."""
-    own = [entry for entry in found if entry.snapshot.tags.identity == taken.tags.identity]
+    own = [entry for entry in listed if entry.snapshot.tags.identity == taken.tags.identity]
     last = newest_proven(own, *wanted)
     newest = last.snapshot if last else taken
     if missing := wanted[0].misses(newest):
@@ -227,30 +261,37 @@ def _tell_partial(
             text += f", so an older one is used: {dated(taken, now)}"
         elif older := newest_proven(complete, *wanted):
             text += f"; for the last one that does not, give --snapshot {dated(older.snapshot, now)}"
-        tell(Warned("snapshot.partial", text))
+        warn(Warned("snapshot.partial", text))
 
 
 def incomplete_in(snapshot_id: str, databases: Sequence[str]) -> str:
-    """Says that these databases are flagged in a snapshot."""
+    """Return the message that these databases may be incomplete in a snapshot."""
     return (
         f"database {', '.join(databases)} may be incomplete in snapshot {snapshot_id[:8]}, because a restore"
         " or a migration was changing it"
     )
 
 
-def _noun(kind: str) -> str:
-    return "diverged snapshot" if kind == SnapshotType.DIVERGED else kind or "backup"
+def _noun(snapshot_type: str) -> str:
+    """Return what messages call a snapshot of this type."""
+    if snapshot_type == SnapshotType.DIVERGED:
+        return "diverged snapshot"
+    return snapshot_type or "backup"
 
 
-def _instead_of(
+def _fall_back_to_undamaged(
     damaged: SnapshotEntry,
-    found: Sequence[SnapshotEntry],
+    listed: Sequence[SnapshotEntry],
     wanted: Sequence[SnapshotFilter],
-    tell: Callable[[Event], None],
+    warn: Callable[[Event], None],
 ) -> SnapshotEntry:
-    """The newest sound snapshot of the cluster that `damaged` is of."""
+    """Return the newest undamaged snapshot of the same cluster as `damaged`, with a warning.
+
+    Raises Unproven if the cluster has none.
+    """
     newest = damaged.snapshot
-    own = own_backups([entry for entry in found if newest_proven([entry], *wanted)], newest.tags.identity)
+    matching = [entry for entry in listed if is_proven_match(entry, wanted)]
+    own = own_backups(matching, newest.tags.identity)
     entry = newest_proven((entry for entry in own if not entry.damaged), *wanted)
     if entry is None:
         raise Unproven(
@@ -260,47 +301,56 @@ def _instead_of(
         )
     taken = entry.snapshot
     text = f"a check has found snapshot {newest.short_id} to be damaged, so an older one is used"
-    tell(Warned("snapshot.damaged", f"{text}: {dated(taken)}"))
+    warn(Warned("snapshot.damaged", f"{text}: {dated(taken)}"))
     return entry
 
 
-def _holding(
+def _fill_in_selections(
     repository: Repository,
-    found: Sequence[SnapshotEntry],
+    listed: Sequence[SnapshotEntry],
     wanted: Sequence[SnapshotFilter],
     selections: Selections,
 ) -> Iterator[SnapshotEntry]:
-    """`found`, with their selections down to the first one that can be used, because each takes a read."""
-    searching = True
-    for entry in found:
-        if searching and newest_proven([entry], *wanted):
-            known = with_selection(repository, entry, selections)
-            searching = known.damaged or not newest_proven([known], *wanted)
-            yield known
+    """Yield the `listed` entries, and fill in the selections that old backups have only in their manifests.
+
+    Each manifest costs a read, so the entries after the first usable match are yielded unchanged.
+    """
+    is_searching = True
+    for entry in listed:
+        if is_searching and is_proven_match(entry, wanted):
+            completed = with_selection(repository, entry, selections)
+            is_searching = completed.damaged or not is_proven_match(completed, wanted)
+            yield completed
         else:
             yield entry
 
 
 def with_selection(repository: Repository, entry: SnapshotEntry, selections: Selections) -> SnapshotEntry:
-    """The entry with its selection, also if it is older than that tag, unless its manifest is damaged."""
+    """Return the entry with its selection tag, which is derived from the manifest if the backup has none.
+
+    The entry is returned unchanged if `selections` has no reader for its format, or its manifest is damaged.
+    """
     snapshot = entry.snapshot
-    read = selections.get(snapshot.tags.format)
-    if read is None or snapshot.tags.selection or not entry.proven:
+    read_selection = selections.get(snapshot.tags.format)
+    if read_selection is None or snapshot.tags.selection or not entry.proven:
         return entry
     try:
-        selection = selection_tag(read(read_manifest(repository, entry)))
+        selection = selection_tag(read_selection(read_manifest(repository, entry)))
     except (RunFailed, Unproven):
         return entry
     return replace(entry, snapshot=replace(snapshot, tags=replace(snapshot.tags, selection=selection)))
 
 
-def called(found: Sequence[SnapshotEntry], reference: str) -> SnapshotEntry:
-    """The snapshot whose id begins with `reference`. Raises InvalidInput if there is not exactly one."""
-    if len(reference) < _SHORTEST_ID or not all(c in "0123456789abcdef" for c in reference):
+def called(listed: Sequence[SnapshotEntry], reference: str) -> SnapshotEntry:
+    """Return the snapshot whose id begins with `reference`. Raise InvalidInput unless there is exactly
+    one.
+    """
+    if len(reference) < _SHORTEST_ID or not all(digit in "0123456789abcdef" for digit in reference):
         raise InvalidInput(f"{reference!r} is not a snapshot id", code="snapshot.invalid")
-    matching = [entry for entry in found if entry.snapshot.id.startswith(reference)]
+    matching = [entry for entry in listed if entry.snapshot.id.startswith(reference)]
     if len(matching) != 1:
-        count, verb = (f"{len(matching)} snapshots", "have") if matching else ("no snapshot", "has")
+        count = f"{len(matching)} snapshots" if matching else "no snapshot"
+        verb = "have" if matching else "has"
         raise InvalidInput(
             f"{count} of hasteward {verb} an id that begins with {reference}",
             hint="hasteward get backups",

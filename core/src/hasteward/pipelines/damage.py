@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from collections import deque
-
 from hasteward.domain.errors import Unproven
 from hasteward.domain.manifest import Manifest, Section
 from hasteward.domain.snapshot import Snapshot
@@ -16,37 +14,40 @@ from hasteward.streams.proof import Algorithm, new_digest
 def damaged(
     context: EngineContext, repository: Repository, snapshot: Snapshot, manifest: Manifest
 ) -> list[str]:
-    """The damaged sections, with the first damaged part of each. If the size has changed, the offsets of
-    later sections are wrong, so only the first one is reported.
+    """Read a stored dump, and return a message for each damaged section that names its first damaged part.
+
+    If the size of the dump has changed, the offsets of later sections are wrong, so only the first damaged
+    section is reported.
     """
-    found: list[str] = []
+    messages: list[str] = []
     stall = context.tuning.stall_seconds
     with repository.read(snapshot.id, snapshot.path, stall_seconds=stall) as chunks:
         cursor = Cursor(chunks)
         for section in manifest.sections:
             if part := _damaged_part(cursor, section):
-                found.append(f"{part} in the repository differs from what was dumped")
+                messages.append(f"{part} in the repository differs from what was dumped")
                 if snapshot.size != manifest.size:
                     break
-        if not found and cursor.has_more():
-            found.append("the file in the repository is longer than what was dumped")
-    return found
+        if not messages and cursor.has_more():
+            messages.append("the file in the repository is longer than what was dumped")
+    return messages
 
 
 def _damaged_part(cursor: Cursor, section: Section) -> str:
-    """The section and its first damaged part; "" if it is intact."""
-    name, digest, position = (
-        f"{section.kind} {section.name}".rstrip(),
-        new_digest(Algorithm(section.algorithm)),
-        0,
-    )
+    """Read a section, and return its name with the name of its first damaged part; "" if it is intact."""
+    name = f"{section.kind} {section.name}".rstrip()
+    digest = new_digest(Algorithm(section.algorithm))
+    # Each checkpoint has the digest of the section from its start up to that offset.
+    checkpoints = [*section.parts, ("", section.length, section.digest)]
+    position = 0
     try:
-        for part, end, known in (*section.parts, ("", section.length, section.digest)):
+        for part, end, expected in checkpoints:
             for piece in cursor.take(end - position):
                 digest.update(piece)
             position = end
-            if not digest.hexdigest().startswith(known):
-                deque(cursor.take(section.length - position), maxlen=0)
+            if not digest.hexdigest().startswith(expected):
+                unread = section.length - position
+                cursor.skip_to(cursor.position + unread)
                 return f"{name}: {part}" if part else name
     except Unproven:
         return f"{name}: its end"

@@ -7,7 +7,6 @@ from bisect import bisect_left
 from collections.abc import Callable, Sequence
 from dataclasses import replace
 from datetime import datetime
-from itertools import pairwise
 
 from hasteward.domain.contents import holds, probes
 from hasteward.domain.errors import RunFailed, Unproven
@@ -26,29 +25,36 @@ from hasteward.ports.repository import Repository
 
 #: the code of the warning that ``latest`` is older than the newest backup, which lacks what is wanted
 OLDER = "snapshot.older"
-#: manifests that are read at the same time
-_AHEAD = 3
+#: the number of manifests that are read at the same time
+_READ_AHEAD = 3
 
 
 def dated(snapshot: Snapshot, now: datetime | None = None) -> str:
-    """Its id and time; with `now`, also its age."""
+    """Return the snapshot's id and time for a message; with `now`, also its age."""
     old = f", {age((now - snapshot.time).total_seconds())} old" if now else ""
     return f"{snapshot.short_id} of {snapshot.time:%Y-%m-%d %H:%M:%S} UTC{old}"
 
 
+def is_proven_match(entry: SnapshotEntry, wanted: Sequence[SnapshotFilter]) -> bool:
+    """Return whether the snapshot is proven and matches any of the `wanted` filters."""
+    return newest_proven([entry], *wanted) is not None
+
+
 def history_of(
-    newest: SnapshotEntry, found: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter]
+    newest: SnapshotEntry, listed: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter]
 ) -> list[SnapshotEntry]:
-    """`newest`, and the sound backups of its cluster before it whose selection has the required databases."""
-    ours = newest.snapshot
-    matching = [entry for entry in found[found.index(newest) :] if newest_proven([entry], *wanted)]
-    earlier = (
-        entry
-        for entry in own_backups(matching, ours.tags.identity)[1:]
-        if not entry.damaged
-        if set(wanted[0].misses(entry.snapshot)) <= set(wanted[0].misses(ours))
-    )
-    return [newest, *earlier]
+    """Return `newest`, followed by the older backups of its cluster that could be used in its place.
+
+    These are undamaged, and their selection leaves out no more of the wanted data than `newest` does.
+    """
+    up_to_newest = listed[listed.index(newest) :]
+    matching = [entry for entry in up_to_newest if is_proven_match(entry, wanted)]
+    older = own_backups(matching, newest.snapshot.tags.identity)[1:]
+    may_miss = set(wanted[0].misses(newest.snapshot))
+    usable = [
+        entry for entry in older if not entry.damaged and set(wanted[0].misses(entry.snapshot)) <= may_miss
+    ]
+    return [newest, *usable]
 
 
 def with_required(
@@ -56,40 +62,57 @@ def with_required(
     history: Sequence[SnapshotEntry],
     wanted: SnapshotFilter,
     now: datetime | None,
-    tell: Callable[[Event], None],
+    warn: Callable[[Event], None],
 ) -> SnapshotEntry:
-    """The newest of `history` that has what is required. If none has, the first: the engine refuses it, and
-    names what it has.
+    """Return the newest backup in `history` that has the database or table that `wanted` requires.
+
+    Each manifest costs a read, so only a sample of the backups is probed, and the range before the first
+    hit is bisected. If no backup has the data, the newest is returned: the engine refuses it, and names what
+    it contains.
     """
 
     @functools.cache
-    def read(place: int) -> SnapshotEntry:
-        return replace(history[place], manifest=read_manifest(repository, history[place]))
+    def with_manifest(index: int) -> SnapshotEntry:
+        return replace(history[index], manifest=read_manifest(repository, history[index]))
 
-    def has(place: int) -> bool | None:
+    def has_data(index: int) -> bool | None:
+        """Return whether this backup has the required data, or None if that is not known."""
         try:
-            return holds(read_manifest(repository, read(place)), wanted.required, wanted.table)
+            return holds(read_manifest(repository, with_manifest(index)), wanted.required, wanted.table)
         except (RunFailed, Unproven) as error:
-            tell(
-                Warned("snapshot.unread", f"{dated(history[place].snapshot)} is passed over: {error.message}")
+            warn(
+                Warned("snapshot.unread", f"{dated(history[index].snapshot)} is passed over: {error.message}")
             )
             return None
 
-    newest = read(0)
-    if has(0) is not False:
+    newest = with_manifest(0)
+    if has_data(0) is not False:
         return newest
-    what = f"table {wanted.table} of " * bool(wanted.table) + f"database {' or '.join(wanted.required)}"
-    places = probes([entry.snapshot.size for entry in history])
-    for at, (lacking, place) in enumerate(pairwise([0, *places])):
-        # usually the first one has it
-        for ahead in (history[later] for later in places[at : at + _AHEAD] if at):
-            repository.prefetch("read_small", ahead.manifest_id, manifest_path(ahead.snapshot.path))
-        if has(place):
-            taken = read(bisect_left(range(place), 1, lacking + 1, key=lambda between: bool(has(between))))
+    what = f"database {' or '.join(wanted.required)}"
+    if wanted.table:
+        what = f"table {wanted.table} of {what}"
+    sample = probes([entry.snapshot.size for entry in history])
+    last_miss = 0
+    for attempt, probe in enumerate(sample):
+        if attempt > 0:  # The first probe is usually a hit, so nothing is read ahead for it.
+            _prefetch_manifests(
+                repository, [history[index] for index in sample[attempt : attempt + _READ_AHEAD]]
+            )
+        if has_data(probe):
+            first_hit = bisect_left(
+                range(probe), x=True, lo=last_miss + 1, key=lambda index: bool(has_data(index))
+            )
+            taken = with_manifest(first_hit)
             text = f"the newest backup, {newest.snapshot.short_id}, lacks {what}, so an older one is used"
-            tell(Warned(OLDER, f"{text}: {dated(taken.snapshot, now)}"))
+            warn(Warned(OLDER, f"{text}: {dated(taken.snapshot, now)}"))
             return taken
-    if places:
-        text = f"{what} was not found in older backups either: {len(places)} of {len(history) - 1} were read"
-        tell(Warned("snapshot.searched", f"{text}, back to {dated(history[-1].snapshot)}"))
+        last_miss = probe
+    if sample:
+        text = f"{what} was not found in older backups either: {len(sample)} of {len(history) - 1} were read"
+        warn(Warned("snapshot.searched", f"{text}, back to {dated(history[-1].snapshot)}"))
     return newest
+
+
+def _prefetch_manifests(repository: Repository, backups: Sequence[SnapshotEntry]) -> None:
+    for entry in backups:
+        repository.prefetch("read_small", entry.manifest_id, manifest_path(entry.snapshot.path))

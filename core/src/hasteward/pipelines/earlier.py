@@ -1,4 +1,4 @@
-"""The backups before a new one, and what they hold."""
+"""The backups that precede a new backup, and what they contain."""
 
 from __future__ import annotations
 
@@ -18,16 +18,17 @@ from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotFilter, S
 from hasteward.domain.tags import EXCLUDED, inclusions, selection_of
 from hasteward.pipelines.manifests import ManifestReader
 
-#: so many of the newest manifests may be read, and only a few of the older: each takes a start of restic
-_RECENT = 15
-#: so many backups are tried in search of a manifest that can be read
+#: The number of recent manifests that may be read. Older ones are only sampled: each read starts restic.
+_RECENT_MANIFESTS = 15
+#: the number of backups that are tried in search of a manifest that can be read
 TRIED = 3
 
 
 class EarlierBackups:
-    """Those before the backup with these `tags`, newest first: `named` at its path, `own` of its cluster, and
-    `series` with its selection too. One that was not compared says nothing about gaps, and is only in
-    `whole_series`.
+    """The proven backups that precede the new backup with these `tags`. All lists are newest first.
+
+    A backup that could not be compared with its own predecessors says nothing about gaps, so only
+    `whole_series` includes it.
     """
 
     def __init__(
@@ -40,116 +41,161 @@ class EarlierBackups:
         accepted: Collection[str],
         manifests: ManifestReader,
     ) -> None:
-        self.tags, self.path, self.time = tags, path, time
+        self.tags = tags
+        self.path = path
+        self.time = time
         self.selected = Selection.of(selection_of(tags.selection))
         self.accepted = {*accepted, *accepted_ids(listed)}
         wanted = SnapshotFilter(tags.engine, tags.namespace, tags.cluster, tags.type, path)
         proven = [entry for entry in entries(listed, time) if entry.proven and wanted.matches(entry.snapshot)]
         own = own_backups(proven, tags.identity)
         self.whole_series = by_selection(own).get(tags.selection, [])
-        self.named = list(filter(was_compared, proven))
-        self.own = list(filter(was_compared, own))
-        self.series = list(filter(was_compared, self.whole_series))
+        #: the backups at the same path, including those of other clusters with the same name
+        self.named = [entry for entry in proven if was_compared(entry)]
+        #: the backups of this very cluster
+        self.own = [entry for entry in own if was_compared(entry)]
+        #: the backups of this cluster that have the same selection as the new backup
+        self.series = [entry for entry in self.whole_series if was_compared(entry)]
         self._listed = {snapshot.id: snapshot for snapshot in listed}
         self._manifests = manifests
-        older = (self.own[place] for place in probes([entry.snapshot.size for entry in self.own]))
-        self._readable = {entry.manifest_id for entry in (*self.own[:_RECENT], *self.series[:1], *older)}
+        sizes = [entry.snapshot.size for entry in self.own]
+        sample = [self.own[index] for index in probes(sizes)]
+        worth_reading = self.own[:_RECENT_MANIFESTS] + self.series[:1] + sample
+        self._manifests_worth_reading = {entry.manifest_id for entry in worth_reading}
 
     @cached_property
     def comparable(self) -> list[SnapshotEntry]:
-        """The backups to compare the new backup with. Normally these are its own series. If the selection has
-        changed or the cluster was created again, they are the previous series.
+        """The backups to compare the new backup with.
+
+        Normally these are its own series. If the selection has changed or the cluster was recreated, they
+        are the previous series.
         """
         selection = self.tags.selection
-        if not self.series and (continued := next(filter(self._is_continued, self.own), None)):
-            selection = continued.snapshot.tags.selection
+        if not self.series:
+            for entry in self.own:
+                if self._is_continued(entry):
+                    selection = entry.snapshot.tags.selection
+                    break
         return by_selection(self.own or self.named).get(selection, [])
 
     def _is_continued(self, entry: SnapshotEntry) -> bool:
-        """Whether the backup is of the same job, or names nothing but what the new backup names."""
+        """Return whether the new backup continues the series of `entry`, although the selection differs.
+
+        It does if both are of the same scheduled job, or if the new backup includes everything that `entry`
+        included by name. If `entry` named nothing, the new backup must name nothing either.
+        """
         job = self.tags.schedule_name
         if job and job == entry.snapshot.tags.schedule_name:
             return True
-        old, new = inclusions(entry.snapshot.selection), inclusions(selection_of(self.tags.selection))
+        old = inclusions(entry.snapshot.selection)
+        new = inclusions(selection_of(self.tags.selection))
         return old <= new if old else not new
 
     def of_run(self, run: str) -> SnapshotEntry | None:
-        """The backup that this run has made, if it is still there."""
+        """Return the backup that the run with this id has made, or None if it is gone."""
         return next((entry for entry in self.named if entry.snapshot.tags.run == run), None)
 
     def first_readable(self, backups: Sequence[SnapshotEntry]) -> SnapshotEntry | None:
-        """The newest of `backups` that is sound, and whose manifest can be read."""
-        sound = [entry for entry in backups if not entry.damaged]
-        return next(filter(self.manifest, sound[:TRIED]), None)
+        """Return the newest undamaged backup whose manifest can be read. Only the first few are tried."""
+        intact = [entry for entry in backups if not entry.damaged]
+        for entry in intact[:TRIED]:
+            if self.manifest(entry):
+                return entry
+        return None
 
     def sizes(self, entry: SnapshotEntry) -> Sizes:
-        """The sizes of a backup; only the total if its manifest cannot be read."""
+        """Return the sizes of a backup; only the total if its manifest cannot be read."""
         manifest = self.manifest(entry)
         return sizes_of(manifest) if manifest else Sizes(entry.snapshot.size or 0)
 
     def last_with_entry(self, name: str, last: SnapshotEntry) -> SnapshotEntry:
-        """Return `last`, or a pinned backup if the top-level file or folder `name` had gone by then."""
+        """Return the last backup that still has the top-level file or folder `name`.
+
+        That is `last`, or an older pinned backup if `name` was already gone in `last`. If no backup is known
+        to have it, `last` is returned.
+        """
         if path_of(name) not in self.sizes(last).paths:
             return last
         pinned = [entry for entry in self.comparable if entry.pins and entry.position < last.position]
-        for entry in (last, *pinned[:_RECENT]):
+        for entry in (last, *pinned[:_RECENT_MANIFESTS]):
             if self.sizes(entry).by_name.get(name, 0) > NOISE:
                 return entry
         return last
 
     def gaps(self, entry: SnapshotEntry) -> tuple[StoredGap, ...]:
-        """As they are stored."""
+        """Return a backup's gaps as they are stored in the tags of its manifest."""
         return stored_gaps(self._listed[entry.manifest_id])
 
-    def lasting(self) -> dict[str, StoredGap]:
-        """By key, the gaps of the series' last backup, and of the other series that have a later one."""
-        found: dict[str, StoredGap] = {}
+    def open_gaps(self) -> dict[str, StoredGap]:
+        """Return the gaps that were open before the new backup, by key.
+
+        These are the gaps of the last backup in its series, and of every other series of the cluster that
+        has a more recent backup.
+        """
+        open_gaps: dict[str, StoredGap] = {}
         for selection, series in by_selection(self.own).items():
-            found |= {gap.key: gap for gap in (*self.gaps(series[0]), *self.gaps(last_compared(series)))}
+            for gap in self.gaps(series[0]) + self.gaps(last_compared(series)):
+                open_gaps[gap.key] = gap
             if selection == self.tags.selection:
                 break
-        return found
+        return open_gaps
 
     def distinct(self) -> list[SnapshotEntry]:
-        """The sound ones of the cluster, but only the newest of those that are alike: there may be thousands,
-        and as many gaps.
+        """Return the cluster's undamaged backups, keeping only the newest of each group of similar backups.
+
+        Similar backups have the same selection, databases and gaps. The result is searched once for each
+        gap, and there may be thousands of both.
         """
-        found: dict[Hashable, SnapshotEntry] = {}
-        for entry in (entry for entry in self.own if not entry.damaged):
+        newest: dict[Hashable, SnapshotEntry] = {}
+        intact = [entry for entry in self.own if not entry.damaged]
+        for entry in intact:
             tags = self._listed[entry.manifest_id].tags
-            holding = tags.databases or (entry.manifest_id in self._readable and entry.manifest_id)
-            found.setdefault((tags.selection, holding, *(gap.id for gap in entry.gaps)), entry)
-        return list(found.values())
+            # Without the tag, each manifest that may be read could list other databases.
+            manifest_id = entry.manifest_id if entry.manifest_id in self._manifests_worth_reading else None
+            contents = tags.databases or manifest_id
+            gap_ids = tuple(gap.id for gap in entry.gaps)
+            newest.setdefault((tags.selection, contents, gap_ids), entry)
+        return list(newest.values())
 
     def covers(self, entry: SnapshotEntry, gap: Gap) -> bool:
-        """Whether it was asked for the subject of the gap."""
-        old, new = entry.snapshot, selection_of(self.tags.selection)
+        """Return whether the selection of the earlier backup `entry` includes the subject of a new gap.
+
+        For a gap outside a database, that is known only if the new selection adds nothing but exclusions.
+        """
         if gap.database:
-            return not Selection.of(old.selection).lacks(self.selected.only((gap.database,)))
-        return {*old.selection} <= {*new} and all(name[0] == EXCLUDED for name in {*new} - {*old.selection})
+            return not Selection.of(entry.snapshot.selection).lacks(self.selected.only((gap.database,)))
+        old = set(entry.snapshot.selection)
+        new = set(selection_of(self.tags.selection))
+        return old <= new and all(name[0] == EXCLUDED for name in new - old)
 
     def manifest(self, entry: SnapshotEntry) -> Manifest | None:
-        """None if it cannot be read, which must not cost the new backup."""
+        """Return a backup's manifest, or None if it cannot be read: that must not fail the new backup."""
         return self._manifests.read(entry)
 
     def is_unreadable(self, entry: SnapshotEntry) -> bool:
-        """Whether reading its manifest has failed."""
+        """Return whether an attempt to read the backup's manifest has failed."""
         return self._manifests.has_failed(entry)
 
     def databases(self, entry: SnapshotEntry) -> frozenset[str] | None:
-        """The databases in it; None if that is not known."""
+        """Return the databases in a backup, from its tag or else its manifest; None if they are unknown."""
         if tag := self._listed[entry.manifest_id].tags.databases:
             return frozenset(selection_of(tag))
-        manifest = self.manifest(entry) if entry.manifest_id in self._readable else None
+        manifest = self.manifest(entry) if entry.manifest_id in self._manifests_worth_reading else None
         return databases_in(manifest.catalog) if manifest else None
 
     def expected(self) -> set[str]:
-        """Implements `DumpOptions.expected`. Nobody reads what an escrow says, so it does not count."""
-        names = {gap.database for gap in self.lasting().values() if gap.lost and gap.database}
-        for entry in (*self.series, *self.own):
-            if not entry.snapshot.tags.reason:
-                names.update(self.databases(entry) or ())
-                # there may be lost ones among the gaps that have no name
-                if not (self.is_unreadable(entry) or any(gap.lost and not gap.subject for gap in entry.gaps)):
-                    break
-        return set(filter(self.selected.holds, names))
+        """Return the selected databases that the new backup should find (`DumpOptions.expected`).
+
+        These are the databases of the last backup, and those that an open gap reports as lost. An escrow
+        does not count as the last backup, because nobody reads its warnings.
+        """
+        names = {gap.database for gap in self.open_gaps().values() if gap.lost and gap.database}
+        for entry in self.series + self.own:
+            if entry.snapshot.tags.reason:
+                continue
+            names.update(self.databases(entry) or ())
+            # A gap that summarises others may hide lost databases, which only older backups name.
+            has_unnamed_losses = any(gap.lost and not gap.subject for gap in entry.gaps)
+            if not self.is_unreadable(entry) and not has_unnamed_losses:
+                break
+        return {name for name in names if self.selected.holds(name)}

@@ -13,11 +13,12 @@ from hasteward.domain.manifest import Manifest
 from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotFilter, newest_proven
 from hasteward.pipelines.catalog import flagged_in, incomplete_in
+from hasteward.pipelines.dropped import is_proven_match
 from hasteward.ports.context import RestoreOptions
 
 
 def features_of(options: RestoreOptions) -> dict[Feature, str]:
-    """What the engine has to offer for these options, each with its flag."""
+    """Return the engine features that these restore options need, each with the flag that asks for it."""
     asked = (
         (Feature.FROM_CLUSTER, "--from-cluster", options.from_cluster),
         (Feature.TABLE, "--table", options.table),
@@ -40,7 +41,7 @@ def require_consistent(options: RestoreOptions, *, dropped_tables: bool = False)
 
 
 def require_one_database(flag: str, databases: Sequence[str]) -> None:
-    """Raise InvalidInput unless there is exactly one."""
+    """Raise InvalidInput unless exactly one database is named, as `flag` requires."""
     if len(databases) != 1:
         raise _conflict(f"{flag} needs exactly one --database", "give --database NAME once")
 
@@ -49,10 +50,10 @@ def _conflict(message: str, hint: str) -> InvalidInput:
     return InvalidInput(message, hint=hint, code="setting.conflict")
 
 
-def require_backups(found: Sequence[SnapshotEntry], source: ClusterRef) -> None:
+def require_backups(listed: Sequence[SnapshotEntry], source: ClusterRef) -> None:
     """Raise InvalidInput if `source` has no snapshot."""
     wanted = SnapshotFilter(source.engine, source.namespace, source.name)
-    if not any(wanted.matches(entry.snapshot) for entry in found):
+    if not any(wanted.matches(entry.snapshot) for entry in listed):
         raise InvalidInput(
             f"--from-cluster: the repository holds no backup of {source}",
             hint="give the repository of that cluster",
@@ -61,23 +62,28 @@ def require_backups(found: Sequence[SnapshotEntry], source: ClusterRef) -> None:
 
 
 def newest_of_one(
-    command: str, found: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter]
+    command: str, listed: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter]
 ) -> SnapshotEntry | None:
-    """What ``latest`` means for a cluster that is not asked who it is. Raises Refused if two clusters of its
-    name were backed up at the same time.
+    """Return the snapshot that ``latest`` means when no live cluster is asked for its identity.
+
+    Raises Refused if two clusters with this name were backed up during the same period, because the newest
+    backup could be of either. `command` is the user's command, for the hint.
     """
-    newest = newest_proven(found, *wanted)
+    newest = newest_proven(listed, *wanted)
     if newest is None:
         return None
     ours = newest.snapshot
-    named = [one for one in found if newest_proven([one], *wanted)]
-    own = {entry.snapshot.id for entry in own_backups(named, ours.tags.identity)}
-    others = [entry for entry in named if entry.snapshot.id not in own]
-    first = min(one.position for one in named if one.snapshot.tags.identity == ours.tags.identity)
-    if others and others[0].position >= first:
+    matching = [entry for entry in listed if is_proven_match(entry, wanted)]
+    own_ids = {entry.snapshot.id for entry in own_backups(matching, ours.tags.identity)}
+    others = [entry for entry in matching if entry.snapshot.id not in own_ids]
+    oldest_own = min(
+        entry.position for entry in matching if entry.snapshot.tags.identity == ours.tags.identity
+    )
+    if others and others[0].position >= oldest_own:
         theirs = others[0].snapshot
         raise Refused(
-            f"two clusters are backed up as {ours.cluster}: {_whose(ours)}, and {_whose(theirs)}",
+            f"two clusters are backed up as {ours.cluster}: {_describe_origin(ours)},"
+            f" and {_describe_origin(theirs)}",
             hint=f"for the first: {command} --snapshot {ours.short_id};"
             f" for the second: {command} --snapshot {theirs.short_id}",
             code="snapshot.namesakes",
@@ -85,7 +91,8 @@ def newest_of_one(
     return newest
 
 
-def _whose(snapshot: Snapshot) -> str:
+def _describe_origin(snapshot: Snapshot) -> str:
+    """Describe a snapshot by its id, its time and the identifiers of its cluster."""
     identifiers = f"; {describe(snapshot.identifiers)}" if snapshot.identifiers else ""
     return f"snapshot {snapshot.short_id} ({snapshot.time:%Y-%m-%d %H:%M:%S} UTC{identifiers})"
 
@@ -105,18 +112,21 @@ def require_held(manifest: Manifest, databases: Sequence[str], table: str) -> No
 
 
 def emptied(manifest: Manifest, options: RestoreOptions) -> list[str]:
-    """The tables that the restore replaces by empty ones, because their rows are not in the backup."""
+    """Return the tables that the restore would leave empty, because their rows are not in the backup."""
     if options.only_adds:
         return []
-    without: dict[str, list[str]] = manifest.catalog.get("without_rows", {})
-    restored = (name for name in without if name in (options.databases or without))
-    return [f"{name}.{table}" for name in restored for table in without[name]]
+    without_rows: dict[str, list[str]] = manifest.catalog.get("without_rows", {})
+    restored = [name for name in without_rows if not options.databases or name in options.databases]
+    tables: list[str] = []
+    for database in restored:
+        tables.extend(f"{database}.{table}" for table in without_rows[database])
+    return tables
 
 
 def notes(snapshot: Snapshot, cluster: ClusterRef, options: RestoreOptions) -> Iterator[str]:
-    """For the plan: whose data goes where, and what the backup leaves out."""
+    """Yield the notes for a restore's plan: whose data goes where, and what the backup leaves out."""
     if options.from_cluster:
-        yield f"the data of {options.from_cluster}, {_whose(snapshot)}, goes into {cluster}"
+        yield f"the data of {options.from_cluster}, {_describe_origin(snapshot)}, goes into {cluster}"
     if snapshot.is_recovered:
         yield f"this data was recovered; its last commit is of {snapshot.time:%Y-%m-%d %H:%M:%S} UTC"
     if options.original_is_gone:

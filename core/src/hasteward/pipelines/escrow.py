@@ -1,5 +1,6 @@
-"""Backups that are made before a member is overwritten, by a repair or by hand: of the whole cluster, and of
-the data that only one member has.
+"""Escrow: the backups that are made before a member is overwritten, by a repair or by hand.
+
+They save the whole cluster, and the data that only one member has.
 """
 
 from __future__ import annotations
@@ -23,27 +24,30 @@ from hasteward.ports.context import DumpProof, DumpSink, EngineContext
 from hasteward.ports.repository import Repository
 
 
-def _approved(plan: Plan) -> bool:
-    """The user has confirmed the repair's plan, which includes the escrow."""
+def _already_approved(plan: Plan) -> bool:
+    """Approve the plan of a dump without asking: the user has confirmed the repair, including its escrow."""
     del plan
     return True
 
 
 @contextmanager
-def _if_full(*choices: str) -> Iterator[None]:
-    """Add the way back to the repair to the hint for a full repository."""
+def _hint_if_repository_full(*alternatives: str) -> Iterator[None]:
+    """If the block fails because the repository is full, add to the hint how to resume the repair.
+
+    `alternatives` are further lines for the hint.
+    """
     try:
         yield
     except HastewardError as error:
         if error.code == "restic.full":
             again = "then run the same repair again; its --backups-path may name another repository"
-            error.hint = "\n".join((error.hint, again, *choices))
+            error.hint = "\n".join((error.hint, again, *alternatives))
         raise
 
 
 @dataclass(frozen=True, slots=True)
 class Escrowed:
-    """A proven snapshot of a repair. `member` is the one whose own data it holds, empty for the cluster's."""
+    """A proven snapshot that a repair has saved. `member` is "" for a backup of the whole cluster."""
 
     snapshot: str
     member: str
@@ -51,7 +55,7 @@ class Escrowed:
 
 @dataclass(slots=True)
 class Escrow:
-    """Saves snapshots with the repair's job tag. `snapshots` are the proven ones, oldest first."""
+    """The backups of one repair, which share its job tag. `snapshots` lists them, oldest first."""
 
     engine: Engine
     context: EngineContext
@@ -64,7 +68,7 @@ class Escrow:
     _opened: bool = field(default=False, init=False)
 
     def require(self) -> Repository:
-        """The repository, opened. Raises Refused if none was given."""
+        """Open the repository if necessary, and return it. Raise Refused if none was given."""
         if self.repository is None:
             raise Refused(
                 "this repair must capture data first, but no repository was given",
@@ -79,14 +83,15 @@ class Escrow:
     def cluster_dump(self, source: int | None = None) -> None:
         """Back up the whole cluster. If it has diverged, `source` is the member whose branch is kept."""
         self.context.reporter.emit(PhaseStarted("escrow", f"backing up {self.cluster} before the repair"))
-        with _if_full(
+        with _hint_if_repository_full(
             "--no-escrow gives up this backup of the cluster; it is refused if commits would be lost"
         ):
             self._dump(BackupOptions(reason="escrow", source=source))
 
     def diverged_dump(self, target: Target) -> None:
-        """Dump the target while its server still answers. A failure is only a warning, because its files are
-        captured later.
+        """Dump a member that will be overwritten, while its server still answers.
+
+        A failure is only a warning, because the member's files are captured later.
         """
         self.context.reporter.emit(
             PhaseStarted("escrow", f"dumping {target.member} before it is overwritten")
@@ -98,14 +103,15 @@ class Escrow:
             self.context.reporter.emit(Warned("escrow.no_dump", text))
 
     def _dump(self, options: BackupOptions, member: str = "") -> None:
-        context = replace(self.context, approve=_approved)
+        """Save a dump without a further confirmation, and record it. `member` is "" for the whole cluster."""
+        context = replace(self.context, approve=_already_approved)
         saved = save_dump(
             self.engine, context, self.cluster, self.require(), options, identity=self._identity()
         )
         self.snapshots.append(Escrowed(saved.snapshot, member))
 
     def _identity(self) -> dict[str, str]:
-        """The cluster's identifiers, read once, because fewer servers may answer later in the repair."""
+        """Return the cluster's identifiers. They are read only once: fewer servers may answer later on."""
         if self.identity is None:
             self.identity = identifiers(self.engine, self.context, self.cluster)
         return self.identity
@@ -113,10 +119,13 @@ class Escrow:
     def save(
         self, ordinal: int, file: str, dump_format: str, produce: Callable[[DumpSink], DumpProof]
     ) -> str:
-        """Implements `Captures`."""
+        """Save what `produce` writes as a diverged snapshot of member `ordinal`, and return its id.
+
+        Implements `Captures`, through which an engine saves a member's files before it overwrites them.
+        """
         tags = tags_of(self.context, self.cluster, SnapshotType.DIVERGED, dump_format)
         tags = replace(tags, reason="escrow", identity=to_tag(self._identity()))
-        with _if_full():
+        with _hint_if_repository_full():
             saved = save(self.context, self.require(), data_path(self.cluster, file, ordinal), tags, produce)
         self.saved = saved
         self.snapshots.append(Escrowed(saved.snapshot, saved.member))
@@ -131,8 +140,10 @@ def steps(
     wanted: bool,
     silent: Collection[str] = (),
 ) -> tuple[Step, ...]:
-    """The steps of the escrow, for the plan. Raises Refused if an escrow is required, but the engine cannot
-    dump. The servers of `silent` members are known not to answer.
+    """Return the escrow's steps for the plan of a repair; none unless it is `wanted` and data is overwritten.
+
+    `silent` members are not dumped, because their servers are known not to answer. Raises Refused if an
+    escrow is required, but the engine cannot dump.
     """
     if not wanted or not any(target.remediation.overwrites for target in targets):
         return ()
@@ -142,7 +153,9 @@ def steps(
             hint="--no-escrow repairs without a backup",
             code="escrow.unsupported",
         )
-    whole = Step(f"back up {cluster.namespace}/{cluster.name} as escrow (type=backup, reason=escrow)")
-    dumped = [one.member for one in targets if one.capture and one.member not in silent]
-    own = [Step(f"dump {member} while it still answers (type=diverged)") for member in dumped]
-    return (whole, *own)
+    cluster_backup = Step(
+        f"back up {cluster.namespace}/{cluster.name} as escrow (type=backup, reason=escrow)"
+    )
+    dumped = [target.member for target in targets if target.capture and target.member not in silent]
+    member_dumps = [Step(f"dump {member} while it still answers (type=diverged)") for member in dumped]
+    return (cluster_backup, *member_dumps)

@@ -15,11 +15,13 @@ _FLAGS_WITH_VALUE = {"--parallel", "--instance", "-i"}
 def ways_forward(
     engine: Engine, options: RestoreOptions, command: str, *, snapshot: str = "", moment: str = ""
 ) -> str:
-    """Return the hint, with the command that loses the least first.
+    """Return the hint for a table restore that was refused because the table still exists.
 
-    `command` is the user's restore without its source, which is the id `snapshot` or the flags `moment`.
+    The command that loses the least comes first. `command` is the user's restore without its source, which is
+    either the id `snapshot` or the flags `moment`.
     """
-    restore = f"{command} {moment or f'--snapshot {snapshot}'}"
+    source = moment or f"--snapshot {snapshot}"
+    restore = f"{command} {source}"
     copy_name = options.table.rpartition(".")[2].strip('"') + "_before"
     lines = []
     if engine.supports("compare_rows") and not options.from_cluster:
@@ -35,7 +37,7 @@ def _as_diff(restore_command: str) -> str:
     words = iter(shlex.split(restore_command)[2:])
     for word in words:
         if word in _FLAGS_WITH_VALUE:
-            next(words)
+            next(words)  # Skip the flag's value too.
         elif word.partition("=")[0] not in _SWITCHES | _FLAGS_WITH_VALUE:
             diff_command.append(word)
     return shlex.join(diff_command)

@@ -32,7 +32,10 @@ class ExportFile(Protocol):
 
 @dataclass(frozen=True, slots=True)
 class ExportResult:
-    """`size` is in bytes before compression; `proven` is False if there was no manifest to check against."""
+    """The result of an export.
+
+    `size` is in bytes before compression. `proven` is False if there was no manifest to check against.
+    """
 
     snapshot: str
     path: str
@@ -63,10 +66,10 @@ def export(
         repository.prefetch("read_small", entry.manifest_id, manifest_path(entry.snapshot.path))
     with snapshot_hold(repository, entry.snapshot) as take_hold:
         take_hold()  # there is no plan to confirm
-        return _write(context, repository, entry, output, engine=engine, options=options)
+        return _write_snapshot(context, repository, entry, output, engine=engine, options=options)
 
 
-def _write(
+def _write_snapshot(
     context: EngineContext,
     repository: Repository,
     entry: SnapshotEntry,
@@ -75,19 +78,25 @@ def _write(
     engine: Engine | None,
     options: ExportOptions,
 ) -> ExportResult:
+    """Write the snapshot to `output`, through the engine's export hook or else exactly as it is stored.
+
+    Only the hook can export the part that `options` select, and only from a proven snapshot.
+    """
     snapshot = entry.snapshot
     if options:
         require_proven(entry)
     begun = context.clock.monotonic()
-    meter = _Meter(context, output, snapshot.size)
+    meter = _ExportSink(context, output, snapshot.size)
     sections = 0
     if entry.proven:
         manifest: Manifest = manifest_of(repository, entry)
         require_held(manifest, options.databases, options.table)
-        stored = StoredTree if snapshot.is_tree else StoredSections
-        source, sections = stored(context, repository, snapshot, lambda: manifest), len(manifest.sections)
+        source_type = StoredTree if snapshot.is_tree else StoredSections
+        source = source_type(context, repository, snapshot, lambda: manifest)
+        sections = len(manifest.sections)
         spec = engine.hooks if engine and engine.supports("export") else None
-        if not (spec and spec.export(context=context, source=source, sink=meter, options=options)):
+        is_exported = spec and spec.export(context=context, source=source, sink=meter, options=options)
+        if not is_exported:
             if options:
                 raise InvalidInput(
                     f"snapshot {snapshot.short_id} has format {manifest.format}, which is exported whole",
@@ -116,6 +125,7 @@ def _write(
 
 
 def _stored_bytes(source: StoredSections) -> Iterator[memoryview]:
+    """Yield the checked content of a snapshot: a tar of a tree, or all sections of a dump."""
     if isinstance(source, StoredTree):
         with source.read_path("/") as chunks:
             yield from chunks
@@ -124,20 +134,20 @@ def _stored_bytes(source: StoredSections) -> Iterator[memoryview]:
             yield from pieces
 
 
-class _Meter:
-    """Counts bytes and reports progress."""
+class _ExportSink:
+    """A sink that writes to `output`, counts the bytes and reports progress."""
 
-    def __init__(self, context: EngineContext, output: ExportFile, about: int | None) -> None:
+    def __init__(self, context: EngineContext, output: ExportFile, expected_size: int | None) -> None:
         self._context = context
         self._output = output
-        self._about = about
-        self._shown = 0.0
+        self._expected_size = expected_size
+        self._last_progress = 0.0
         self.position = 0
 
     def write(self, data: bytes | memoryview) -> None:
         self._output.write(memoryview(data))
         self.position += len(data)
         now = self._context.clock.monotonic()
-        if now - self._shown >= _PROGRESS_SECONDS:
-            self._shown = now
-            self._context.reporter.emit(Progress("export", self.position, self._about))
+        if now - self._last_progress >= _PROGRESS_SECONDS:
+            self._last_progress = now
+            self._context.reporter.emit(Progress("export", self.position, self._expected_size))

@@ -41,7 +41,7 @@ REASON = "extract"
 def wanted_snapshot(
     layout: DumpLayout, cluster: ClusterRef, instance: int | None, selected: Selection = WHOLE
 ) -> SnapshotFilter:
-    """Matches the dumps of the cluster, or of one member."""
+    """Return the filter for the cluster's backups or, with `instance`, for that member's diverged dumps."""
     kind = SnapshotType.BACKUP if instance is None else SnapshotType.DIVERGED
     return SnapshotFilter(
         engine=cluster.engine,
@@ -58,12 +58,18 @@ def wanted_snapshot(
 def wanted_snapshots(
     engine: Engine, layout: DumpLayout, cluster: ClusterRef, instance: int | None, selected: Selection = WHOLE
 ) -> tuple[SnapshotFilter, ...]:
-    """The same, but for a member also its captures. They come before its last dump, which may be older."""
-    dump = wanted_snapshot(layout, cluster, instance, selected)
-    able = engine.supports(Capability.EXTRACT)
-    if instance is None or engine.info.capture is None or not able:
-        return (dump,)
-    return replace(dump, reason=REASON), wanted_snapshot(engine.info.capture, cluster, instance), dump
+    """Return the filters for the data of the cluster or of member `instance`, in order of preference.
+
+    If the engine can turn captured files into a dump, a member has three filters. Its captures come before
+    its plain dump, which may be older.
+    """
+    dumped = wanted_snapshot(layout, cluster, instance, selected)
+    can_extract = engine.supports(Capability.EXTRACT)
+    if instance is None or engine.info.capture is None or not can_extract:
+        return (dumped,)
+    extracted = replace(dumped, reason=REASON)
+    captured = wanted_snapshot(engine.info.capture, cluster, instance)
+    return extracted, captured, dumped
 
 
 def choose(
@@ -82,52 +88,61 @@ def choose(
     table: str = "",
     needs_last_commits: bool = False,
 ) -> SnapshotEntry:
-    """The snapshot that `reference` means (see `catalog.find`): a dump, or a capture that can be turned into
-    one. `databases` and `table` are what was asked for by name. `needs_last_commits` overrules
-    `EngineInfo.prefers_dump`, because a member can commit between its dump and its capture.
+    """Return the snapshot that `reference` means: a dump, or a capture that can be turned into a dump.
 
-    Raises InvalidInput if the newest data of a member is a capture, and the engine cannot turn it into a
-    dump.
+    `reference`, `chosen` and `tell` are as in `find`. `databases` and `table` are what was asked for by name.
+    `needs_last_commits` overrules `EngineInfo.prefers_dump`, because a member can commit between its dump and
+    its capture.
+
+    Raises InvalidInput if the newest data of a member is a capture that the engine cannot turn into a dump.
     """
     wanted = wanted_snapshots(engine, layout, cluster, instance, selected.only(databases))
-    if instance is None:  # an older capture of a member may be of another branch
+    # Only backups are searched for dropped data: an older capture of a member may be of another branch.
+    if instance is None:
         wanted = (replace(wanted[0], required=databases, table=table),)
-    if len(wanted) > 1 and engine.info.prefers_dump and not needs_last_commits:
+    includes_captures = len(wanted) > 1
+    if includes_captures and engine.info.prefers_dump and not needs_last_commits:
         extracted, captured, dumped = wanted
         wanted = (extracted, dumped, captured)
     files = engine.info.capture
-    among = partial(
+    find_among = partial(
         find, repository, reference, chosen=chosen, selections=engine.info.selections, tell=tell, now=now
     )
-    if files is None or instance is None or len(wanted) > 1:
-        return among(*wanted)
-    entry = among(*wanted, wanted_snapshot(files, cluster, instance))
+    if files is None or instance is None or includes_captures:
+        return find_among(*wanted)
+    entry = find_among(*wanted, wanted_snapshot(files, cluster, instance))
     if not is_capture(engine, entry):
         return entry
-    found = entry.snapshot
+    capture = entry.snapshot
     raise InvalidInput(
-        f"snapshot {found.short_id} holds the captured files of member {instance} ({found.path}),"
+        f"snapshot {capture.short_id} holds the captured files of member {instance} ({capture.path}),"
         f" but engine {engine.info.name} cannot turn them into a dump",
-        hint=f"hasteward export {cluster.flags} -i {instance} --snapshot {found.short_id} --raw"
+        hint=f"hasteward export {cluster.flags} -i {instance} --snapshot {capture.short_id} --raw"
         f" -o {files.file}",
         code="snapshot.files",
     )
 
 
 def is_capture(engine: Engine, entry: SnapshotEntry) -> bool:
-    """Whether the snapshot is a capture that `extract` must turn into a dump.
+    """Return whether the snapshot holds a member's captured files, which must be turned into a dump.
 
-    The path is checked too, because an engine may use the same format for both.
+    The file name (``<ordinal>-<file>``) is checked too, because an engine may use one format for both.
     """
-    capture, snapshot = engine.info.capture, entry.snapshot
+    capture = engine.info.capture
+    snapshot = entry.snapshot
     if capture is None or snapshot.tags.format != capture.format:
         return False
-    of_member = snapshot.path.rpartition("/")[2].partition("-")[2]
-    return snapshot.tags.type == SnapshotType.DIVERGED and of_member == capture.file != engine.info.dump_file
+    file_name = snapshot.path.rpartition("/")[2]
+    _ordinal, _, file = file_name.partition("-")
+    is_capture_file = file == capture.file and file != engine.info.dump_file
+    return snapshot.tags.type == SnapshotType.DIVERGED and is_capture_file
 
 
 def member_of(snapshot: Snapshot) -> int | None:
-    """The ordinal of the member whose data a diverged snapshot has; None for other snapshots."""
+    """Return the ordinal of the member whose data a diverged snapshot has, or None for other snapshots.
+
+    The snapshot's path ends in ``<ordinal>-<file>``.
+    """
     prefix = snapshot.path.rpartition("/")[2].partition("-")[0]
     is_of_member = snapshot.tags.type == SnapshotType.DIVERGED and prefix.isdecimal()
     return int(prefix) if is_of_member else None
@@ -142,26 +157,26 @@ def extract(
     *,
     confirm: Approve | None = None,
 ) -> SnapshotEntry | None:
-    """The proven dump of a capture; made now if there is none. None if the plan was not approved.
+    """Return the proven dump of the capture `entry`, and make that dump if it does not exist yet.
 
-    `confirm` is as in `guarded`.
+    Return None if the plan was not approved. `confirm` replaces ``context.approve``.
     """
     spec = engine.require(Capability.EXTRACT)
     layout = engine.layout(context.options)
     capture = entry.snapshot
     wanted = replace(wanted_snapshot(layout, cluster, member_of(capture)), reason=REASON)
-    made = [
-        one
-        for one in backups(repository, wanted)
-        if one.snapshot.tags.job == capture.tags.job
-        and one.snapshot.tags.format == layout.format
-        and not one.damaged
+    dumps = [
+        candidate
+        for candidate in backups(repository, wanted)
+        if candidate.snapshot.tags.job == capture.tags.job
+        and candidate.snapshot.tags.format == layout.format
+        and not candidate.damaged
     ]
-    found = newest_proven(made, wanted)
-    if found is not None:
-        text = f"snapshot {found.snapshot.short_id} is the dump of capture {capture.short_id}"
+    existing = newest_proven(dumps, wanted)
+    if existing is not None:
+        text = f"snapshot {existing.snapshot.short_id} is the dump of capture {capture.short_id}"
         context.reporter.emit(StepDone("extract", text))
-        return found
+        return existing
     manifest = manifest_of(repository, entry)
     source = StoredSections(context, repository, capture, lambda: manifest)
     context.reporter.emit(
@@ -174,13 +189,13 @@ def extract(
         identity=capture.tags.identity,
         zone=capture.tags.zone,
     )
-    with guarded(context, confirm=confirm, hold=snapshot_hold(repository, capture)) as holding:
+    with guarded(context, confirm=confirm, hold=snapshot_hold(repository, capture)) as guarded_context:
         result = save(
             context,
             repository,
             wanted.path,
             tags,
-            lambda sink: spec.extract(context=holding, cluster=cluster, source=source, sink=sink),
+            lambda sink: spec.extract(context=guarded_context, cluster=cluster, source=source, sink=sink),
             time=capture.time,
         )
     if result.dry_run:

@@ -8,6 +8,7 @@ from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import cached_property
+from typing import NamedTuple
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.contents import databases_in, holds
@@ -40,15 +41,18 @@ from hasteward.pipelines.sections import StoredSections, StoredTree
 from hasteward.ports.context import EngineContext, RestoreSource
 from hasteward.ports.repository import Repository
 
-#: so many gaps are stored by name: the tag has to fit into one argument of restic
-_NAMED = 20
+#: The maximum number of gaps that are stored by name. Their tag has to fit into one argument of restic
+_MAX_NAMED_GAPS = 20
 
 
 @dataclass(frozen=True, slots=True)
 class Baseline:
-    """What the caller knows of the earlier backups: their `usual_size`, and the `Comparison.baseline` of the
-    `last`. If the new one agrees with both and has no gap, they are not listed; but they alone can raise an
-    alarm. `accepted` are ids of gaps, and `may_shrink` patterns for the parts that raise no alert.
+    """What the caller already knows about the earlier backups, which can save listing them.
+
+    `usual_size` is their size, and `last` the fingerprint `Comparison.baseline` of the last backup. If the
+    new backup agrees with both and has no gap, the repository is not listed. An alert is always based on the
+    listing, never on these values. `accepted` are ids of gaps, and `may_shrink` are patterns for the parts
+    that raise no alert.
     """
 
     usual_size: int | None = None
@@ -58,8 +62,19 @@ class Baseline:
     cache: ManifestCache | None = None
 
 
+class _LastGoodBackup(NamedTuple):
+    """The last backup without a certain gap, if any, and whether it has the data that is now missing."""
+
+    entry: SnapshotEntry | None
+    has_data: bool
+
+
 class Comparison:
-    """The engine reports to it, and `conclude` sets the results: `stored`, `gaps`, `dropped`, `baseline`."""
+    """The comparison of a new backup with the earlier backups.
+
+    During the dump it is the engine's reporter, and collects the gaps. Afterwards `conclude` sets the
+    results: `stored`, `gaps`, `dropped` and `baseline`.
+    """
 
     def __init__(
         self,
@@ -71,8 +86,14 @@ class Comparison:
         path: str,
         time: datetime,
     ) -> None:
-        self._context, self._repository, self._known = context, repository, known
-        self._tags, self._path, self._time = tags, path, time
+        self._context = context
+        self._repository = repository
+        self._known = known
+        self._tags = tags
+        self._path = path
+        self._time = time
+        #: the repository's snapshots if they had to be listed, otherwise empty
+        self.seen: Sequence[Snapshot] = ()
         self._reported: dict[tuple[str, str], Gap] = {}
         self._manifests = ManifestReader(repository, known.cache)
         self._size = 0
@@ -83,7 +104,10 @@ class Comparison:
         self.baseline = ""
 
     def emit(self, event: Event) -> None:
-        """Implements `Reporter`. A gap goes on as a plain warning, which every release understands."""
+        """Pass an event on to the run's reporter, and collect it if it is a gap.
+
+        A gap is passed on only once, as a plain warning, which every release understands.
+        """
         if not isinstance(event, Gap):
             self._context.reporter.emit(event)
         elif (event.code, event.subject) not in self._reported:
@@ -91,66 +115,73 @@ class Comparison:
             self._context.reporter.emit(Warned(event.code, event.text))
 
     def __getattr__(self, name: str) -> object:
-        """An engine may use more of the run's reporter than `emit`."""
+        """Delegate to the run's reporter, because an engine may use more of it than `emit`."""
         return getattr(self._context.reporter, name)
 
     @cached_property
     def listed(self) -> Sequence[Snapshot] | None:
-        """The snapshots; None if they cannot be listed, which must not cost the new backup."""
+        """The repository's snapshots, or None if they cannot be listed.
+
+        That failure must not fail the new backup, so it is recorded as a gap.
+        """
         try:
-            return self._repository.snapshots()
+            self.seen = self._repository.snapshots()
         except HastewardError as error:
             text = "the backup could not be compared with earlier ones"
             self.emit(Warned(NOT_COMPARED, f"{text}: {error.message}"))
             self._reported[NOT_COMPARED, ""] = Gap(NOT_COMPARED, text, hint="make another backup")
             return None
+        return self.seen
 
     def take_listing(self, listed: Sequence[Snapshot]) -> None:
-        """Use a newer listing that the caller has made anyway. A prune may have run since the last."""
+        """Use a newer listing that the caller has made anyway, because a prune may have run in between."""
         self.listed = listed
+        self.seen = listed
         with suppress(AttributeError):
-            del self._earlier
-
-    @property
-    def seen(self) -> Sequence[Snapshot]:
-        """The snapshots, if they had to be listed."""
-        return vars(self).get("listed") or ()
+            del self._earlier  # Clears the cached property, if it was computed.
 
     @cached_property
     def _earlier(self) -> EarlierBackups:
-        listed, accepted = self.listed or (), self._known.accepted
+        """The earlier backups. The first use lists the repository."""
         return EarlierBackups(
-            listed,
+            self.listed or (),
             tags=self._tags,
             path=self._path,
             time=self._time,
-            accepted=accepted,
+            accepted=self._known.accepted,
             manifests=self._manifests,
         )
 
     def expected(self) -> Collection[str]:
-        """Implements `DumpOptions.expected`."""
+        """Return the databases that should exist according to earlier backups (`DumpOptions.expected`)."""
         return self._earlier.expected()
 
     def previous(self) -> RestoreSource | None:
-        """Implements `DumpOptions.previous`."""
+        """Return the last comparable backup for the engine to read, or None (`DumpOptions.previous`)."""
         entry = self._earlier.first_readable(self._earlier.comparable)
         manifest = self._earlier.manifest(entry) if entry else None
         if entry is None or manifest is None:
             return None
-        kind = StoredTree if entry.snapshot.is_tree else StoredSections
-        return kind(self._context, self._repository, entry.snapshot, lambda: manifest)
+        source_type = StoredTree if entry.snapshot.is_tree else StoredSections
+        return source_type(self._context, self._repository, entry.snapshot, lambda: manifest)
 
     def conclude(self, manifest: Manifest, incomplete: str, may_shrink: Collection[str]) -> None:
-        """Compare the finished dump. `incomplete` is its tag, and `may_shrink` as in `DumpProof`."""
-        known, self._size = self._known, manifest.size
-        sizes, databases = sizes_of(manifest), databases_in(manifest.catalog)
+        """Compare the finished dump with the earlier backups, and set the gaps, pins and dropped databases.
+
+        The repository is not listed if the dump agrees with the caller's `Baseline` and has no gap.
+        `incomplete` is the snapshot's tag of that name, and `may_shrink` is as in `DumpProof`.
+        """
+        known = self._known
+        self._size = manifest.size
+        sizes = sizes_of(manifest)
+        databases = databases_in(manifest.catalog)
         self._reported |= {(INCOMPLETE, name): incomplete_gap(name) for name in selection_of(incomplete)}
         self.baseline = digest(sizes.fingerprint, *sorted(databases or ()))
         is_usual = known.usual_size is not None and not has_shrunk(manifest.size, known.usual_size)
         if is_usual and known.last in {"", self.baseline} and not self._reported:
             return
-        earlier, existing = self._earlier, None
+        earlier = self._earlier
+        existing = None
         if databases is not None:
             existing = databases | {gap.database for gap in self._reported.values()}
             if self._tags.type == SnapshotType.BACKUP:
@@ -163,7 +194,9 @@ class Comparison:
             explained={*selection_of(incomplete), *self._paths_with_new_gap(sizes.paths)},
             may_shrink=(*known.may_shrink, *may_shrink),
         )
-        self.stored = [*check.gaps(), *self._bounded(list(self._dated(databases)))]
+        size_gaps = check.gaps()
+        reported_gaps = list(self._gaps_with_history(databases))
+        self.stored = size_gaps + self._limit_gaps(reported_gaps)
         if self._tags.type == SnapshotType.BACKUP:
             self._pins += pins_for_losses(earlier, sizes, self.stored)
             self._pins += pins_for_closed_gaps(earlier, self.stored)
@@ -172,11 +205,14 @@ class Comparison:
             gap.shown(earlier.accepted, by_run.get(gap.good_run), self._tags.selection) for gap in self.stored
         )
         if self.stored:
-            self.baseline = "gaps"
+            self.baseline = "gaps"  # Matches no fingerprint, so the next backup is compared too.
 
     def _paths_with_new_gap(self, paths: Collection[str]) -> set[str]:
-        """The paths in which the engine has just found data to be missing. One alert for that is enough."""
-        lasting = self._earlier.lasting()
+        """Return the paths in which the engine has just found data to be missing.
+
+        The size check skips these paths, because one alert for a loss is enough.
+        """
+        lasting = self._earlier.open_gaps()
         new = [
             gap
             for gap in self._reported.values()
@@ -185,17 +221,20 @@ class Comparison:
         return {path for path in paths if any(gap.subject.startswith(f"{path}/") for gap in new)}
 
     def record_pins(self) -> None:
-        """Call this before the backup is saved: from then on, it can displace the backups that it pins."""
+        """Store the pins that keep a prune from removing the last backups with the lost data.
+
+        Call this before the new backup is saved: from then on, it can displace the backups that it pins.
+        """
         for pin in self._pins:
             record_pin(self._repository, self._earlier, pin, self._context.tuning.stall_seconds)
 
     @property
     def shrunk_from(self) -> int | None:
-        """The usual size, if it has collapsed."""
+        """The usual size if the whole backup has collapsed, otherwise None."""
         return next((gap.usual for gap in self.stored if gap.usual and gap.subject == TOTAL), None)
 
     def finish(self) -> None:
-        """After the backup is saved: say what was found, and record what the caller has accepted."""
+        """After the backup is saved, warn of dropped and shrunk data, and record newly accepted gaps."""
         if self.dropped:
             text = f"database {some_of(self.dropped)} has been dropped since the last backup"
             self.emit(Warned("backup.dropped", f"{text}; the earlier backups have it until they are pruned"))
@@ -205,69 +244,98 @@ class Comparison:
         for gap in self.stored:
             if gap.code == SHRUNK and gap.subject != TOTAL:
                 self.emit(Warned(SHRUNK, gap.text))
-        unrecorded = {*self._known.accepted} - accepted_ids(self.seen)
-        if self.seen and (ids := unrecorded & {gap.id for gap in self._earlier.lasting().values()}):
+        if self.seen:
+            self._record_accepted_gaps()
+
+    def _record_accepted_gaps(self) -> None:
+        """Store the caller's acceptance of open gaps, unless the repository already has it."""
+        unrecorded = set(self._known.accepted) - accepted_ids(self.seen)
+        ids = unrecorded & {gap.id for gap in self._earlier.open_gaps().values()}
+        if ids:
             cluster = ClusterRef(self._tags.engine, self._tags.namespace, self._tags.cluster)
             try:
                 accept(self._repository, cluster, ids, self._time, self._context.tuning.stall_seconds)
             except HastewardError as error:
                 self.emit(Warned("accept.failed", f"the acceptance was not recorded: {error.message}"))
 
-    def _dated(self, databases: frozenset[str] | None) -> Iterator[StoredGap]:
-        """A gap that lasts stays as it was first found, so that no prune can change it."""
-        earlier, lasting = self._earlier, self._earlier.lasting()
-        candidates = earlier.distinct() if self._reported else []
+    def _gaps_with_history(self, databases: frozenset[str] | None) -> Iterator[StoredGap]:
+        """Yield the reported gaps in their stored form, each with the last backup that did not have it.
+
+        A gap that was already open stays as it was first found, so that no prune can change it. `databases`
+        are the databases in the new backup, or None if the engine has none.
+        """
+        open_gaps = self._earlier.open_gaps()
+        candidates = self._earlier.distinct() if self._reported else []
         for event in self._reported.values():
             gap = new_gap(event, self._tags, self._time)
             if self._tags.type != SnapshotType.BACKUP:
                 yield gap
-            elif first := lasting.get(gap.key):
-                yield replace(first, text=gap.text, hint=gap.hint)
+            elif original := open_gaps.get(gap.key):
+                yield replace(original, text=gap.text, hint=gap.hint)
             else:
-                good, had = self._last_without(event, gap.key, candidates, databases)
-                gap = new_gap(event, self._tags, self._time, good.snapshot if good else None)
-                yield replace(gap, lost=event.missing and (had or self.listed is None))
+                good = self._last_good_backup(event, gap.key, candidates, databases)
+                gap = new_gap(event, self._tags, self._time, good.entry.snapshot if good.entry else None)
+                # Without a listing, assume that the missing data was there before.
+                is_lost = event.missing and (good.has_data or self.listed is None)
+                yield replace(gap, lost=is_lost)
 
-    def _last_without(
+    def _last_good_backup(
         self, gap: Gap, key: str, backups: Sequence[SnapshotEntry], databases: frozenset[str] | None
-    ) -> tuple[SnapshotEntry | None, bool]:
-        """The last backup without a new gap, and whether it has the subject. In doubt it has."""
-        earlier = self._earlier
-        is_absent = gap.missing and gap.database and databases is not None and gap.database not in databases
-        for entry in backups if is_absent else ():
-            has = gap.database in (earlier.databases(entry) or ()) or earlier.is_unreadable(entry)
-            if has and gap.database not in entry.snapshot.incomplete:
-                return entry, True
-        good = next((entry for entry in backups if self._is_without(entry, gap, key)), None)
-        if good is None or is_absent or not gap.missing:
-            return good, False
-        if not gap.database:
-            return earlier.last_with_entry(gap.subject, good), True
-        table = gap.subject.removeprefix(f"{gap.database}.")
-        manifest = earlier.manifest(good)
-        return good, not manifest or holds(
-            manifest, [gap.database], table * (table != gap.subject)
-        ) is not False
+    ) -> _LastGoodBackup:
+        """Return the newest of `backups` without the new `gap`, and whether it has the data that is missing.
 
-    def _is_without(self, entry: SnapshotEntry, gap: Gap, key: str) -> bool:
+        In doubt the backup is assumed to have the data, so that the loss is reported. `key` identifies the
+        gap across backups, and `databases` are the databases in the new backup.
+        """
         earlier = self._earlier
-        if not (entry.records_gaps or gap.code == INCOMPLETE) or not earlier.covers(entry, gap):
+        lacks_database = (
+            gap.missing and gap.database and databases is not None and gap.database not in databases
+        )
+        if lacks_database:
+            for entry in backups:
+                may_have_it = gap.database in (earlier.databases(entry) or ()) or earlier.is_unreadable(entry)
+                if may_have_it and gap.database not in entry.snapshot.incomplete:
+                    return _LastGoodBackup(entry, has_data=True)
+        good = next((entry for entry in backups if self._is_free_of_gap(entry, gap, key)), None)
+        if good is None or lacks_database or not gap.missing:
+            return _LastGoodBackup(good, has_data=False)
+        if not gap.database:
+            return _LastGoodBackup(earlier.last_with_entry(gap.subject, good), has_data=True)
+        prefix = f"{gap.database}."
+        table = gap.subject.removeprefix(prefix) if gap.subject.startswith(prefix) else ""
+        manifest = earlier.manifest(good)
+        contained = holds(manifest, [gap.database], table) if manifest else None
+        return _LastGoodBackup(good, has_data=contained is not False)
+
+    def _is_free_of_gap(self, entry: SnapshotEntry, gap: Gap, key: str) -> bool:
+        """Return whether the earlier backup `entry` is known not to have `gap`, whose key is `key`.
+
+        That is unknown if the backup could not record such a gap, did not select the gap's subject, or
+        summarised some of its gaps.
+        """
+        earlier = self._earlier
+        would_record_it = entry.records_gaps or gap.code == INCOMPLETE
+        if not would_record_it or not earlier.covers(entry, gap):
             return False
         return not any(
             other.key == key or other.code == MORE or (other.lost and other.subject == gap.subject)
             for other in earlier.gaps(entry)
         )
 
-    def _bounded(self, gaps: Sequence[StoredGap]) -> list[StoredGap]:
-        """The worst by name, and one for the others. That is a new gap whenever they are not the same."""
+    def _limit_gaps(self, gaps: Sequence[StoredGap]) -> list[StoredGap]:
+        """Keep the 20 most serious gaps, and summarise the rest as one gap.
+
+        The summary counts as a new gap whenever the gaps in it change.
+        """
         gaps = sorted(gaps, key=lambda gap: (gap.code != NOT_COMPARED, not gap.lost, gap.since, gap.subject))
-        if not (rest := gaps[_NAMED:]):
+        rest = gaps[_MAX_NAMED_GAPS:]
+        if not rest:
             return gaps
         text = f"the backup has {counted(len(rest), 'more gap')}: {some_of([gap.subject for gap in rest])}"
         event = Gap(MORE, text, digest(*sorted(gap.key for gap in rest)), hint="a backup's warnings name all")
-        more = replace(new_gap(event, self._tags, self._time), subject="", lost=rest[0].lost)
-        more = replace(more, good_run=rest[0].good_run, good_time=rest[0].good_time)
-        return [*gaps[:_NAMED], self._earlier.lasting().get(more.key, more)]
+        summary = replace(new_gap(event, self._tags, self._time), subject="", lost=rest[0].lost)
+        summary = replace(summary, good_run=rest[0].good_run, good_time=rest[0].good_time)
+        return [*gaps[:_MAX_NAMED_GAPS], self._earlier.open_gaps().get(summary.key, summary)]
 
 
 def accept(

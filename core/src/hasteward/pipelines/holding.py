@@ -13,7 +13,11 @@ from hasteward.ports.repository import HoldingRepository, Repository
 
 
 def holding(repository: Repository, snapshot_id: str) -> AbstractContextManager[Callable[[], bool]]:
-    """`HoldingRepository.hold`, for any repository."""
+    """Return a context manager that keeps a prune from removing the snapshot.
+
+    It yields a function that tells whether the snapshot is held, which is always False for a repository
+    without `HoldingRepository.hold`.
+    """
     if not hasattr(repository, "hold"):
         return nullcontext(lambda: False)
     return cast("HoldingRepository", repository).hold(snapshot_id)
@@ -23,13 +27,18 @@ def holding(repository: Repository, snapshot_id: str) -> AbstractContextManager[
 def snapshot_hold(
     repository: Repository, snapshot: Snapshot, *, early: bool = False
 ) -> Iterator[Callable[[], None]]:
-    """A function that holds the snapshot until the end of the block, and raises Refused if it is gone.
+    """Yield a function that protects the snapshot from a prune until the end of the block.
 
-    With `early`, restic begins now. That is only for a plan that needs no confirmation: a question that
-    nobody answers must not stop all prunes.
+    The function raises Refused if the snapshot is already gone. With `early`, restic starts to take the hold
+    at once. That is only for a plan that needs no confirmation: a question that nobody answers must not block
+    all prunes.
     """
     with ExitStack() as stack:
-        begin = cache(lambda: stack.enter_context(holding(repository, snapshot.id)))
+
+        @cache
+        def begin() -> Callable[[], bool]:
+            return stack.enter_context(holding(repository, snapshot.id))
+
         if early:
             begin()
 

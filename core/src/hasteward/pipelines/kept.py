@@ -16,7 +16,7 @@ from hasteward.ports.context import EngineContext
 
 @dataclass(frozen=True, slots=True)
 class DiscardResult:
-    """What was `removed`, or would be in a dry run; and by name, why other data was `skipped`."""
+    """The data that was `removed`, or would be in a dry run. `skipped` maps other names to the reason."""
 
     removed: tuple[KeptData, ...]
     skipped: Mapping[str, str]
@@ -24,7 +24,7 @@ class DiscardResult:
 
 def list_kept(engine: Engine, context: EngineContext, cluster: ClusterRef) -> list[KeptData]:
     """Return the kept data within the cluster's selection, oldest first."""
-    _require(engine, "kept")
+    _require_hook(engine, "kept")
     listed = engine.hooks.kept(context=context, cluster=cluster)
     if not engine.info.shares:
         listed = tuple(data for data in listed if context.share.owns(data.database, None))
@@ -34,7 +34,7 @@ def list_kept(engine: Engine, context: EngineContext, cluster: ClusterRef) -> li
 def discard(
     engine: Engine, context: EngineContext, cluster: ClusterRef, unwanted: Unwanted
 ) -> tuple[KeptData, ...]:
-    """The released form of `discard_unused`."""
+    """Remove the unwanted kept data, and return it. Kept for compatibility; see `discard_unused`."""
     return discard_unused(engine, context, cluster, unwanted).removed
 
 
@@ -46,13 +46,13 @@ def discard_unused(
     Data that is open or was written to may be the only copy of new work, so it is skipped without `force`.
     Raises Refused if that leaves nothing to remove.
     """
-    _require(engine, "discard")
+    _require_hook(engine, "discard")
     listed = list_kept(engine, context, cluster)
     chosen = unwanted.choose(listed, context.clock.now())
     if not chosen:
         return DiscardResult((), {})
     used = _in_use(engine, context, cluster, chosen)
-    result = _skip(chosen, {} if force else used)
+    result = _skip_used(chosen, {} if force else used)
     plan = discard_plan(cluster, result.removed, listed)
     fate = "is removed although" if force else "is skipped, because"
     notes = [f"{name} {fate} {reason}" for name, reason in used.items()]
@@ -60,8 +60,8 @@ def discard_unused(
         if not leased.approve(replace(plan, notes=(*notes, *plan.notes))):
             return result
         if not force:
-            # the plan may have waited for a long time
-            result = _skip(chosen, used | _in_use(engine, leased, cluster, result.removed))
+            # Check again, because the plan may have waited for its confirmation for a long time.
+            result = _skip_used(chosen, used | _in_use(engine, leased, cluster, result.removed))
         engine.hooks.discard(context=leased, cluster=cluster, chosen=result.removed)
     return result
 
@@ -69,20 +69,28 @@ def discard_unused(
 def _in_use(
     engine: Engine, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]
 ) -> dict[str, str]:
+    """Return, by name, the reason why each chosen copy of replaced data is still in use.
+
+    The result is empty if the engine cannot tell.
+    """
     replaced = tuple(data for data in chosen if data.kind is KeptKind.REPLACED)
     if not replaced or not engine.supports("kept_in_use"):
         return {}
     return dict(engine.hooks.kept_in_use(context=context, cluster=cluster, chosen=replaced))
 
 
-def _skip(chosen: tuple[KeptData, ...], reasons: Mapping[str, str]) -> DiscardResult:
+def _skip_used(chosen: tuple[KeptData, ...], reasons: Mapping[str, str]) -> DiscardResult:
+    """Split `chosen` into the data to remove, and the data that is skipped because `reasons` names it.
+
+    Raises Refused if nothing is left to remove.
+    """
     unused = tuple(data for data in chosen if data.name not in reasons)
     if not unused:
         raise still_in_use(reasons)
     return DiscardResult(unused, reasons)
 
 
-def _require(engine: Engine, hook: Literal["kept", "discard"]) -> None:
+def _require_hook(engine: Engine, hook: Literal["kept", "discard"]) -> None:
     if not engine.supports(hook):
         raise InvalidInput(
             f"engine {engine.info.name} does not manage kept data; the result of a restore says where it is",

@@ -22,31 +22,34 @@ class ManifestCache(Protocol):
     """Encoded manifests by the id of their snapshot. They serve to compare sizes, never as a proof."""
 
     def get(self, snapshot_id: str) -> bytes | None:
-        """The manifest, if it was kept."""
+        """Return the encoded manifest, or None if it is not in the cache."""
 
     def put(self, snapshot_id: str, manifest: bytes) -> None:
-        """Keep the manifest, if that is possible."""
+        """Store the encoded manifest in the cache, if that is possible."""
 
 
 class ManifestReader:
     """Reads the manifests that a new backup is compared with, each at most once."""
 
     def __init__(self, repository: Repository, cache: ManifestCache | None) -> None:
-        self._repository, self._cache = repository, cache
+        self._repository = repository
+        self._cache = cache
         self._read: dict[str, Manifest | None] = {}
 
     def read(self, entry: SnapshotEntry) -> Manifest | None:
-        """The manifest of a backup; None if it cannot be read."""
+        """Return the manifest of a backup, or None if it cannot be read."""
         if entry.manifest_id not in self._read:
             self._read[entry.manifest_id] = self._fetch(entry)
         return self._read[entry.manifest_id]
 
     def has_failed(self, entry: SnapshotEntry) -> bool:
-        """Whether reading the manifest was tried in vain."""
+        """Return whether an attempt to read the backup's manifest has failed."""
         return entry.manifest_id in self._read and self._read[entry.manifest_id] is None
 
     def _fetch(self, entry: SnapshotEntry) -> Manifest | None:
-        if self._cache and (cached := self._cache.get(entry.manifest_id)):
+        """Read the manifest from the cache, or else from the repository. Return None if both fail."""
+        cached = self._cache.get(entry.manifest_id) if self._cache else None
+        if cached:
             with suppress(Unproven):
                 return _parse_manifest(entry.snapshot, cached)
         with suppress(HastewardError):
@@ -55,7 +58,7 @@ class ManifestReader:
 
 
 def encode(manifest: Manifest) -> bytes:
-    """The manifest as JSON."""
+    """Return the manifest as JSON with sorted keys, without the optional fields that are not set."""
     document: dict[str, Any] = json.loads(json.dumps(asdict(manifest), sort_keys=True))
     del document["configuration"]
     if not manifest.file_sizes:
@@ -67,22 +70,26 @@ def encode(manifest: Manifest) -> bytes:
 
 @functools.cache
 def _manifest_parser() -> TypeAdapter[Manifest]:
-    """Built on first use, because importing pydantic takes longer than everything else here."""
+    """Return the parser of manifests. It is built on first use, because importing pydantic is slow."""
     from pydantic import TypeAdapter
 
     return TypeAdapter(Manifest)
 
 
 def manifest_of(repository: Repository, entry: SnapshotEntry) -> Manifest:
-    """The manifest of a proven snapshot. Raises Unproven if it does not match the snapshot."""
-    manifest, snapshot = read_manifest(repository, entry), entry.snapshot
+    """Return the manifest of a proven snapshot. Raise Unproven if it does not match, also in size."""
+    manifest = read_manifest(repository, entry)
+    snapshot = entry.snapshot
     if snapshot.size is not None and manifest.size != snapshot.size:
         raise _mismatch(snapshot)
     return manifest
 
 
 def read_manifest(repository: Repository, entry: SnapshotEntry) -> Manifest:
-    """The same, but without a comparison of the size, for damaged snapshots."""
+    """Return the manifest of a proven snapshot.
+
+    Unlike `manifest_of`, this does not compare the sizes, so it also works for a damaged snapshot.
+    """
     require_proven(entry)
     if entry.manifest:
         return entry.manifest
@@ -113,6 +120,7 @@ def require_format(snapshot: Snapshot, manifest: Manifest, engine: str, layout: 
 
 
 def _parse_manifest(snapshot: Snapshot, raw: bytes) -> Manifest:
+    """Parse the JSON of a manifest. Raise Unproven if it is invalid or does not belong to `snapshot`."""
     try:
         manifest = _manifest_parser().validate_json(raw)
     except ValueError as error:  # the message of pydantic is too long to show

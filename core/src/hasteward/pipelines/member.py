@@ -6,7 +6,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import RunFailed
 from hasteward.domain.events import Warned
 from hasteward.pipelines.approval import guarded
-from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
+from hasteward.pipelines.backup import BackupOptions, BackupResult, backup, dry_run_result
 from hasteward.pipelines.escrow import Escrow
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
@@ -23,7 +23,7 @@ def save_member(
     repository: Repository,
     options: BackupOptions,
 ) -> BackupResult:
-    """The same as `backup`, but if the member `options.instance` is down, its files are captured instead."""
+    """Make a backup. If the member `options.instance` is down, capture its files instead of dumping it."""
     try:
         return backup(engine, context, cluster, repository, options)
     except RunFailed as error:
@@ -34,4 +34,4 @@ def save_member(
     with guarded(context, lock=cluster) as leased:
         captures = Escrow(engine, leased, cluster, repository)
         engine.hooks.capture(context=leased, cluster=cluster, captures=captures, instance=options.instance)
-    return captures.saved or BackupResult("", "", "", "", 0, 0, 0, 0.0, dry_run=True)
+    return captures.saved or dry_run_result()

@@ -14,13 +14,15 @@ from hasteward.domain.history import by_selection, has_ended
 from hasteward.domain.selection import Selection
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotFilter
 
-#: an exclusion that has lasted longer is no longer that of the nights between two weekly whole backups
+#: An exclusion that lasts longer is permanent, and not just for the nights between two weekly full backups.
 _LASTING = timedelta(days=8)
 
 
 def no_longer_saved(backups: Sequence[SnapshotEntry], wanted: SnapshotFilter) -> set[str]:
-    """What `SnapshotFilter.misses` may name without making ``latest`` an older backup. That is never a
-    database or table that was asked for by name.
+    """Return the data that the cluster's backups have stopped including for good.
+
+    The names are those of `SnapshotFilter.misses`. A backup that lacks only this data can still be
+    ``latest``. A database or table that was asked for by name is never in the result.
     """
     candidates = [
         entry
@@ -37,19 +39,27 @@ def no_longer_saved(backups: Sequence[SnapshotEntry], wanted: SnapshotFilter) ->
 
 
 def holds_databases(snapshot: Snapshot, wanted: SnapshotFilter) -> bool:
-    """Whether the snapshot's selection has all databases that are wanted by name."""
+    """Return whether the snapshot's selection has all databases that are wanted by name."""
     return all(map(Selection.of(snapshot.selection).holds, wanted.selected.databases))
 
 
 def _may_lack_rows(snapshot: Snapshot, table: str) -> bool:
-    """Only the engine knows how names are qualified, so their last parts are compared."""
+    """Return whether the snapshot's selection may exclude the rows of `table`; False if `table` is "".
+
+    Only the engine knows how names are qualified, so only their last components are compared.
+    """
     name = table.rpartition(".")[2].strip('"`')
     patterns = Selection.of(snapshot.selection).exclude_table_data
     return bool(table) and any(fnmatchcase(name, pattern.rpartition(".")[2]) for pattern in patterns)
 
 
 def _successor(last: SnapshotEntry, backups: Sequence[SnapshotEntry]) -> Snapshot | None:
-    """The newest backup of the series that has replaced the series of `last`; None if that goes on."""
+    """Return the newest backup of the series that has replaced the series of `last`, or None.
+
+    A series is the backups with one selection. It is replaced if its scheduled job has moved on to another
+    selection, if it was made by hand and a job has followed it, or if another series of the same databases
+    has run without it for more than a week.
+    """
     series = by_selection(backups)[last.snapshot.tags.selection]
     jobs = _jobs(series)
     ended = has_ended(series, backups)
@@ -60,13 +70,14 @@ def _successor(last: SnapshotEntry, backups: Sequence[SnapshotEntry]) -> Snapsho
             return newest
         if Selection.of(newest.selection).databases != Selection.of(last.snapshot.selection).databases:
             continue  # extra backups of one database replace nothing
-        # a whole backup from just before the job's last run still counts, as one before a migration should
+        # The job must have run twice, so that a full backup from just before a migration still counts.
         follows_backup_by_hand = not jobs and bool(_jobs(later[1:]))
-        # a cron line and a renamed job leave no other trace than time
+        # For a crontab entry or a renamed job, only the elapsed time shows the change.
         if follows_backup_by_hand or newest.time - oldest.time > _LASTING:
             return newest
     return None
 
 
 def _jobs(series: Sequence[SnapshotEntry]) -> set[str]:
+    """Return the names of the scheduled jobs that have made these backups."""
     return {entry.snapshot.tags.schedule_name for entry in series} - {""}

@@ -21,15 +21,21 @@ from hasteward.ports.lineage import Lineage
 
 
 def identify(engine: Engine, context: EngineContext, cluster: ClusterRef) -> Identity | None:
-    """The cluster's identity; None if the engine cannot identify it. If it cannot be read, its `data` is
-    Unread.
+    """Return the cluster's identity, or None if the engine has no identifiers for it.
+
+    If the attempt to read the identity has failed, its `data` is Unread.
     """
-    found = read_identity(engine, context, cluster)
-    return found if found and (found.identifiers or isinstance(found.data, Unread)) else None
+    identity = read_identity(engine, context, cluster)
+    if identity and (identity.identifiers or isinstance(identity.data, Unread)):
+        return identity
+    return None
 
 
 def read_identity(engine: Engine, context: EngineContext, cluster: ClusterRef) -> Identity | None:
-    """The engine's answer, also if it only tells whether the server holds data."""
+    """Ask the engine for the cluster's identity. A failure gives an identity whose `data` is Unread.
+
+    Unlike `identify`, this also returns an answer that only tells whether the server holds data.
+    """
     if not engine.supports("identify"):
         return None
     answer = attempt(
@@ -39,11 +45,14 @@ def read_identity(engine: Engine, context: EngineContext, cluster: ClusterRef) -
 
 
 def succession(successor: Snapshot, predecessor: Snapshot) -> str:
-    """Says that a backup is of an empty or much smaller successor, and names both."""
+    """Return the message that the newest backup is of an emptied or recreated cluster.
 
-    def about(one: Snapshot) -> str:
-        whose = f"; {describe(one.identifiers)}" if one.identifiers else ""
-        return f"{dated(one)} ({size(one.size)}{whose})"
+    `successor` is that empty or much smaller backup, and `predecessor` is the last backup with the data.
+    """
+
+    def about(snapshot: Snapshot) -> str:
+        whose = f"; {describe(snapshot.identifiers)}" if snapshot.identifiers else ""
+        return f"{dated(snapshot)} ({size(snapshot.size)}{whose})"
 
     if successor.tags.identity == predecessor.tags.identity:
         return (
@@ -58,17 +67,20 @@ def succession(successor: Snapshot, predecessor: Snapshot) -> str:
 
 
 def identifiers(engine: Engine, context: EngineContext, cluster: ClusterRef) -> dict[str, str]:
-    """The identifiers to store with a snapshot; empty if they cannot be read, because that must not prevent a
-    backup.
+    """Return the cluster's identifiers, to be stored with a snapshot.
+
+    The result is empty if they cannot be read, because that must not prevent a backup.
     """
-    found = identify(engine, context, cluster)
-    return dict(found.identifiers) if found else {}
+    identity = identify(engine, context, cluster)
+    return dict(identity.identifiers) if identity else {}
 
 
 @dataclass(frozen=True, slots=True)
 class Owner:
-    """The cluster that a snapshot is selected for. `command` is the user's command, for hints. `origin` are
-    the identifiers of the cluster that its data was restored from.
+    """The live cluster for which a snapshot is selected.
+
+    `command` is the user's command, for hints. `origin` are the identifiers of the cluster from which this
+    cluster's data was restored.
     """
 
     cluster: ClusterRef
@@ -78,25 +90,26 @@ class Owner:
     origin: Mapping[str, str] = field(default_factory=dict)
 
     def choose(
-        self, context: EngineContext, found: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter]
+        self, context: EngineContext, listed: Sequence[SnapshotEntry], wanted: Sequence[SnapshotFilter]
     ) -> SnapshotEntry | None:
-        """The snapshot that ``latest`` means, with a warning if it may not be this cluster's. Raises Refused
-        if there are only snapshots of other clusters.
+        """Return the snapshot that ``latest`` means, with a warning if it may not be this cluster's.
+
+        Return None if nothing matches. Raise Refused if there are only snapshots of other clusters.
         """
-        chosen = latest(found, wanted, self.identity, force=self.force, origin=self.origin)
+        chosen = latest(listed, wanted, self.identity, force=self.force, origin=self.origin)
         if chosen is None:
             return None
         if chosen.entry is None:
             here = describe(self.identity.identifiers)
-            raise self._refused(chosen.newest.snapshot, f"this one, with {here}, contains data")
-        self.tell(context, chosen.entry.snapshot)
+            raise self._other_cluster_error(chosen.newest.snapshot, f"this one, with {here}, contains data")
+        self.warn_unless_own(context, chosen.entry.snapshot)
         self._report_newer(context, chosen, chosen.entry)
         return chosen.entry
 
-    def tell(self, context: EngineContext, taken: Snapshot) -> None:
+    def warn_unless_own(self, context: EngineContext, taken: Snapshot) -> None:
         """Warn if the snapshot is not clearly of this cluster."""
         about = f"snapshot {dated(taken)}"
-        match self._kin(taken):
+        match self._compare_identity(taken):
             case IdentityMatch.SAME:
                 return
             case IdentityMatch.OTHER:
@@ -116,44 +129,60 @@ class Owner:
 
     def require_identity(self, taken: Snapshot) -> None:
         """Refuse a snapshot that may be of another cluster, because this one could not be identified."""
-        known = self._kin(taken) in {IdentityMatch.SAME, IdentityMatch.CHANGED} or not taken.identifiers
+        known = (
+            self._compare_identity(taken) in {IdentityMatch.SAME, IdentityMatch.CHANGED}
+            or not taken.identifiers
+        )
         if not known and not self.force and isinstance(self.identity.data, Unread):
-            raise self._refused(taken, f"this one could not be identified: {why_not(self.identity.data)}")
+            raise self._other_cluster_error(
+                taken, f"this one could not be identified: {why_not(self.identity.data)}"
+            )
 
     def require_own(self, taken: SnapshotEntry) -> None:
-        """Refuse a snapshot that ``latest`` has come to mean only by `force`."""
+        """Raise Refused if the snapshot is of another cluster, and was chosen only because of `force`.
+
+        When a table is replaced, ``--force`` confirms the replacement, not the use of another cluster's rows.
+        """
         unforced = latest([taken], [SnapshotFilter()], self.identity, force=False, origin=self.origin)
         if unforced is None or unforced.entry is None:
-            raise self._refused(taken.snapshot, "--force only says that the table is to be replaced")
+            raise self._other_cluster_error(
+                taken.snapshot, "--force only says that the table is to be replaced"
+            )
 
     def is_foreign(self, taken: Snapshot) -> bool:
-        """Whether the snapshot is known to be of another cluster."""
-        return self._kin(taken) is IdentityMatch.OTHER
+        """Return whether the snapshot is known to be of another cluster."""
+        return self._compare_identity(taken) is IdentityMatch.OTHER
 
     def record_origin(self, taken: Snapshot, lineage: Lineage) -> None:
-        """Record the origin of the data, if it is another cluster. If the restore is interrupted, or restores
-        one database at a time, the same command can then continue without a confirmation.
+        """Record where the restored data comes from, if the snapshot is of another cluster.
+
+        If the restore is interrupted, or restores one database at a time, the same command can then continue
+        without a confirmation.
         """
         if self.is_foreign(taken):
             lineage.remember(self.identity.identifiers, taken.identifiers)
 
-    def _kin(self, snapshot: Snapshot) -> IdentityMatch:
+    def _compare_identity(self, snapshot: Snapshot) -> IdentityMatch:
         return kinship(self.identity.identifiers, snapshot.identifiers)
 
     def _differences(self, snapshot: Snapshot) -> str:
-        mine, theirs = self.identity.identifiers, snapshot.identifiers
-        differing = {kind: theirs[kind] for kind in theirs if mine.get(kind, theirs[kind]) != theirs[kind]}
-        return f"{describe(differing)} there, {describe({kind: mine[kind] for kind in differing})} here"
+        """Describe the identifiers that differ between the snapshot ("there") and this cluster ("here")."""
+        ours = self.identity.identifiers
+        theirs = snapshot.identifiers
+        differing = [kind for kind in theirs if kind in ours and ours[kind] != theirs[kind]]
+        there = describe({kind: theirs[kind] for kind in differing})
+        here = describe({kind: ours[kind] for kind in differing})
+        return f"{there} there, {here} here"
 
     def _report_newer(self, context: EngineContext, chosen: Latest, entry: SnapshotEntry) -> None:
         """Warn if there is a newer snapshot with the same name that is not used."""
         newer = chosen.newest.snapshot
         if chosen.newest.position <= entry.position:
             return
-        kin = self._kin(newer)
-        if kin is IdentityMatch.OTHER:
+        relation = self._compare_identity(newer)
+        if relation is IdentityMatch.OTHER:
             whose = "is of another cluster"
-        elif kin is IdentityMatch.CHANGED:
+        elif relation is IdentityMatch.CHANGED:
             whose = "is of this cluster before it changed, or of a copy"
         elif newer.identifiers:
             whose = "has no identifier that can be compared with this cluster's"
@@ -164,7 +193,8 @@ class Owner:
             Warned("snapshot.passed_over", f"{text} (--snapshot {newer.short_id} selects it)")
         )
 
-    def _refused(self, snapshot: Snapshot, why: str) -> Refused:
+    def _other_cluster_error(self, snapshot: Snapshot, why: str) -> Refused:
+        """Return the error for a snapshot of another cluster with this name. `why` ends the message."""
         return Refused(
             f"the repository holds no backup that is known to be of this {self.cluster}: the newest with its"
             f" name, {dated(snapshot)}, is of the cluster with"

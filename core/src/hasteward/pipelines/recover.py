@@ -36,7 +36,7 @@ from hasteward.pipelines.owner import identifiers
 from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore, skip_marker
 from hasteward.pipelines.sections import StoredSections
 from hasteward.plugins import Engine
-from hasteward.ports.context import DumpOptions, DumpProof, EngineContext, RestoreOutcome
+from hasteward.ports.context import DumpOptions, DumpProof, EngineContext, RestoreOptions, RestoreOutcome
 from hasteward.ports.recovery import KeptServer, LastCommit, RecoveredServer, RecoveryOptions
 from hasteward.ports.repository import Repository
 
@@ -45,12 +45,15 @@ _LIFETIME = timedelta(days=7)
 #: The codes of gates about the live server. The restore of a backup has to pass the same gates.
 _RESTORE_GATES = ("restore.", "lock.")
 #: how many backups are searched for one to suggest; each costs a read of the repository
-_SEARCHED = 5
+_MAX_SEARCHED = 5
 
 
 @dataclass(frozen=True, slots=True)
 class RecoveryResult:
-    """`last_commit` is None in a dry run, and `expires` if no snapshot was saved."""
+    """The result of a point-in-time restore.
+
+    `last_commit` is None in a dry run, and `expires` is None if no snapshot was saved.
+    """
 
     restore: RestoreResult
     last_commit: LastCommit | None = None
@@ -66,7 +69,7 @@ class ClusterHistory:
     context: EngineContext
     cluster: ClusterRef
     repository: Repository
-    #: the backups that the engine has found to precede the target, and to follow it
+    #: the ids of the backups that the engine has found to precede the target, and to follow it
     earlier: set[str] = field(default_factory=set)
     later: set[str] = field(default_factory=set)
 
@@ -77,29 +80,39 @@ class ClusterHistory:
 
     @cached_property
     def backups(self) -> list[SnapshotEntry]:
-        """Its own sound ones, newest first."""
+        """The cluster's own proven and undamaged backups, newest first."""
         wanted = wanted_snapshot(self.engine.layout(self.context.options), self.cluster, None)
-        sound = [entry for entry in backups(self.repository, wanted) if entry.proven and not entry.damaged]
-        return own_backups(sound, self.identity)
+        intact = [entry for entry in backups(self.repository, wanted) if entry.proven and not entry.damaged]
+        return own_backups(intact, self.identity)
 
     def bases(self, until: datetime | None = None) -> Iterator[StoredSections]:
-        """Implements `RecoveryOptions.backups`."""
+        """Yield the backups up to `until` from which a recovery can start, newest first.
+
+        None means no limit. Implements `RecoveryOptions.backups`.
+        """
         yield from self._sources(
             entry for entry in self.backups if until is None or entry.snapshot.time <= until
         )
 
     def later_bases(self, after: datetime | None) -> Iterator[StoredSections]:
-        """Implements `RecoveryOptions.later_backups`."""
+        """Yield the backups that are dated later than `after`, oldest first; none if `after` is None.
+
+        Implements `RecoveryOptions.later_backups`.
+        """
         yield from self._sources(
             entry for entry in reversed(self.backups) if after and entry.snapshot.time > after
         )
 
     def precedes(self, backup: Snapshot, time: datetime | None) -> bool:
-        """Whether the backup is from before the target. The engine's word counts more than its date."""
+        """Return whether the backup was made before the recovery target, whose `time` may be unknown.
+
+        What the engine has found out about the backup overrules the backup's date.
+        """
         is_dated_before = time is not None and backup.time <= time
         return backup.id in self.earlier or (is_dated_before and backup.id not in self.later)
 
     def _sources(self, entries: Iterable[SnapshotEntry]) -> Iterator[StoredSections]:
+        """Yield a reader for each backup, except for backups that are flagged as incomplete."""
         for entry in entries:
             if not entry.snapshot.incomplete:
                 manifest = partial(manifest_of, self.repository, entry)
@@ -107,8 +120,12 @@ class ClusterHistory:
 
 
 def recover(history: ClusterHistory, request: RestoreParameters, asked: RecoveryOptions) -> RecoveryResult:
-    """Restore the moment that is `asked` for. If the server is kept and no database named, that is all."""
-    engine, context = history.engine, history.context
+    """Recover a past moment in a scratch server, and restore its data into the cluster.
+
+    Nothing is restored if the scratch server is to be kept and no database is named.
+    """
+    engine = history.engine
+    context = history.context
     begun = context.clock.monotonic()
     engine.require(Capability.RECOVER)
     engine.require_features(elsewhere.features_of(request.options), context.options)
@@ -121,13 +138,13 @@ def recover(history: ClusterHistory, request: RestoreParameters, asked: Recovery
     result = RestoreResult("", RestoreOutcome(), 0.0)
     if options.restore:
         request = replace(request, snapshot=replayed.snapshot, options=options.restore)
-        result = _restore(history, request, replayed.plan)
+        result = _restore_recovered(history, request, replayed.plan)
     result = replace(result, seconds=round(context.clock.monotonic() - begun, 3))
     return RecoveryResult(result, replayed.last_commit, replayed.expires, replayed.server)
 
 
 def recover_snapshot(history: ClusterHistory, asked: RecoveryOptions, command: str) -> SnapshotEntry | None:
-    """Save the moment that is `asked` for as a recovered snapshot, and restore nothing. None in a dry run."""
+    """Save a past moment as a recovered snapshot without restoring it. Return None in a dry run."""
     replayed = _replay(history, replace(asked, compares=True), command)
     if replayed is None:
         return None
@@ -136,7 +153,10 @@ def recover_snapshot(history: ClusterHistory, asked: RecoveryOptions, command: s
 
 @dataclass(frozen=True, slots=True)
 class _ReplayResult:
-    """`plan` is the plan that was approved. `snapshot` is "" and `expires` None if nothing was saved."""
+    """The result of a recovery in a scratch server.
+
+    `plan` is the plan that was approved. `snapshot` is "" and `expires` is None if nothing was saved.
+    """
 
     plan: Plan
     last_commit: LastCommit
@@ -147,31 +167,36 @@ class _ReplayResult:
 
 def _replay(history: ClusterHistory, asked: RecoveryOptions, command: str) -> _ReplayResult | None:
     """Recover in a scratch server, and save or keep its data. None if the plan was not approved."""
-    context, spec = history.context, history.engine.require(Capability.RECOVER)
+    context = history.context
+    spec = history.engine.require(Capability.RECOVER)
     options = _with_backups(history, asked)
     expires = context.run.started + _LIFETIME
-    with _naming_a_backup(history, options, command):
-        # the guards behind `check_lease` take a call for the first change of live data
+    with suggesting_alternatives(history, options, command):
+        # The guards behind `check_lease` would mistake a call for the first change of live data.
         planned = spec.recover(
             context=replace(context, check_lease=lambda: None), cluster=history.cluster, options=options
         )
-    plan = _plan(history, planned.plan, asked, expires)
+    plan = _complete_plan(history, planned.plan, asked, expires)
     if not context.approve(plan):
         return None
 
-    with _naming_a_backup(history, options, command), planned.start() as server:
+    with suggesting_alternatives(history, options, command), planned.start() as server:
         last = server.last_commit
         context.reporter.emit(
             StepDone("recover", f"the last commit is {last.position}, of {shown(last.time)}")
         )
-        snapshot = _save(history, server, options.selection, expires) if options.saves else ""
-        if kept := server.keep() if options.keep else None:
+        snapshot = _save_recovered(history, server, options.selection, expires) if options.saves else ""
+        kept = server.keep() if options.keep else None
+        if kept:
             context.reporter.emit(StepDone("recover", f"the server is kept as {kept.name}"))
-    return _ReplayResult(plan, last, snapshot, expires if snapshot else None, kept)
+    return _ReplayResult(
+        plan=plan, last_commit=last, snapshot=snapshot, expires=expires if snapshot else None, server=kept
+    )
 
 
 def _with_backups(history: ClusterHistory, asked: RecoveryOptions) -> RecoveryOptions:
-    time = asked.target.time and asked.target.time.astimezone(UTC)
+    """Return the options with the target time in UTC, and with access to the cluster's backups."""
+    time = asked.target.time.astimezone(UTC) if asked.target.time else None
     return replace(
         asked,
         target=replace(asked.target, time=time),
@@ -183,7 +208,11 @@ def _with_backups(history: ClusterHistory, asked: RecoveryOptions) -> RecoveryOp
 
 
 def _with_restore(request: RestoreParameters, options: RecoveryOptions) -> RecoveryOptions:
-    """The logs hold the whole server, but a cluster that is defined as some of its databases means those."""
+    """Add to the recovery options which databases are dumped, and how they are restored afterwards.
+
+    A recovery brings back the whole server, but a cluster that is defined as some of its databases gets only
+    those. If the scratch server is kept and no database is named, nothing is restored.
+    """
     if options.keep and not request.options.databases:
         return options
     selection = replace(request.selection.only(request.options.databases), exclude_table_data=())
@@ -192,44 +221,58 @@ def _with_restore(request: RestoreParameters, options: RecoveryOptions) -> Recov
     )
 
 
-def _plan(history: ClusterHistory, plan: Plan, options: RecoveryOptions, expires: datetime) -> Plan:
-    """The engine's plan with the steps that follow the recovery."""
-    time, before, wanted = options.target.time, options.target.before, options.restore
-    steps = [Step("leave the scratch server running" if options.keep else "remove the scratch server")]
-    notes = []
+def _complete_plan(history: ClusterHistory, plan: Plan, options: RecoveryOptions, expires: datetime) -> Plan:
+    """Return the engine's recovery plan, extended by the steps that follow: dump, clean up and restore."""
+    time = options.target.time
+    before = options.target.before
+    steps = list(plan.steps)
     if options.saves:
         databases = options.selection.databases
         what = f"database {', '.join(databases)}" if databases else "its databases"
-        steps.insert(0, Step(f"dump {what} into a recovered snapshot, which expires on {expires:%Y-%m-%d}"))
-    if wanted:
-        part = f"table {wanted.table}" if wanted.table else "the dump"
-        name = f" as {wanted.rename}" if wanted.rename else ""
-        steps = [
-            *steps,
-            Step(f"load {part} beside the live data, check it, and make it live{name}", Reversal.REVERSIBLE),
-        ]
-        if plan.gives_up and not wanted.keep_old:
-            steps.append(Step("drop the data that was replaced", Reversal.FORWARD_ONLY))
-        if not wanted.databases:
-            notes.append("a database that was created after this moment stays as it is")
-            notes.append("a database that was dropped after this moment comes back")
-        replaces_only_rows = wanted.may_replace_table and plan.gives_up
-        if wanted.may_skip and not replaces_only_rows and MAY_SKIP not in plan.notes:
-            notes.append(MAY_SKIP)
-        plan = replace(plan, about=(*plan.about, *skip_marker(wanted)))
+        steps.append(Step(f"dump {what} into a recovered snapshot, which expires on {expires:%Y-%m-%d}"))
+    steps.append(Step("leave the scratch server running" if options.keep else "remove the scratch server"))
+    plan = replace(plan, steps=tuple(steps))
+    if options.restore:
+        plan = _add_restore_steps(plan, options.restore)
     moment = f"at {shown(time)}" if time else f"just before {before}"
-    work = (time and time.timestamp(), before, wanted, options.selection, options.keep)
+    timestamp = time.timestamp() if time else None
+    # `about` goes into the plan's token, which must not confirm any other recovery.
+    work = (timestamp, before, options.restore, options.selection, options.keep)
     return replace(
         plan,
-        title=f"{'restore' if wanted else 'recover'} {history.cluster} as it was {moment}",
-        steps=(*plan.steps, *steps),
-        notes=(*plan.notes, *notes),
+        title=f"{'restore' if options.restore else 'recover'} {history.cluster} as it was {moment}",
         about=(str(history.cluster), history.identity, repr(work), *plan.about),
     )
 
 
-def _save(history: ClusterHistory, server: RecoveredServer, selection: Selection, expires: datetime) -> str:
-    context, last = history.context, server.last_commit
+def _add_restore_steps(plan: Plan, options: RestoreOptions) -> Plan:
+    """Return the plan of a recovery with the steps and notes of the restore that follows it."""
+    part = f"table {options.table}" if options.table else "the dump"
+    name = f" as {options.rename}" if options.rename else ""
+    steps = [Step(f"load {part} beside the live data, check it, and make it live{name}", Reversal.REVERSIBLE)]
+    if plan.gives_up and not options.keep_old:
+        steps.append(Step("drop the data that was replaced", Reversal.FORWARD_ONLY))
+    notes = []
+    if not options.databases:
+        notes.append("a database that was created after this moment stays as it is")
+        notes.append("a database that was dropped after this moment comes back")
+    replaces_only_rows = options.may_replace_table and plan.gives_up
+    if options.may_skip and not replaces_only_rows and MAY_SKIP not in plan.notes:
+        notes.append(MAY_SKIP)
+    return replace(
+        plan,
+        steps=(*plan.steps, *steps),
+        notes=(*plan.notes, *notes),
+        about=(*plan.about, *skip_marker(options)),
+    )
+
+
+def _save_recovered(
+    history: ClusterHistory, server: RecoveredServer, selection: Selection, expires: datetime
+) -> str:
+    """Dump the scratch server into a recovered snapshot, dated at its last commit, and return the id."""
+    context = history.context
+    last = server.last_commit
     layout = history.engine.layout(context.options)
     tags = replace(
         tags_of(context, history.cluster, SnapshotType.RECOVERED, layout.format),
@@ -243,11 +286,17 @@ def _save(history: ClusterHistory, server: RecoveredServer, selection: Selection
         recovered = {"time": last.time.isoformat(), "position": last.position}
         return replace(proof, catalog=proof.catalog | {"recovered": recovered})
 
-    path, time = data_path(history.cluster, layout.file), last.time.astimezone(UTC).replace(microsecond=0)
+    path = data_path(history.cluster, layout.file)
+    time = last.time.astimezone(UTC).replace(microsecond=0)
     return save(context, history.repository, path, tags, produce, time=time).snapshot
 
 
-def _restore(history: ClusterHistory, request: RestoreParameters, confirmed: Plan) -> RestoreResult:
+def _restore_recovered(history: ClusterHistory, request: RestoreParameters, confirmed: Plan) -> RestoreResult:
+    """Restore the recovered snapshot under the plan that was `confirmed` before the recovery.
+
+    The user is asked again only if the restore would replace more than that plan said. It is refused if it
+    would lose data and another restore or undo has run in the meantime.
+    """
     context = history.context
 
     def approve(plan: Plan) -> bool:
@@ -266,14 +315,20 @@ def _restore(history: ClusterHistory, request: RestoreParameters, confirmed: Pla
         confirming = replace(context, approve=approve)
         return restore(history.engine, confirming, history.cluster, history.repository, request)
     except HastewardError as error:
-        if not (error.is_forcible or error.is_of_existing_table):  # these have their commands already
+        if not (error.is_forcible or error.is_of_existing_table):  # These errors already name a command.
             command = request.command + (" --force" if request.options.explicit_force else "")
             error.add_hint(f"to go on without a new recovery: {command} --snapshot {request.snapshot[:8]}")
         raise
 
 
 @contextmanager
-def _naming_a_backup(history: ClusterHistory, options: RecoveryOptions, command: str) -> Iterator[None]:
+def suggesting_alternatives(
+    history: ClusterHistory, options: RecoveryOptions, command: str
+) -> Iterator[None]:
+    """Add the commands that the user can try next to an error of the recovery in the block.
+
+    If the recovery itself is not possible, the error also suggests the nearest backup.
+    """
     try:
         yield
     except HastewardError as error:
@@ -284,13 +339,13 @@ def _naming_a_backup(history: ClusterHistory, options: RecoveryOptions, command:
             error.add_hint(f"to go on anyway: {command} {target_flags(options)} {error.forcing_flag}")
         if not isinstance(error, Refused | Untried) or error.code.startswith(_RESTORE_GATES):
             raise
-        with suppress(HastewardError):  # the refusal matters more
-            _add_nearest(error, history, options, command)
+        with suppress(HastewardError):  # A failure here must not hide the original error.
+            _suggest_nearest_backup(error, history, options, command)
         raise
 
 
 def target_flags(options: RecoveryOptions) -> str:
-    """The flags that ask for the same moment again, also after "10 minutes ago"."""
+    """Return the flags that ask for the same recovery again. A time like "10 minutes ago" is absolute."""
     target = options.target
     flags = ["--at", shown(target.time)] if target.time else ["--before", target.before]
     if options.keep:
@@ -300,38 +355,45 @@ def target_flags(options: RecoveryOptions) -> str:
     return shlex.join(flags)
 
 
-def _add_nearest(
+def _suggest_nearest_backup(
     error: HastewardError, history: ClusterHistory, options: RecoveryOptions, command: str
 ) -> None:
-    """Suggest the last backup before the moment, because a later backup may have the accident in it."""
-    time, databases = options.target.time, options.selection.databases
+    """Add to the error of a failed recovery which backup could be used instead.
+
+    The last backup before the moment is preferred, because a later backup may contain the accident.
+    """
+    time = options.target.time
+    databases = options.selection.databases
     verb = "compare" if options.compares else "restore"
     by_id = {entry.snapshot.id: entry for entry in history.backups}
     snapshots = (entry.snapshot for entry in history.backups)
-    holding = [backup for backup in snapshots if all(map(Selection.of(backup.selection).holds, databases))]
-    if not holding:
+    with_databases = [
+        backup for backup in snapshots if all(map(Selection.of(backup.selection).holds, databases))
+    ]
+    if not with_databases:
         error.message += f"; this cluster has no backup to {verb} instead"
         error.add_hint("`get backups` also lists those from before it was upgraded or created again")
         return
-    earlier = [backup for backup in holding if history.precedes(backup, time)]
+    earlier = [backup for backup in with_databases if history.precedes(backup, time)]
     if not (earlier or time):
-        error.message += f"; the newest backup is {dated(holding[0])}"
+        error.message += f"; the newest backup is {dated(with_databases[0])}"
         error.add_hint(
             f"no backup is known to precede {options.target.before}; `get backups` lists their times"
         )
         return
-    candidates = earlier or holding[::-1]
-    for backup in candidates[:_SEARCHED]:
+    candidates = earlier or list(reversed(with_databases))
+    for backup in candidates[:_MAX_SEARCHED]:
         if _may_restore(history, by_id[backup.id], options):
             error.message += f"; the nearest backup is {dated(backup)}"
-            error.message += "" if earlier else ", which is after that moment"
+            if not earlier:
+                error.message += ", which is after that moment"
             error.add_hint(f"to {verb} that backup: {command} --snapshot {backup.short_id}")
             return
     error.message += f"; the nearest backup, {dated(candidates[0])}, lacks that database or table"
 
 
 def _may_restore(history: ClusterHistory, entry: SnapshotEntry, options: RecoveryOptions) -> bool:
-    """False if the backup is known to lack a database or table that is asked for."""
+    """Return False if the backup is known to lack a database or table that is asked for."""
     if not options.selection.databases:
         return True
     manifest = manifest_of(history.repository, entry)

@@ -8,6 +8,7 @@ from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass, field, replace
 from functools import partial
 from itertools import pairwise
+from typing import NamedTuple
 
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
@@ -21,7 +22,7 @@ from hasteward.domain.plan import Plan
 from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.shrink import has_collapsed
 from hasteward.domain.skipped import OBJECT_FAILED
-from hasteward.domain.snapshot import SnapshotEntry, entries, manifest_path
+from hasteward.domain.snapshot import Snapshot, SnapshotEntry, entries, manifest_path
 from hasteward.domain.units import duration, size, some_of
 from hasteward.pipelines import elsewhere
 from hasteward.pipelines.approval import guarded, sharing_host
@@ -41,11 +42,12 @@ from hasteward.ports.repository import Repository
 
 @dataclass(frozen=True, slots=True)
 class RestoreParameters:
-    """`snapshot` is an id, ``latest`` or ``latest-verified``. `options.instance` selects the capture of that
-    member.
+    """What to restore, and how.
 
-    `agreed` is True if the plan needs no confirmation. `command` is the user's command, for hints. `lineage`
-    records which cluster the data came from. `selection` is what the cluster's backups are known to hold.
+    `snapshot` is an id, ``latest`` or ``latest-verified``. `options.instance` selects the capture of that
+    member. `agreed` is True if the plan needs no confirmation. `command` is the user's command, for hints.
+    `lineage` records which cluster the data came from. `selection` is what the cluster's backups are known to
+    hold.
     """
 
     snapshot: str = LATEST
@@ -74,8 +76,10 @@ def restore(
     repository: Repository,
     request: RestoreParameters,
 ) -> RestoreResult:
-    """Restore `cluster`. The engine's hook checks its own gates and drafts the plan; steps 2 to 5 run when it
-    asks for approval, before it changes anything.
+    """Restore a snapshot into `cluster`.
+
+    The engine's hook checks its own gates and drafts the plan. Steps 2 to 5 run when the hook asks for
+    approval, before it changes anything.
     """
     spec = engine.require(Capability.RESTORE)
     engine.require_features(elsewhere.features_of(request.options), context.options)
@@ -86,8 +90,8 @@ def restore(
     named = (*request.options.databases, request.options.rename)
     copies_database = bool(request.options.rename) and not request.options.table
     share = replace(context.share, claims=copies_database)
-    context = replace(context, databases=tuple(filter(None, named)), share=share)
-    run = _Restore(engine, context, cluster, repository, request, identify(engine, context, cluster))
+    context = replace(context, databases=tuple(name for name in named if name), share=share)
+    run = _RestoreRun(engine, context, cluster, repository, request, identify(engine, context, cluster))
 
     # 1. choose
     chosen = run.choose()
@@ -99,15 +103,16 @@ def restore(
 
         def confirm(plan: Plan) -> bool:
             # 2. gates
-            manifest = source.manifest  # reading it checks it
+            manifest = source.manifest  # The first access also checks the manifest.
             lost = run.require_rows(entry, manifest)
             run.require_identity(chosen)
             if request.options.may_replace_table and plan.gives_up:
                 run.require_own_backup(chosen)
             # 3. plan
-            plan = run.completed(plan, entry, lost)
+            plan = run.complete_plan(plan, entry, lost)
             # 4. confirm
-            if confirmed := context.approve(plan):
+            confirmed = context.approve(plan)
+            if confirmed:
                 run.record_origin(chosen)
             return confirmed
 
@@ -126,8 +131,15 @@ def restore(
     return RestoreResult(entry.snapshot.id, outcome, seconds, outcome.planned_only, entry.manifest_id)
 
 
+class _Shrinkage(NamedTuple):
+    """A sudden loss of size: the id of the last backup before it ("" if there is none), and a message."""
+
+    last_good_id: str = ""
+    text: str = ""
+
+
 @dataclass(slots=True)
-class _Restore:
+class _RestoreRun:
     """The steps of one restore, in their order."""
 
     engine: Engine
@@ -143,12 +155,19 @@ class _Restore:
 
     @property
     def by_id(self) -> bool:
+        """Whether the user has named the snapshot by its id."""
         return self.request.snapshot not in {LATEST, LATEST_VERIFIED}
 
     def choose(self) -> SnapshotEntry:
-        """The snapshot that the request means."""
-        context, request = self.context, self.request
-        command, options = request.command, request.options
+        """Return the snapshot to restore, and set `owner` and `older`.
+
+        Raises Refused if ``latest`` is the backup of a cluster that was recreated or emptied: the user may
+        want the data from before that, and has to choose by id.
+        """
+        context = self.context
+        request = self.request
+        command = request.command
+        options = request.options
         chosen: Choose | None = None
         if options.from_cluster:
             elsewhere.require_backups(entries(self.repository.snapshots()), options.from_cluster)
@@ -158,7 +177,7 @@ class _Restore:
             self.owner = Owner(self.cluster, self.identity, options.force, command, origin)
             chosen = partial(self.owner.choose, context)
 
-        def tell(event: Event) -> None:
+        def report(event: Event) -> None:
             context.reporter.emit(event)
             if isinstance(event, Warned) and event.code == OLDER:
                 self.older += (event.text,)
@@ -172,13 +191,13 @@ class _Restore:
             instance=options.instance,
             selected=request.selection,
             chosen=chosen,
-            tell=tell,
+            tell=report,
             now=context.clock.now(),
             databases=options.databases,
             table=options.table,
         )
         if entry.predecessor and not self.by_id:
-            # also with --force, which is given for other reasons, too
+            # --force does not override this, because it may have been given for another reason.
             raise Refused(
                 succession(entry.snapshot, entry.predecessor),
                 hint=f"for the data of the earlier cluster: {command} --snapshot"
@@ -189,52 +208,65 @@ class _Restore:
         if not self.by_id:
             self._check_size(entry)
         elif self.owner:
-            self.owner.tell(context, entry.snapshot)
+            self.owner.warn_unless_own(context, entry.snapshot)
         return entry
 
     def _check_size(self, entry: SnapshotEntry) -> None:
-        """A new host may have been backed up before its restore, and not all data has identifiers that show
-        it. The name of the host does, but not that of a pod, which differs for each backup.
+        """Warn if the latest backup has shrunk, or raise Refused if it also comes from a new host.
+
+        A replacement host may have been backed up before its data was restored, and not all data has
+        identifiers that reveal this. The host name does, except on Kubernetes, where each backup runs in a
+        new pod.
         """
         gap = next((gap for gap in entry.gaps if gap.code == SHRUNK and not gap.accepted), None)
-        before, text = (gap.last_without, gap.text) if gap else self._unseen_collapse(entry)
-        if not before:
+        last_good_id, text = (
+            _Shrinkage(gap.last_without, gap.text) if gap else self._find_unrecorded_collapse(entry)
+        )
+        if not last_good_id:
             return
-        newest, command = entry.snapshot, f"{self.request.command} --snapshot"
-        earlier = f"for the data as it was before: {command} {before[:8]}"
+        newest = entry.snapshot
+        command = f"{self.request.command} --snapshot"
+        earlier_hint = f"for the data as it was before: {command} {last_good_id[:8]}"
         hosts = {snapshot.id: snapshot.tags.host for snapshot in self.repository.snapshots()}
-        moved = hosts.get(before, "") not in {"", newest.tags.host}
-        if moved and self.context.via is not None and not newest.identifiers:
+        is_new_host = hosts.get(last_good_id, "") not in {"", newest.tags.host}
+        if is_new_host and self.context.via is not None and not newest.identifiers:
             raise Refused(
                 f"the newest backup, {newest.short_id}, is of a new host, and {text}",
-                hint=f"{earlier}; for that of the new host: {command} {newest.short_id}",
+                hint=f"{earlier_hint}; for that of the new host: {command} {newest.short_id}",
                 code="snapshot.successor",
             )
-        self.context.reporter.emit(Warned("snapshot.shrunk", f"{text}; {earlier}"))
+        self.context.reporter.emit(Warned("snapshot.shrunk", f"{text}; {earlier_hint}"))
 
-    def _unseen_collapse(self, entry: SnapshotEntry) -> tuple[str, str]:
-        """The first backup in a new repository has nothing to be compared with, but its copy has. Returns the
-        id of the last backup before the collapse, and a text.
+    def _find_unrecorded_collapse(self, entry: SnapshotEntry) -> _Shrinkage:
+        """Look for a collapse in size that no gap records, in the series of a copied backup.
+
+        The first backup in a new repository has nothing to be compared with, so it has no gap. In the
+        repository that it is copied to, the older backups can still show the collapse.
         """
-        newest, now = entry.snapshot, entry.snapshot.size
-        if not newest.copied or now is None:
-            return "", ""
-        series = (
+        newest = entry.snapshot
+        if not newest.copied or newest.size is None:
+            return _Shrinkage()
+        listed = entries(self.repository.snapshots())
+        proven = [other for other in listed if other.proven and not other.snapshot.is_recovered]
+        series = [
             other
-            for other in entries(self.repository.snapshots())
-            if other.proven and not other.snapshot.is_recovered and other.position <= entry.position
-            if (other.snapshot.path, other.snapshot.tags.selection) == (newest.path, newest.tags.selection)
-        )
+            for other in proven
+            if other.position <= entry.position and _is_same_series(other.snapshot, newest)
+        ]
         for newer, older in pairwise(series):
             if any(gap.code == SHRUNK for gap in newer.gaps):
                 break
             usual = older.snapshot.size or 0
-            if has_collapsed(max(now, newer.snapshot.size or 0), usual):
-                return older.snapshot.id, f"the backup has shrunk to {size(now)}, from {size(usual)}"
-        return "", ""
+            if has_collapsed(max(newest.size, newer.snapshot.size or 0), usual):
+                text = f"the backup has shrunk to {size(newest.size)}, from {size(usual)}"
+                return _Shrinkage(older.snapshot.id, text)
+        return _Shrinkage()
 
     def dump_of(self, chosen: SnapshotEntry) -> SnapshotEntry | None:
-        """Captured files are turned into a dump, with a plan of its own; None if that is not approved."""
+        """Return the dump to load: `chosen` itself, or the dump that is made from its captured files.
+
+        Making that dump has a plan of its own. Return None if that plan is not approved.
+        """
         if not is_capture(self.engine, chosen):
             return chosen
 
@@ -246,11 +278,14 @@ class _Restore:
 
     @contextmanager
     def opened(self, entry: SnapshotEntry) -> Iterator[StoredSections]:
-        """The snapshot's data. restic needs as long to open the repository as the engine for its gates, so
-        the manifest is requested now. So is the data, if no confirmation is needed. Nothing is done with it
-        before the gates.
+        """Yield a reader for the snapshot, and let restic begin to read in the background.
+
+        restic takes as long to open the repository as the engine takes for its gates, so the manifest is
+        requested now. So is the data, if no confirmation is needed. Nothing is loaded before the gates have
+        passed.
         """
-        repository, snapshot = self.repository, entry.snapshot
+        repository = self.repository
+        snapshot = entry.snapshot
         require_proven(entry)
         if entry.manifest is None:
             repository.prefetch("read_small", entry.manifest_id, manifest_path(snapshot.path))
@@ -259,11 +294,15 @@ class _Restore:
             if self.request.agreed and not snapshot.is_tree:
                 stall = self.context.tuning.stall_seconds
                 chunks = stack.enter_context(repository.read(snapshot.id, snapshot.path, stall_seconds=stall))
-            source = StoredTree if snapshot.is_tree else StoredSections
-            yield source(self.context, repository, snapshot, partial(self._checked_manifest, entry), chunks)
+            source_type = StoredTree if snapshot.is_tree else StoredSections
+            yield source_type(
+                self.context, repository, snapshot, partial(self._checked_manifest, entry), chunks
+            )
 
     def _checked_manifest(self, entry: SnapshotEntry) -> Manifest:
-        manifest, snapshot = manifest_of(self.repository, entry), entry.snapshot
+        """Read the manifest, and check that the snapshot has the right format and the requested data."""
+        manifest = manifest_of(self.repository, entry)
+        snapshot = entry.snapshot
         require_format(snapshot, manifest, self.engine.info.name, self.engine.layout(self.context.options))
         elsewhere.require_held(manifest, self.request.options.databases, self.request.options.table)
         text = f"snapshot {snapshot.short_id} of {manifest.dated} is proven"
@@ -285,25 +324,34 @@ class _Restore:
         return (f"{lost}, which are not in the backup",)
 
     def require_identity(self, chosen: SnapshotEntry) -> None:
-        """It comes after the engine's own gates, which usually know why the cluster does not answer."""
+        """Raise Refused if ``latest`` may be another cluster's, because the target could not be identified.
+
+        This runs after the engine's own gates, which usually know why the cluster does not answer.
+        """
         if self.owner and not self.by_id:
             self.owner.require_identity(chosen.snapshot)
 
     def require_own_backup(self, chosen: SnapshotEntry) -> None:
-        """Replacing a table always needs --force, so the flag does not say that a namesake's rows will do."""
+        """Raise Refused if ``latest`` would replace a table with rows of another cluster of the same name.
+
+        Replacing a table always needs ``--force``, so the flag does not mean that the user accepts such rows.
+        """
         if self.owner and not self.by_id:
             self.owner.require_own(chosen)
 
-    def completed(self, plan: Plan, entry: SnapshotEntry, lost: tuple[str, ...]) -> Plan:
-        """The engine's plan with what only core knows."""
+    def complete_plan(self, plan: Plan, entry: SnapshotEntry, lost: tuple[str, ...]) -> Plan:
+        """Return the engine's plan, plus what only core knows: the snapshot's origin, gaps and duration.
+
+        `lost` describes further data that the restore gives up.
+        """
         options = self.request.options
         notes = [
             *plan.notes,
             *elsewhere.notes(entry.snapshot, self.cluster, options),
             *map(_gap_note, entry.gaps),
         ]
-        undecided = not (options.original_is_gone or options.only_adds)
-        if undecided and self.owner and self.owner.is_foreign(entry.snapshot):
+        original_may_run = not (options.original_is_gone or options.only_adds)
+        if original_may_run and self.owner and self.owner.is_foreign(entry.snapshot):
             notes.append(
                 "events and jobs in this backup will run here; if the server that it is of still runs,"
                 f" restore a copy with --from-cluster {entry.snapshot.cluster}"
@@ -311,19 +359,20 @@ class _Restore:
         if entry.forecast is not None and not options.table:
             expected = f"{duration(entry.forecast)} for the whole backup"
             notes.append(f"expected duration: {expected}, estimated from hasteward verify")
-        # the identifiers tell the cluster from a successor of the same name
+        # The identifiers keep the plan's token from confirming a restore into a recreated cluster.
         identifiers = describe(self.identity.identifiers) if self.identity else ""
         about = (str(self.cluster), identifiers, entry.snapshot.id, repr(options), *skip_marker(options))
         return replace(plan, gives_up=(*plan.gives_up, *lost), notes=(*notes, *self.older), about=about)
 
     def add_next_command(self, error: HastewardError, entry: SnapshotEntry) -> None:
         """Complete the hint of an engine, which does not know the user's command."""
-        command, short_id = self.request.command, entry.snapshot.short_id
+        command = self.request.command
+        short_id = entry.snapshot.short_id
         if error.code == "restore.no_such_table":
             database = shlex.join(self.request.options.databases)
             error.hint += f"\nhasteward ls --snapshot {short_id} --database {database}"
         elif error.code == "restore.no_such_file":
-            error.hint += _earlier_backup(self.repository, entry, command)
+            error.hint += _previous_backup_hint(self.repository, entry, command)
         elif error.is_of_existing_table:
             error.hint = ways_forward(self.engine, self.request.options, command, snapshot=short_id)
         elif error.is_forcible:
@@ -331,16 +380,25 @@ class _Restore:
             error.add_hint(f"{purpose}: {command} --snapshot {short_id} {error.forcing_flag}")
 
     def record_origin(self, chosen: SnapshotEntry) -> None:
+        """Record which cluster the data comes from, unless the restore only adds to the live data."""
         if self.owner and self.request.lineage and not self.request.options.only_adds:
             self.owner.record_origin(chosen.snapshot, self.request.lineage)
 
 
 def skip_marker(options: RestoreOptions) -> tuple[str, ...]:
-    """For `Plan.about`: the token of an exact restore must not confirm one that skips objects."""
+    """Return what ``--skip-broken`` adds to `Plan.about`, from which the confirmation token is computed.
+
+    The token of an exact restore must not confirm a restore that skips objects.
+    """
     return ("skip-broken",) if options.skip_broken else ()
 
 
+def _is_same_series(first: Snapshot, second: Snapshot) -> bool:
+    return first.path == second.path and first.tags.selection == second.tags.selection
+
+
 def _gap_note(gap: BackupGap) -> str:
+    """Return the plan's note about a gap in the backup, which names the last backup without the gap."""
     text = f"this backup has {'an accepted' if gap.accepted else 'a'} gap: {gap.text}"
     if gap.last_without_time:
         text += f"; the last one without it is of {gap.last_without_time:%Y-%m-%d %H:%M} UTC"
@@ -348,8 +406,11 @@ def _gap_note(gap: BackupGap) -> str:
     return text
 
 
-def _earlier_backup(repository: Repository, taken: SnapshotEntry, command: str) -> str:
-    """For a hint. A manifest lists no files, so the backup that has a deleted one is not searched for."""
+def _previous_backup_hint(repository: Repository, taken: SnapshotEntry, command: str) -> str:
+    """Return a hint to try the backup before `taken`, which lacks a requested file; "" if there is none.
+
+    A manifest lists no files, so there is no search for the backup that has the file.
+    """
     proven = [entry for entry in entries(repository.snapshots()) if entry.proven]
     for series in by_series(proven):
         for newer, older in pairwise(series):

@@ -25,7 +25,7 @@ class Cursor:
         self.position = 0
 
     def take(self, count: int) -> Generator[memoryview]:
-        """The next `count` bytes, without copying them."""
+        """Yield the next `count` bytes without copying them. Raise Unproven if the stream ends earlier."""
         while count:
             if not len(self._rest):
                 chunk = next(self._chunks, None)
@@ -38,12 +38,16 @@ class Cursor:
             yield piece
 
     def has_more(self) -> bool:
-        """Whether another byte follows."""
-        self._rest = self._rest or next(filter(None, self._chunks), self._rest)
-        return bool(self._rest)
+        """Return whether another byte follows, without consuming it."""
+        while not self._rest:
+            chunk = next(self._chunks, None)
+            if chunk is None:
+                return False
+            self._rest = chunk
+        return True
 
     def skip_to(self, offset: int) -> None:
-        """Skip to `offset`."""
+        """Read and discard the bytes up to `offset`."""
         for _ in self.take(offset - self.position):
             pass
 
@@ -71,15 +75,20 @@ class _CheckedSection(Iterator[memoryview]):
         raise StopIteration
 
     def fed(self) -> Iterator[memoryview]:
-        """The bytes that a restore loads, without a check."""
+        """Yield the bytes that a restore loads: the section without its closing bytes.
+
+        The digest is not checked here.
+        """
         yield from self._cursor.take(self._section.length - self._section.closing)
         for _ in self._cursor.take(self._section.closing):
             pass
 
 
 class StoredSections:
-    """A proven snapshot as a `RestoreSource`. The manifest is read on first use. `begun` is a stream of the
-    data that was opened in advance; the first `read` uses it.
+    """A proven snapshot as a `RestoreSource`.
+
+    The manifest is read on first use. `begun` is a stream of the data that was opened in advance; the first
+    `read` uses it.
     """
 
     def __init__(
@@ -93,8 +102,8 @@ class StoredSections:
         self._context = context
         self._repository = repository
         self._snapshot = snapshot
-        self._begun = begun
-        self._manifest = manifest
+        self._opened_stream = begun
+        self._load_manifest = manifest
 
     @property
     def snapshot_id(self) -> str:
@@ -104,16 +113,20 @@ class StoredSections:
     @functools.cached_property
     def manifest(self) -> Manifest:
         """The snapshot's manifest."""
-        return self._manifest()
+        return self._load_manifest()
 
     def read(self, keys: Collection[str]) -> Iterator[tuple[Section, SectionBytes]]:
-        """The sections with these keys, in stored order, read by a single restic process."""
+        """Yield the sections with these keys and their bytes, in stored order, from one restic process.
+
+        The caller must read each section to its end before it asks for the next.
+        """
         missing = sorted(set(keys) - {section.key for section in self.manifest.sections})
         if missing:
             raise InvalidInput(f"snapshot {self._snapshot.short_id} has no section {', '.join(missing)}")
         wanted = [section for section in self.manifest.sections if section.key in keys]
         with ExitStack() as stack:
-            chunks, self._begun = self._begun, None
+            chunks = self._opened_stream
+            self._opened_stream = None
             if chunks is None:
                 stall = self._context.tuning.stall_seconds
                 begin = self._repository.read(self._snapshot.id, self._snapshot.path, stall_seconds=stall)
@@ -132,11 +145,11 @@ class StoredTree(StoredSections):
     verify = False
 
     def read_path(self, path: str) -> AbstractContextManager[Iterator[memoryview]]:
-        """The bytes of a file, or a tar of a directory. restic checks them as it reads."""
+        """Open a stream of a file's bytes, or of a tar of a directory. restic checks the data as it reads."""
         return self._repository.read(self.snapshot_id, path, stall_seconds=self._context.tuning.stall_seconds)
 
     def list_path(self, path: str, *, recursive: bool = False) -> Iterator[TreeNode]:
-        """`path` and what is in it."""
+        """List `path` and its contents in the snapshot."""
         return cast("TreeRepository", self._repository).list_tree(
             self.snapshot_id, path, recursive=recursive, stall_seconds=self._context.tuning.stall_seconds
         )

@@ -17,7 +17,7 @@ _PAUSE_SECONDS = 2.0
 
 
 def triage_once(engine: Engine, context: EngineContext, cluster: ClusterRef) -> TriageReport:
-    """One triage; changes nothing."""
+    """Let the engine examine the cluster once, and return its report. Nothing is changed."""
     spec = engine.require(Capability.TRIAGE)
     context.reporter.emit(PhaseStarted("triage", f"reading {cluster}"))
     return spec.triage(context=context, cluster=cluster)
@@ -29,8 +29,10 @@ def triage_started(
     cluster: ClusterRef,
     enough: Callable[[TriageReport], bool] = lambda _report: False,
 ) -> TriageReport:
-    """Triage a cluster whose server was started just now, and repeat it while the verdict is
-    undeterminable, unless the report is `enough`.
+    """Triage a cluster whose servers were just started, and may not answer yet.
+
+    The triage is repeated for up to a minute while it cannot tell which member has the latest data. It ends
+    early if waiting cannot help because a member's files are illegible, or if `enough` accepts the report.
     """
     deadline = context.clock.monotonic() + _STARTING_SECONDS
     report = triage_once(engine, context, cluster)

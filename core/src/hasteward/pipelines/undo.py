@@ -18,28 +18,33 @@ from hasteward.ports.kubernetes import ApiForbidden
 
 
 def capabilities(engine: Engine) -> tuple[Capability, ...]:
-    """The capabilities that an undo can use; empty if the engine supports neither repair nor undoing a
-    restore.
-    """
-    heals = engine.supports(Capability.HEAL)
-    found = [Capability.HEAL] if heals else []
-    return (*found, Capability.RESTORE) if engine.supports("put_back") else tuple(found)
+    """Return what the engine can undo: `Capability.HEAL` for repairs, `Capability.RESTORE` for restores."""
+    supported = []
+    if engine.supports(Capability.HEAL):
+        supported.append(Capability.HEAL)
+    if engine.supports("put_back"):
+        supported.append(Capability.RESTORE)
+    return tuple(supported)
 
 
 def needed(engine: Engine, context: EngineContext, cluster: ClusterRef) -> tuple[Capability, ...]:
-    """The capabilities that this undo needs. If no repair is unfinished, the right to restore
-    is sufficient.
+    """Return the capabilities for which this undo needs privileges.
+
+    If no repair is unfinished, the privileges of a restore are sufficient.
     """
-    able = capabilities(engine)
-    if able != (Capability.HEAL, Capability.RESTORE):
-        return able
-    if context.via is not None:  # a repair needs a cluster for its journal
+    supported = capabilities(engine)
+    if supported != (Capability.HEAL, Capability.RESTORE):
+        return supported
+    if context.via is not None:  # A repair needs Kubernetes for its journal.
         return (Capability.RESTORE,)
-    return (Capability.HEAL,) if _repair_unfinished(context, cluster) else (Capability.RESTORE,)
+    return (Capability.HEAL,) if _has_unfinished_repair(context, cluster) else (Capability.RESTORE,)
 
 
-def _repair_unfinished(context: EngineContext, cluster: ClusterRef) -> bool:
-    """Whether there is a journal. Without the right to read journals, we cannot have written one."""
+def _has_unfinished_repair(context: EngineContext, cluster: ClusterRef) -> bool:
+    """Return whether a repair has left a journal.
+
+    Without the privilege to read journals we cannot have written one, so the answer is then False.
+    """
     try:
         return unfinished(context, cluster) is not None
     except ApiForbidden:
@@ -51,37 +56,42 @@ def _repair_unfinished(context: EngineContext, cluster: ClusterRef) -> bool:
 def undo(
     engine: Engine, context: EngineContext, cluster: ClusterRef, run: str = "", *, force: bool = False
 ) -> UndoResult:
-    """Undo `run`; without it, an unfinished repair, or if there is none, the last restore. With `force`, the
-    fences of a repair are lifted whatever they protect.
+    """Undo the run with the id `run`; by default an unfinished repair, or else the last restore.
+
+    With `force`, the fences of a repair are lifted whatever they protect.
     """
     if not engine.supports("put_back"):
         return undo_repair(engine, context, cluster, run, force=force)
-    spec, repairs = engine.require(Capability.RESTORE), engine.supports(Capability.HEAL)
-    if repairs and context.via is None:
-        result = _repair(engine, context, cluster, run, force=force)
+    spec = engine.require(Capability.RESTORE)
+    can_repair = engine.supports(Capability.HEAL)
+    if can_repair and context.via is None:
+        result = _try_undo_repair(engine, context, cluster, run, force=force)
         if result.run:
             return result
-    asked: list[Plan] = []
+    has_plan = False
 
     def confirm(plan: Plan) -> bool:
-        asked.append(plan)
+        nonlocal has_plan
+        has_plan = True
         if not (engine.info.shares or context.share.is_whole):
             _require_selected(engine, context, cluster, plan)
         return context.approve(plan)
 
     try:
         with guarded(sharing_host(engine, context, cluster), confirm=confirm, lock=cluster) as leased:
-            back = spec.put_back(context=leased, cluster=cluster, run=run)
+            outcome = spec.put_back(context=leased, cluster=cluster, run=run)
     except Refused as error:
-        if run or asked or not repairs or error.code.startswith("undo."):
+        if run or has_plan or not can_repair or error.code.startswith("undo."):
             raise
-        # after a repair that left nothing, a refusal of the gates of a restore would be confusing
+        # The user may mean a repair that left nothing to undo. A restore's refusal would confuse them.
         text = f"no repair is unfinished; cannot tell whether there is a restore to undo: {error.message}"
         context.reporter.emit(Warned("undo.not_seen", text))
         return UndoResult("", (), unseen=error)
-    if run and not back.run:
+    if run and not outcome.run:
         raise nothing_kept(run)
-    return UndoResult(back.run, back.undone, back.kept, dry_run=back.planned_only, untriaged=back.untriaged)
+    return UndoResult(
+        outcome.run, outcome.undone, outcome.kept, dry_run=outcome.planned_only, untriaged=outcome.untriaged
+    )
 
 
 def _require_selected(engine: Engine, context: EngineContext, cluster: ClusterRef, plan: Plan) -> None:
@@ -99,15 +109,19 @@ def _require_selected(engine: Engine, context: EngineContext, cluster: ClusterRe
             )
 
 
-def _repair(
+def _try_undo_repair(
     engine: Engine, context: EngineContext, cluster: ClusterRef, run: str, *, force: bool
 ) -> UndoResult:
-    """Undo an unfinished repair. If we may not look for one, assume there is none."""
-    may_miss = not _repair_unfinished(context, cluster)
+    """Undo an unfinished repair, if there is one.
+
+    Missing privileges are an error only if a repair's journal was seen. Otherwise the result is empty, so
+    that a user who may only restore can still undo a restore.
+    """
+    has_journal = _has_unfinished_repair(context, cluster)
     try:
         return undo_repair(engine, context, cluster, run, force=force)
     except ApiForbidden as error:
-        if not may_miss:
+        if has_journal:
             raise
         if not run:
             text = f"cannot tell whether a repair is unfinished or has left helper pods: {error.message}"

@@ -17,6 +17,7 @@ class _ComparisonReporter:
     reporter: Reporter
 
     def emit(self, event: Event) -> None:
+        """Turn a gap into a warning, and pass on only the other events that matter for a comparison."""
         if isinstance(event, Gap):
             # What the live dump lacks would seem to be lost, so the user must still hear of it.
             self.reporter.emit(Warned("diff.live_data", f"in the dump of the live data: {event.text}"))
@@ -25,6 +26,7 @@ class _ComparisonReporter:
 
 
 def _concerns_comparison(event: Event) -> bool:
+    """Return whether an event of the engine is about reading or comparing, and not about making a backup."""
     if isinstance(event, Warned):
         return not event.code.startswith("dump.")
     if isinstance(event, PhaseStarted | StepDone):

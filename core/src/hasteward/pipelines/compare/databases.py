@@ -13,7 +13,7 @@ from hasteward.kit.quoting import printable
 from hasteward.pipelines.compare.parameters import CompareParameters
 from hasteward.pipelines.elsewhere import require_held
 
-#: for so many databases an error has a command each
+#: the number of databases for which an error suggests a command
 _SUGGESTED = 3
 
 
@@ -52,7 +52,7 @@ def require_databases(manifest: Manifest, databases: Sequence[str]) -> None:
 
 
 def _with_tables(manifest: Manifest) -> list[str]:
-    """Leaves out the databases that every server has, such as ``postgres``, unless they are used."""
+    """Return the snapshot's databases, except those known to have no tables, like an unused ``postgres``."""
     stored = databases_in(manifest.catalog)
     if stored is None:
         return sorted({section.name for section in manifest.sections if section.name})
@@ -60,8 +60,10 @@ def _with_tables(manifest: Manifest) -> list[str]:
 
 
 def _is_empty(manifest: Manifest, database: str) -> bool:
+    """Return whether the manifest records that the database has no tables."""
     catalog = manifest.catalog.get("databases", manifest.catalog.get("schemas"))
-    match catalog[database] if isinstance(catalog, dict) else None:
+    description = catalog[database] if isinstance(catalog, dict) else None
+    match description:
         case {"counts": {"tables": 0}}:
             return True
         case _:

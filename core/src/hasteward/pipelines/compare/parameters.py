@@ -78,7 +78,7 @@ class CompareParameters:
 
 
 def compares_rows(engine: Engine, options: Mapping[str, Value]) -> bool:
-    """Whether the engine can compare the kind of data that its `options` select."""
+    """Return whether the engine can compare the rows of the kind of data that its `options` select."""
     return engine.supports("compare_rows") and Feature.TABLE in engine.layout(options).features
 
 

@@ -58,7 +58,7 @@ class ComparisonRun:
     """One run of ``diff --rows``.
 
     `command` is the user's command without the arguments in `asked`, for hints. `require` raises an error
-    unless the engine has a capability and we have the rights for it.
+    unless the engine has a capability and we have the privileges for it.
     """
 
     history: ClusterHistory
@@ -97,7 +97,8 @@ class ComparisonRun:
 
     def _choose(self) -> list[SnapshotEntry]:
         """Return the stored snapshots. All that can be checked before a recovery is checked here."""
-        history, asked = self.history, self.asked
+        history = self.history
+        asked = self.asked
         references = references_of(history, asked)
         command = replace(asked, snapshots=()).command_line(self.command)
         owner = None
@@ -121,9 +122,11 @@ class ComparisonRun:
         return chosen
 
     def _is_live(self, stored: Sequence[object]) -> bool:
+        """Return whether the live data is one side, because only one snapshot or moment is given."""
         return len(stored) + bool(self.asked.moment) < SIDES
 
     def _hold(self, sides: Sequence[SnapshotEntry], holds: ExitStack) -> None:
+        """Protect the snapshots from a prune until `holds` is closed. A dry run holds nothing."""
         if self.is_dry_run:
             return
         for entry in sides:
@@ -147,9 +150,10 @@ class ComparisonRun:
                 dumps.append(entry)
         if None in dumps:
             return None
-        return list(filter(None, dumps))
+        return [dump for dump in dumps if dump is not None]
 
     def _recover(self, history: ClusterHistory, moment: RecoveryTarget) -> SnapshotEntry | None:
+        """Recover a past moment into a snapshot that can be compared. Return None in a dry run."""
         asked = self.asked
         selection = replace(asked.selection.only(asked.databases), exclude_table_data=())
         options = RecoveryOptions(moment, selection=selection, scratch=asked.scratch, force=asked.force)
@@ -170,7 +174,9 @@ class ComparisonRun:
         return self.history.context.approve(replace(plan, steps=tuple(steps)))
 
     def _manifest(self, entry: SnapshotEntry) -> Manifest:
-        snapshot, engine = entry.snapshot, self.history.engine
+        """Return the snapshot's manifest, which is read and checked for its format only once."""
+        snapshot = entry.snapshot
+        engine = self.history.engine
         if snapshot.id not in self._manifests:
             manifest = manifest_of(self.history.repository, entry)
             require_format(snapshot, manifest, engine.info.name, engine.layout(self.history.context.options))
@@ -180,7 +186,10 @@ class ComparisonRun:
     def _compare_each(
         self, sides: Sequence[SnapshotEntry], names: Sequence[str]
     ) -> tuple[DatabaseResult, ...]:
-        """A database that only the source has must not hide the differences in the others."""
+        """Compare each named database. Among several, an InvalidInput only becomes that database's problem.
+
+        A database that only the source has must not hide the differences in the others.
+        """
         results = []
         for name in names:
             try:
@@ -192,7 +201,9 @@ class ComparisonRun:
         return tuple(results)
 
     def _compare(self, sides: Sequence[SnapshotEntry], database: str) -> RowComparison:
-        history, asked = self.history, self.asked
+        """Let the engine compare a database of the first snapshot with the second, or with the live data."""
+        history = self.history
+        asked = self.asked
         sources = [self._open(entry, database) for entry in sides]
         history.context.reporter.emit(PhaseStarted(PHASE, f"database {printable(database)}"))
         options = CompareOptions(
@@ -210,7 +221,9 @@ class ComparisonRun:
         )
 
     def _open(self, entry: SnapshotEntry, database: str) -> StoredSections:
-        context, manifest = self.history.context, self._manifest(entry)
+        """Return a reader for a snapshot that must contain `database`, and warn of that database's gaps."""
+        context = self.history.context
+        manifest = self._manifest(entry)
         require_databases(manifest, [database])
         for gap in entry.gaps:
             if gap.subject == database or gap.subject.startswith((f"{database}.", f"{database}:")):

@@ -51,7 +51,7 @@ def references_of(history: ClusterHistory, asked: CompareParameters) -> list[Ref
 
 
 def live_owner(history: ClusterHistory, command: str, lineage: Lineage) -> Owner | None:
-    """Ask the live cluster who it is; None if its engine cannot tell."""
+    """Identify the live cluster, to choose among its own backups. Return None if the engine cannot do so."""
     identity = identify(history.engine, history.context, history.cluster)
     if identity is None:
         return None
@@ -91,12 +91,15 @@ def choose_side(
     if reference.is_latest and entry.predecessor:
         context.reporter.emit(Warned("snapshot.successor", succession(entry.snapshot, entry.predecessor)))
     if owner and not reference.is_latest:
-        owner.tell(context, entry.snapshot)
+        owner.warn_unless_own(context, entry.snapshot)
     return entry
 
 
 def source_first(history: ClusterHistory, sides: Sequence[SnapshotEntry]) -> list[SnapshotEntry]:
-    """Put a diverged snapshot first, and otherwise the older one."""
+    """Order two snapshots so that the source of the missing rows comes first.
+
+    The source is a diverged snapshot if there is one, and otherwise the older snapshot.
+    """
     if len(sides) < SIDES:
         return list(sides)
     first, second = sides[0].snapshot, sides[1].snapshot
@@ -111,16 +114,20 @@ def source_first(history: ClusterHistory, sides: Sequence[SnapshotEntry]) -> lis
         history.context.reporter.emit(Warned("snapshot.other_cluster", text))
     if is_branch(first) or is_branch(second):
         return sorted(sides, key=lambda entry: not is_branch(entry.snapshot))
-    return sorted(sides, key=_age)
+    return sorted(sides, key=_chronological_key)
 
 
 def is_branch(snapshot: Snapshot) -> bool:
-    """Whether the snapshot has the data of a diverged member."""
+    """Return whether the snapshot has the data of a diverged member."""
     return snapshot.tags.type == SnapshotType.DIVERGED
 
 
-def _age(entry: SnapshotEntry) -> tuple[object, ...]:
-    """Positions have whole seconds. When a recovered snapshot was made says nothing about its data."""
+def _chronological_key(entry: SnapshotEntry) -> tuple[object, ...]:
+    """Return a sort key that puts the snapshot with the older data first.
+
+    Positions have whole seconds, so the time of creation breaks ties. That does not apply to a recovered
+    snapshot, whose time of creation says nothing about its data.
+    """
     snapshot = entry.snapshot
     made = None if snapshot.is_recovered else snapshot.made
     return entry.position, made or snapshot.time

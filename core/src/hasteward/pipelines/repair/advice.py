@@ -19,14 +19,15 @@ CHOICE_FINDING = "repair-choice"
 
 
 def advised(engine: Engine, context: EngineContext, report: TriageReport) -> TriageReport:
-    """The report as a person gets it."""
+    """Return the triage report with core's advice: on an unfinished repair, or else on the user's choices."""
     unfinished = with_unfinished_repair(context, report)
     return _with_choices(engine, context, report) if unfinished is report else unfinished
 
 
 def _with_choices(engine: Engine, context: EngineContext, report: TriageReport) -> TriageReport:
-    """Where a person must decide, one finding names all choices. No other names a repair then: it would take
-    a side without saying so.
+    """If the user must decide whose data stays, add a finding that lists all choices to the report.
+
+    The other findings then lose their repair commands, which would take a side without saying so.
     """
     refusal = decide(report, RepairRequest())
     if not isinstance(refusal, Refusal) or not engine.supports(Capability.HEAL):
@@ -34,11 +35,11 @@ def _with_choices(engine: Engine, context: EngineContext, report: TriageReport) 
     refusal = feasible(engine, context, report, refusal)
     if not refusal.choices:
         return report
-    found = Diagnosis(
+    finding = Diagnosis(
         CHOICE_FINDING, Severity.CRITICAL, "only you can decide whose data stays", (), refusal.hint
     )
-    return replace(report, diagnoses=(*map(_without_repair, report.diagnoses), found))
+    return replace(report, diagnoses=(*map(_without_repair_command, report.diagnoses), finding))
 
 
-def _without_repair(found: Diagnosis) -> Diagnosis:
-    return replace(found, remedy="") if "hasteward repair " in found.remedy else found
+def _without_repair_command(finding: Diagnosis) -> Diagnosis:
+    return replace(finding, remedy="") if "hasteward repair " in finding.remedy else finding

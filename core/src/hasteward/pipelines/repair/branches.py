@@ -50,13 +50,16 @@ def saved_branches(
 
 
 def _captured_members(result: RepairResult) -> dict[str, int]:
-    """Return their ordinals by name."""
+    """Return the members whose data the repair has captured and then given up, as ordinals by name."""
     targets = (*result.finished, *result.treated)
     # A member that is promoted or starts the cluster may be captured too, but its data stays.
     overwritten = [target for target in targets if target.capture and target.remediation.overwrites]
     members = {target.member: target.ordinal for target in overwritten}
-    overruled = {name for target in targets for name in target.captures}
-    for report in filter(None, (result.before, result.after)):
+    overruled: set[str] = set()
+    for target in targets:
+        overruled.update(target.captures)
+    reports = [report for report in (result.before, result.after) if report is not None]
+    for report in reports:
         for assessment in report.assessments:
             if assessment.member in overruled and assessment.ordinal is not None:
                 members[assessment.member] = assessment.ordinal
@@ -64,7 +67,10 @@ def _captured_members(result: RepairResult) -> dict[str, int]:
 
 
 def _saved_since(repository: Repository | None, job: str) -> list[SnapshotEntry] | None:
-    """An older snapshot of the same member is of another branch. None if the repository cannot be read."""
+    """Return the diverged snapshots of `job` and of later jobs, or None if the repository cannot be read.
+
+    Job tags sort by time. An older snapshot of the same member would be of another branch.
+    """
     if repository is None:
         return None
     try:

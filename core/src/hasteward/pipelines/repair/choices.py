@@ -6,65 +6,82 @@ from collections.abc import Iterator, Sequence
 
 from hasteward.domain.repair import RepairRequest, Target
 from hasteward.domain.report import Authority, Remediation, TriageReport
-from hasteward.pipelines.repair.decision import Choice, Decision, Refusal, Rule, has_branch
+from hasteward.pipelines.repair.decision import Choice, Decision, Refusal, Rule, has_branch, target_ordinal
 
 
 def candidates(report: TriageReport) -> Iterator[RepairRequest]:
-    """The requests that would end the doubt, if the gates let them pass."""
-    members = [one for one in report.assessments if one.ordinal is not None]
-    apart = [one for one in members if has_branch(one) or one.member in report.illegible]
-    yield from (RepairRequest(instance=one.ordinal, force=True) for one in apart)
-    if report.illegible and not report.donors:  # a member that runs again can be the donor
-        stalled = [one for one in members if one.remediation in {Remediation.RELIEF, Remediation.RESTART}]
-        yield from (RepairRequest(instance=one.ordinal, force=True) for one in stalled if one not in apart)
-    # members with the same data are one choice
-    newest = [one for one in members if one.member in report.newest and one not in apart]
+    """Yield the forced repairs with which the user could decide whose data stays.
+
+    A member that may have data of its own can be overwritten or promoted. The caller offers only the
+    requests that pass the gates.
+    """
+    members = [member for member in report.assessments if member.ordinal is not None]
+    disputed = [member for member in members if has_branch(member) or member.member in report.illegible]
+    undisputed = [member for member in members if member not in disputed]
+    to_repair = list(disputed)
+    if report.illegible and not report.donors:
+        # A member that runs again can be the donor.
+        revivals = {Remediation.RELIEF, Remediation.RESTART}
+        to_repair += [member for member in undisputed if member.remediation in revivals]
+    for member in to_repair:
+        yield RepairRequest(instance=member.ordinal, force=True)
+
     serving = set(report.primaries) & set(report.donors)
-    if not report.illegible and not serving <= {one.member for one in apart}:
-        return  # the engine does not say what the primary would lose
-    for member in (*([] if serving else newest[:1]), *apart):
-        # a primary is kept by overwriting the others
-        if {member.member} != serving and not member.behind:
+    if not report.illegible and not serving <= {member.member for member in disputed}:
+        return  # The engine does not say what the primary would lose.
+    # The members with the latest data are equivalent, so only the first is offered.
+    newest = [member for member in undisputed if member.member in report.newest]
+    to_promote = disputed if serving else newest[:1] + disputed
+    for member in to_promote:
+        # The only primary needs no promotion: its data is kept by overwriting the others.
+        is_only_primary = serving == {member.member}
+        if not is_only_primary and not member.behind:
             yield RepairRequest(promote=member.ordinal, force=True)
 
 
 def choice(report: TriageReport, request: RepairRequest, target: Target) -> Choice:
-    """The request as a command, and what it does."""
+    """Describe a repair request as a choice for the user: what it does, what it loses, and its command."""
     if target.remediation is Remediation.PROMOTE:
-        does, flag = f"keep the data of {target.member}", "--promote"
+        action, flag = f"keep the data of {target.member}", "--promote"
     elif target.remediation.overwrites:
-        does, flag = f"overwrite {target.member}", "-i"
+        action, flag = f"overwrite {target.member}", "-i"
     else:
-        does, flag = f"repair {target.member} first ({target.remediation})", "-i"
+        action, flag = f"repair {target.member} first ({target.remediation})", "-i"
     lost = target.gives_up.replace("; captured first", " (captured first)").replace("; ", ", and ")
-    named = request.instance if request.promote is None else request.promote
-    command = f"hasteward repair {report.cluster.flags} {flag} {named} --force"
-    return Choice(request, target, f"{does}, which gives up {lost or 'nothing that is known'}", command)
+    ordinal = request.instance if request.promote is None else request.promote
+    command = f"hasteward repair {report.cluster.flags} {flag} {ordinal} --force"
+    return Choice(request, target, f"{action}, which gives up {lost or 'nothing that is known'}", command)
 
 
 def offered(choices: Sequence[Choice]) -> str:
-    """The choices as a hint, one on each line."""
-    leads = ["either ", *["or "] * (len(choices) - 1)] if len(choices) > 1 else [""]
-    return "\n".join(f"{lead}{one.text}: {one.command}" for lead, one in zip(leads, choices, strict=False))
+    """Format the choices as a hint, each on its own line: "either ...", "or ..."."""
+    lines = [f"{option.text}: {option.command}" for option in choices]
+    prefix = "either " if len(lines) > 1 else ""
+    return prefix + "\nor ".join(lines)
 
 
 def decide_forced_relief(report: TriageReport, request: RepairRequest) -> Decision | Refusal | None:
-    """The answer while a primary can start only at the cost of replicas; None if other gates decide.
+    """Decide the repair of a primary whose full volume can be freed only by giving up replicas.
 
-    No member is overwritten here. The replicas are cloned by a later run, which passes all gates.
+    That needs ``--force`` and the number of such a replica; otherwise it is refused. Return None if the case
+    does not apply, so that the other gates decide. No member is overwritten here: a later run, which passes
+    all gates, clones the replicas.
     """
     forced = report.forced_relief
     if forced is None or request.promote is not None:
         return None
-    primary = next(one for one in report.assessments if one.member == forced.primary)
-    replicas = [one.ordinal for one in report.assessments if one.member in forced.replicas]
-    doubt = "" if report.authority is Authority.PROVABLE else f"; {report.authority_reason}"
+    primary = next(member for member in report.assessments if member.member == forced.primary)
+    replicas = [member.ordinal for member in report.assessments if member.member in forced.replicas]
+    uncertainty = "" if report.authority is Authority.PROVABLE else f"; {report.authority_reason}"
     if request.force and request.instance is not None and request.instance in replicas:
-        why = f"its volume is full, and --force gives up {' and '.join(forced.replicas)}{doubt}"
-        ordinal = -1 if primary.ordinal is None else primary.ordinal
+        why = f"its volume is full, and --force gives up {' and '.join(forced.replicas)}{uncertainty}"
+        ordinal = target_ordinal(primary)
         target = Target(primary.member, ordinal, Remediation.RELIEF, why, gives_up=forced.gives_up)
-        return Decision((target,), (), tuple(f"{name} is left to the next run" for name in forced.replicas))
-    if report.illegible or request.instance not in {None, *(one.ordinal for one in report.assessments)}:
+        waiting = tuple(f"{name} is left to the next run" for name in forced.replicas)
+        return Decision((target,), waiting=waiting)
+    ordinals = {member.ordinal for member in report.assessments}
+    names_unknown_member = request.instance is not None and request.instance not in ordinals
+    if report.illegible or names_unknown_member:
         return None
-    text = f"{primary.member} cannot start, because {primary.reason}{doubt}"
+    text = f"{primary.member} cannot start, because {primary.reason}{uncertainty}"
     return Refusal(Rule.RETAINED, text, forced.remedy)

@@ -41,8 +41,9 @@ class Choice:
 
 @dataclass(frozen=True, slots=True)
 class Refusal:
-    """A refusal: the evidence, and the command that helps. Where a person must decide, the hint names all
-    `choices`.
+    """A gate's refusal: the evidence, and the command that helps.
+
+    If the user must decide, the hint names all `choices`.
     """
 
     rule: Rule
@@ -53,8 +54,10 @@ class Refusal:
 
 @dataclass(frozen=True, slots=True)
 class Decision:
-    """The members to treat; those that need no repair and those that recover without one, as text with
-    reasons.
+    """The members that a repair may treat.
+
+    `skipped` has a message for each member that needs no repair, and `waiting` for each member that may
+    recover without a repair.
     """
 
     targets: tuple[Target, ...]
@@ -62,36 +65,46 @@ class Decision:
     waiting: tuple[str, ...] = ()
 
 
+def target_ordinal(member: Assessment) -> int:
+    """Return the member's number for a `Target`, where -1 stands for a member without a number."""
+    return -1 if member.ordinal is None else member.ordinal
+
+
+def skips_capture(request: RepairRequest) -> bool:
+    """Return whether the user has asked not to save data, with ``--no-escrow`` or ``--discard-branch``."""
+    return not request.escrow or request.discard_branch is not None
+
+
 def has_branch(member: Assessment) -> bool:
-    """Whether it has, or may have, data that no other member has."""
+    """Return whether the member has, or may have, data that no other member has."""
     return member.branch is not None and not member.branch.empty
 
 
 def holdings(member: Assessment) -> str:
-    """The data that the member would lose, as text."""
+    """Describe the data that would be lost if the member were overwritten."""
     if member.branch is None:
         return f"the data of {member.member}"
     return f"the branch of {member.member}, {member.branch.text}"
 
 
 def at_stake(report: TriageReport, member: Assessment) -> str:
-    """The same as `holdings`, for a report that may have illegible members."""
+    """Describe what overwriting the member would lose, also if its files are illegible."""
     if member.member in report.illegible:
         return f"whatever only {member.member} may have"
     return holdings(member)
 
 
 def listed(members: list[Assessment]) -> str:
-    """Members by their numbers, which the command line takes."""
-    return ", ".join(f"{one.ordinal} ({one.member})" for one in members) or "none"
+    """Format members as ``1 (pg-1), 2 (pg-2)``, with the numbers that the command line takes."""
+    return ", ".join(f"{member.ordinal} ({member.member})" for member in members) or "none"
 
 
 def find_member(report: TriageReport, ordinal: int) -> Assessment | Refusal:
-    """The member with this number."""
-    member = next((one for one in report.assessments if one.ordinal == ordinal), None)
-    if member is not None:
-        return member
-    known = listed([one for one in report.assessments if one.ordinal is not None])
+    """Return the member with this number, or a refusal that lists the existing members."""
+    for member in report.assessments:
+        if member.ordinal == ordinal:
+            return member
+    known = listed([member for member in report.assessments if member.ordinal is not None])
     return Refusal(
         Rule.UNKNOWN_MEMBER,
         f"{report.cluster} has no member with the number {ordinal}; it has {known}",

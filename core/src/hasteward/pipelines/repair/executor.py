@@ -9,7 +9,7 @@ needless.
 from __future__ import annotations
 
 import contextlib
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 
 from hasteward.domain.capability import Capability
@@ -61,24 +61,25 @@ class RepairRun:
 
 
 def treat(run: RepairRun, plan: RepairPlan, carried: StoredJournal | None) -> StoredJournal:
-    """Execute the treatments one after the other, and then the acts that were postponed.
+    """Execute the plan's treatments in turn, and then the acts that were postponed. Return the journal.
 
-    `carried` is the journal of an earlier run of which only postponed acts and fences are left.
+    `carried` is the journal of an earlier run of which only postponed acts and fences are left. This run
+    takes it over instead of starting a new journal.
     """
     new = tuple(new_record(run, treatment) for treatment in plan.treatments)
-    late = () if carried is None else _left(carried)
+    inherited = () if carried is None else _unfinished_records(carried)
     if carried is None:
         journal = start(run.context, run.cluster, new)
     else:
         journal = carried
         journal.under(run.context)
         journal.take_over()
-        journal.set((*late, *new))
-    for place in range(len(late), len(journal.records)):
-        treat_member(run, journal, place)
-    for place, record in enumerate(journal.records):
+        journal.set((*inherited, *new))
+    for index in range(len(inherited), len(journal.records)):
+        treat_member(run, journal, index)
+    for index, record in enumerate(journal.records):
         if record.postponed:
-            _finish_postponed(run, journal.treatment(place))
+            _finish_postponed(run, journal.treatment(index))
     return journal
 
 
@@ -91,39 +92,50 @@ def _finish_postponed(run: RepairRun, treatment: StoredTreatment) -> None:
         raise
 
 
+def _postponed_acts(records: Sequence[Record]) -> list[Act]:
+    acts: list[Act] = []
+    for record in records:
+        acts.extend(entry.act for entry in record.postponed)
+    return acts
+
+
 def close_journal(run: RepairRun, journal: StoredJournal) -> None:
     """Remove the journal, unless postponed acts have to be done by a later run."""
-    late = [entry.act for record in journal.records for entry in record.postponed]
-    left = [act.text for act in late if act.reversal is not Reversal.READ_ONLY]
-    if not left:
+    postponed = _postponed_acts(journal.records)
+    remaining = [act.text for act in postponed if act.reversal is not Reversal.READ_ONLY]
+    if not remaining:
         journal.remove()
         return
-    text = f"still to be done: {'; '.join(left)}; finish it with: hasteward repair {run.cluster.flags}"
+    text = f"still to be done: {'; '.join(remaining)}; finish it with: hasteward repair {run.cluster.flags}"
     run.context.reporter.emit(Warned("repair.unfinished", text))
 
 
 def postponed_steps(journal: StoredJournal | None) -> tuple[Step, ...]:
-    """The acts that an earlier run postponed, and the end of its fences, for the plan."""
-    records = () if journal is None else journal.records
-    acts = [entry.act for record in records for entry in record.postponed]
-    fences = [step for record in reversed(records) if record.backward for step in undo_steps(record)]
-    return (*(Step(act.text, act.reversal) for act in acts), *fences)
+    """Return the plan steps for what an earlier run has left: its postponed acts, and lifting its fences."""
+    if journal is None:
+        return ()
+    steps = [Step(act.text, act.reversal) for act in _postponed_acts(journal.records)]
+    for record in reversed(journal.records):
+        if record.backward:
+            steps += undo_steps(record)
+    return tuple(steps)
 
 
 def undo_steps(record: Record) -> list[Step]:
-    """The steps that undo a treatment, for the plan."""
+    """Return the plan steps that undo the reversible acts which a treatment has begun, last act first."""
     acts = [entry.act for entry in reversed(record.entries) if entry.begun]
     return [Step(f"undo: {act.text}", act.reversal) for act in acts if act.reversal is Reversal.REVERSIBLE]
 
 
 def new_record(run: RepairRun, treatment: Treatment) -> Record:
-    """The treatment as the journal records it before it begins."""
+    """Return the journal record of a treatment that has not begun yet."""
     entries = tuple(Entry(act) for act in treatment.acts)
     info = run.context.run
     return Record(info.id, info.job, treatment.target, treatment.preconditions, entries)
 
 
 def _heal(run: RepairRun, order: HealRequest) -> None:
+    """Call the engine's hook that executes or undoes a treatment."""
     run.engine.require(Capability.HEAL).heal(context=run.context, cluster=run.cluster, order=order)
 
 
@@ -144,9 +156,13 @@ def advance(run: RepairRun, treatment: StoredTreatment) -> None:
         )
 
 
-def treat_member(run: RepairRun, journal: StoredJournal, place: int) -> None:
-    """Execute one treatment. On an error, undo it if that is still possible."""
-    treatment = journal.treatment(place)
+def treat_member(run: RepairRun, journal: StoredJournal, index: int) -> None:
+    """Execute the treatment at `index` in the journal. On an error, undo it if that is still possible.
+
+    The error is always raised. The journal stays if a later run has something to finish, or a fence has to
+    stay.
+    """
+    treatment = journal.treatment(index)
     member = treatment.record.target.member
     try:
         advance(run, treatment)
@@ -169,7 +185,7 @@ def treat_member(run: RepairRun, journal: StoredJournal, place: int) -> None:
 
 
 def mention(held: Held, error: BaseException) -> None:
-    """Let the error that ends the run say that a fence stays, and name a command that goes on."""
+    """Add to the error that ends the run why a fence stays (`held`), and which command to run next."""
     if isinstance(error, HastewardError):
         error.message = f"{error.message}; {held.message}"
         if error.hint.startswith("hasteward triage "):  # the rollback has just done that
@@ -179,8 +195,10 @@ def mention(held: Held, error: BaseException) -> None:
 
 
 def report_unfinished(run: RepairRun, text: str, error: BaseException) -> None:
-    """Emit a warning with the command that finishes the repair. If `error` is ours, raise it again with this
-    hint.
+    """Warn that the repair is unfinished, and name the command that finishes it.
+
+    A HastewardError is raised again as RunFailed, with that command as its hint. The caller re-raises any
+    other `error`.
     """
     hint = f"hasteward repair {run.cluster.flags}"
     run.context.reporter.emit(Warned("repair.unfinished", f"{text}; finish it with: {hint}"))
@@ -191,24 +209,26 @@ def report_unfinished(run: RepairRun, text: str, error: BaseException) -> None:
 def roll_back(
     run: RepairRun, journal: StoredJournal, *, whole: bool = False, force: bool = False, replans: bool = False
 ) -> Held | None:
-    """Undo the treatments that are not to be finished, the last one first; with `whole`, all that have begun.
+    """Undo the treatments that are not to be finished, last first. Return the reason if a fence has to stay.
 
-    Returns the reason if a fence has to stay. The journal then keeps only what is left to do.
+    The journal then keeps only what is left to do. `whole` undoes every treatment that has begun. `force`
+    lifts fences even if they protect data. `replans` means that a new plan follows in this run, so a fence
+    that stays needs no warning.
     """
-    for place, record in reversed(list(enumerate(journal.records))):
-        if not (record.begun if whole else record.backward):
+    for index, record in reversed(list(enumerate(journal.records))):
+        needs_undo = record.begun if whole else record.backward
+        if not needs_undo:
             continue
         try:
-            report = _look(run)
-            _heal(
-                run, HealRequest(journal.treatment(place), run.escrow, Direction.BACK, report, force, replans)
-            )
+            report = _triage_before_undo(run)
+            order = HealRequest(journal.treatment(index), run.escrow, Direction.BACK, report, force, replans)
+            _heal(run, order)
         except Held as held:
             repair = f"hasteward repair {run.cluster.flags}"
             held.hint = held.hint or repair
             # before a new plan, an engine may also keep a fence that protects nothing
             reason = journal.held if replans else held.message
-            journal.set(_left(journal) or journal.records, held=reason)
+            journal.set(_unfinished_records(journal) or journal.records, held=reason)
             text = f"{held.message} (undo --force lifts the fence all the same); go on with: {repair}"
             warning = Warned("undo.held", text)
             run.context.reporter.emit(StepDone("undo", held.message) if replans else warning)
@@ -223,8 +243,11 @@ def roll_back(
     return None
 
 
-def _look(run: RepairRun) -> TriageReport | None:
-    """The cluster as it is now: people and operators may have acted since the journal was written."""
+def _triage_before_undo(run: RepairRun) -> TriageReport | None:
+    """Triage the cluster before an undo. Return None if the triage fails.
+
+    People and operators may have changed the cluster since the journal was written.
+    """
     try:
         return triage_once(run.engine, replace(run.context, depth=Depth.PLAIN), run.cluster)
     except HastewardError as error:
@@ -232,31 +255,32 @@ def _look(run: RepairRun) -> TriageReport | None:
         return None
 
 
-def _left(journal: StoredJournal) -> tuple[Record, ...]:
-    """The records with postponed acts, or with a fence that has stayed."""
+def _unfinished_records(journal: StoredJournal) -> tuple[Record, ...]:
+    """Return the journal's records that have postponed acts, or a fence that has stayed."""
     return tuple(record for record in journal.records if record.postponed or record.backward)
 
 
-# --- treatments of an earlier run -------------------------------------------------------------------------
-
-
 def leftover_plan(cluster: ClusterRef, journal: StoredJournal, *, only_back: bool = False) -> Plan:
-    """The plan that finishes or undoes the treatments of a dead run."""
+    """Return the plan that finishes or undoes the treatments of a dead run. `only_back` undoes them all."""
     where = f"{cluster.namespace}/{cluster.name}"
-    back: list[Step] = []
-    on: list[Act] = []
+    finishes = False
+    to_finish: list[Step] = []
+    to_undo: list[Step] = []
     for record in journal.records:
         if record.forward and not only_back:
-            on += [one.act for one in record.entries if not one.over]
+            finishes = True
+            to_finish += [
+                Step(entry.act.text, entry.act.reversal) for entry in record.entries if not entry.over
+            ]
         else:
-            back = undo_steps(record) + back
-    members = ", ".join(dict.fromkeys(one.target.member for one in journal.records if one.begun))
-    only_journal = not back and not only_back and any(record.forward for record in journal.records)
-    verb = "finish" if on or only_journal else "undo"
-    steps = (*(Step(act.text, act.reversal) for act in on), *back)
-    notes = ("a fence stays as long as it protects data that is not captured",) if back else ()
-    whom = f"{members} of {where}" if members else where
-    return Plan(f"{verb} what run {journal.run} began on {whom}", steps, notes=notes)
+            to_undo = undo_steps(record) + to_undo
+    begun = [record.target.member for record in journal.records if record.begun]
+    members = ", ".join(dict.fromkeys(begun))
+    # If every act is done, removing the journal still finishes the repair.
+    verb = "finish" if to_finish or (finishes and not to_undo) else "undo"
+    notes = ("a fence stays as long as it protects data that is not captured",) if to_undo else ()
+    subject = f"{members} of {where}" if members else where
+    return Plan(f"{verb} what run {journal.run} began on {subject}", tuple(to_finish + to_undo), notes=notes)
 
 
 @dataclass(frozen=True, slots=True)
@@ -275,15 +299,15 @@ class EarlierRun:
 
 
 def finish_earlier_run(run: RepairRun, journal: StoredJournal) -> EarlierRun:
-    """Finish or undo the treatments of a dead run. Those that had not begun are planned again
-    by the caller.
+    """Finish the treatments of a dead run that are past their point of no return, and undo the others.
+
+    The caller then plans the rest of the repair anew.
     """
     plan = leftover_plan(run.cluster, journal)
-    late = any(record.postponed for record in journal.records)
-    if late and not plan.steps:
+    has_postponed_acts = any(record.postponed for record in journal.records)
+    if has_postponed_acts and not plan.steps:
         return EarlierRun(agreed=True, journal=journal)
-    pending = [one for record in journal.records if record.forward for one in record.entries if not one.over]
-    if any(one.act.kind == CAPTURE for one in pending):
+    if any(record.forward and _has_pending_capture(record) for record in journal.records):
         run.escrow.require()
     plan = replace(plan, steps=plan.steps or (Step("remove its journal; nothing else is left of it"),))
     if any(record.backward for record in journal.records):
@@ -292,10 +316,10 @@ def finish_earlier_run(run: RepairRun, journal: StoredJournal) -> EarlierRun:
         if not run.context.approve(plan):
             return EarlierRun(agreed=False)
         journal = reread_journal(run, journal)
-        for place, record in enumerate(journal.records):
+        for index, record in enumerate(journal.records):
             if record.forward and not record.over:
                 with contextlib.suppress(Overtaken):  # it is undone below, and planned anew
-                    advance(run, journal.treatment(place))
+                    advance(run, journal.treatment(index))
         treated = tuple(record.target for record in journal.records if record.forward)
         undone = tuple(record.target for record in journal.records if record.backward)
         held = roll_back(run, journal, replans=True)
@@ -305,14 +329,18 @@ def finish_earlier_run(run: RepairRun, journal: StoredJournal) -> EarlierRun:
     return EarlierRun(agreed=True, treated=treated, undone=undone)
 
 
+def _has_pending_capture(record: Record) -> bool:
+    return any(entry.act.kind == CAPTURE and not entry.over for entry in record.entries)
+
+
 def reread_journal(run: RepairRun, journal: StoredJournal) -> StoredJournal:
     """Read the journal again under the Lease. Raises Refused if its run was alive and has continued."""
-    again = unfinished(run.context, run.cluster)
-    if again is None or again.records != journal.records:
+    current = unfinished(run.context, run.cluster)
+    if current is None or current.records != journal.records:
         raise Refused(
             f"run {journal.run} has continued the repair of {run.cluster} in the meantime",
             hint=f"hasteward triage {run.cluster.flags}",
             code="journal.changed",
         )
-    again.take_over()
-    return again
+    current.take_over()
+    return current

@@ -14,32 +14,40 @@ from hasteward.ports.context import Depth, EngineContext
 
 
 def feasible(engine: Engine, context: EngineContext, report: TriageReport, refusal: Refusal) -> Refusal:
-    """The refusal, in which the choices whose plan the engine refuses have the reason instead of a command.
-    If none is left, the hint is that of the engine, which names what is in the way.
+    """Return the refusal with only those choices that the engine can plan.
+
+    For each other choice, the hint gives the engine's reason instead of a command. If no choice is left, the
+    engine's first objection is added to the message, and its hint is used.
     """
     if not refusal.choices:
         return refusal
-    objections = [_objection(engine, context, report, one) for one in refusal.choices]
-    left = tuple(one for one, why in zip(refusal.choices, objections, strict=True) if why is None)
-    if context.depth is Depth.STOP:  # the choice may rest on what only a stop shows
-        left = tuple(replace(one, command=f"{one.command} --deep=stop") for one in left)
-    first = objections[0]
-    if left or first is None:
-        barred = [
-            f"{one.target.member} cannot be {'repaired' if one.request.promote is None else 'promoted'}:"
-            f" {why.message}"
-            for one, why in zip(refusal.choices, objections, strict=True)
-            if why is not None
-        ]
-        return replace(refusal, hint="\n".join([offered(left), *barred]), choices=left)
-    message = f"{refusal.message}; {first.message}"
-    return replace(refusal, message=message, hint=first.hint or refusal.hint, choices=())
+    possible = []
+    objections = []
+    explanations = []
+    for choice in refusal.choices:
+        objection = _objection(engine, context, report, choice)
+        if objection is None:
+            possible.append(choice)
+            continue
+        objections.append(objection)
+        action = "repaired" if choice.request.promote is None else "promoted"
+        explanations.append(f"{choice.target.member} cannot be {action}: {objection.message}")
+    if not possible:
+        first = objections[0]
+        message = f"{refusal.message}; {first.message}"
+        return replace(refusal, message=message, hint=first.hint or refusal.hint, choices=())
+    if context.depth is Depth.STOP:  # The choice may depend on evidence that only a stop reveals.
+        possible = [replace(choice, command=f"{choice.command} --deep=stop") for choice in possible]
+    return replace(refusal, hint="\n".join([offered(possible), *explanations]), choices=tuple(possible))
 
 
-def _objection(engine: Engine, context: EngineContext, report: TriageReport, one: Choice) -> Refused | None:
+def _objection(
+    engine: Engine, context: EngineContext, report: TriageReport, choice: Choice
+) -> Refused | None:
+    """Let the engine plan a choice as a trial, and return its refusal, or None."""
     spec = engine.require(Capability.PLAN)
     try:
-        spec.plan(context=context, cluster=report.cluster, report=report, targets=(one.target,))
+        spec.plan(context=context, cluster=report.cluster, report=report, targets=(choice.target,))
     except Refused as error:
         return error
     except HastewardError:  # a failed read says nothing against the choice

@@ -21,57 +21,66 @@ from hasteward.pipelines.repair.decision import (
     has_branch,
     holdings,
     listed,
+    skips_capture,
+    target_ordinal,
 )
 from hasteward.pipelines.repair.promotion import decide_blind_promotion, decide_promotion
 
 
 def decide(report: TriageReport, request: RepairRequest) -> Decision | Refusal:
-    """Which members the request may touch, given the report."""
+    """Return the members that the requested repair may touch, or the reason why it is refused."""
     if report.unrepaired:
-        found = next((one for one in report.diagnoses if one.remedy), None)
-        hint = f"triage has found: {found.summary}\n{found.remedy}" if found else "there is nothing to do"
+        finding = next((diagnosis for diagnosis in report.diagnoses if diagnosis.remedy), None)
+        hint = (
+            f"triage has found: {finding.summary}\n{finding.remedy}" if finding else "there is nothing to do"
+        )
         return Refusal(Rule.UNSUPPORTED, report.unrepaired, hint)
-    return decide_forced_relief(report, request) or _by_authority(report, request)
+    return decide_forced_relief(report, request) or _decide_by_authority(report, request)
 
 
-def _by_authority(report: TriageReport, request: RepairRequest) -> Decision | Refusal:
+def _decide_by_authority(report: TriageReport, request: RepairRequest) -> Decision | Refusal:
+    """Check what is known about the latest data, then decide on a promotion, all members or one member."""
     if report.authority is Authority.UNDETERMINABLE and report.illegible:
-        return _with_illegible(report, request)
-    closed = _cluster_gate(report, request)
-    if closed is not None:
-        return closed
+        return _decide_with_illegible(report, request)
+    refusal = _cluster_gate(report, request)
+    if refusal is not None:
+        return refusal
     if request.promote is not None:
         return decide_promotion(report, request, request.promote)
     if request.instance is None:
-        return _untargeted(report, request)
-    return _targeted(report, request, request.instance)
+        return _decide_all_members(report, request)
+    return _decide_named_member(report, request, request.instance)
 
 
 # --- the cluster ------------------------------------------------------------------------------------------
 
 
 def _cluster_gate(report: TriageReport, request: RepairRequest) -> Refusal | None:
-    """Rules about the cluster as a whole."""
-    names = report.cluster.flags
-    named = request.instance is not None or request.promote is not None
+    """Refuse the repair if the state of the whole cluster does not allow it; otherwise return None.
+
+    If it is unknown which member has the latest data, nothing is allowed. If the members have diverged, the
+    primary is behind, or the majority is lost, the user has to name a member.
+    """
+    flags = report.cluster.flags
+    names_member = request.instance is not None or request.promote is not None
     match report.authority:
         case Authority.UNDETERMINABLE:
             return Refusal(
                 Rule.UNDETERMINABLE,
-                f"{_waits(report)}cannot tell which member has the latest data: {report.authority_reason};"
-                " --force does not override this",
-                f"hasteward repair {names}" if all_recovering(report) else f"hasteward triage {names} --deep",
+                f"{_waiting_prefix(report)}cannot tell which member has the latest data:"
+                f" {report.authority_reason}; --force does not override this",
+                f"hasteward repair {flags}" if all_recovering(report) else f"hasteward triage {flags} --deep",
             )
-        case Authority.DIVERGED if not named:
-            idle = "" if report.primaries else ", and none accepts writes"
+        case Authority.DIVERGED if not names_member:
+            no_primary = "" if report.primaries else ", and none accepts writes"
             refusal = Refusal(
                 Rule.DIVERGED,
-                f"the members have diverged{idle}: {report.authority_reason}; choose whose data stays;"
+                f"the members have diverged{no_primary}: {report.authority_reason}; choose whose data stays;"
                 " that of the others is captured first",
-                f"hasteward triage {names} --deep",
+                f"hasteward triage {flags} --deep",
             )
             return _with_choices(report, refusal)
-        case Authority.LEADER_NOT_PRIMARY if not named:
+        case Authority.LEADER_NOT_PRIMARY if not names_member:
             return Refusal(
                 Rule.LEADER_NOT_PRIMARY,
                 f"the latest data is not on the primary: {report.authority_reason};"
@@ -79,121 +88,129 @@ def _cluster_gate(report: TriageReport, request: RepairRequest) -> Refusal | Non
                 _promote_command(report),
             )
         case Authority.MAJORITY_LOST if request.instance is None or not request.force:
-            fit = _survivors(report)
+            survivors = _survivors(report)
             return Refusal(
                 Rule.MAJORITY_LOST,
                 f"{report.authority_reason}; commits that only they had are lost, and their number is"
-                f" unknown; to continue without them, name the member to continue with: {listed(fit)}",
-                f"hasteward repair {names} -i {fit[0].ordinal} --force"
-                if fit
-                else f"hasteward triage {names} --deep",
+                f" unknown; to continue without them, name the member to continue with: {listed(survivors)}",
+                f"hasteward repair {flags} -i {survivors[0].ordinal} --force"
+                if survivors
+                else f"hasteward triage {flags} --deep",
             )
         case Authority.DIVERGED | Authority.LEADER_NOT_PRIMARY | Authority.MAJORITY_LOST | Authority.PROVABLE:
             return None
 
 
 def all_recovering(report: TriageReport) -> bool:
-    """Whether waiting will help: all members that are not healthy are recovering."""
-    well = {Health.HEALTHY, Health.LAGGING}
-    unwell = [one for one in report.assessments if one.health not in well]
-    return bool(unwell) and all(one.remediation is Remediation.WAIT for one in unwell)
+    """Return whether waiting will help: some members are unhealthy, and all of them are recovering."""
+    working = {Health.HEALTHY, Health.LAGGING}
+    unhealthy = [member for member in report.assessments if member.health not in working]
+    return bool(unhealthy) and all(member.remediation is Remediation.WAIT for member in unhealthy)
 
 
-def _waits(report: TriageReport) -> str:
-    """What to wait for, if that helps. It is the first thing that a person needs to know."""
+def _waiting_prefix(report: TriageReport) -> str:
+    """Return the start of a refusal that says which members to wait for, or "" if waiting will not help."""
     if not all_recovering(report):
         return ""
-    reasons: dict[str, list[Assessment]] = {}
-    for one in report.assessments:
-        if one.remediation is Remediation.WAIT:
-            reasons.setdefault(one.reason, []).append(one)
-    waits = (f"waiting for {', '.join(one.member for one in group)}: {why}" for why, group in reasons.items())
+    names_by_reason: dict[str, list[str]] = {}
+    for member in report.assessments:
+        if member.remediation is Remediation.WAIT:
+            names_by_reason.setdefault(member.reason, []).append(member.member)
+    waits = [f"waiting for {', '.join(names)}: {reason}" for reason, names in names_by_reason.items()]
     return f"{'; '.join(waits)}; until then, "
 
 
 def _with_choices(report: TriageReport, refusal: Refusal) -> Refusal:
-    """The refusal with every choice that the gates allow, if there is any. It prefers none."""
-    decided = [(request, decide(report, request)) for request in candidates(report)]
-    choices = tuple(
-        choice(report, request, found.targets[0]) for request, found in decided if isinstance(found, Decision)
-    )
-    return replace(refusal, hint=offered(choices) or refusal.hint, choices=choices)
+    """Return the refusal with every forced repair that the gates would allow. No choice is preferred."""
+    choices = []
+    for request in candidates(report):
+        decision = decide(report, request)
+        if isinstance(decision, Decision):
+            choices.append(choice(report, request, decision.targets[0]))
+    return replace(refusal, hint=offered(choices) or refusal.hint, choices=tuple(choices))
 
 
 def _promote_command(report: TriageReport) -> str:
-    """The command that promotes the member with the latest data; a deep triage if that is not known."""
-    found = [one for one in report.assessments if one.member in report.newest]
-    names = report.cluster.flags
+    """Return the command that promotes the member with the latest data, or a deep triage if it is unknown."""
+    newest = [member for member in report.assessments if member.member in report.newest]
+    flags = report.cluster.flags
     return (
-        f"hasteward repair {names} --promote {found[0].ordinal}"
-        if found
-        else f"hasteward triage {names} --deep"
+        f"hasteward repair {flags} --promote {newest[0].ordinal}"
+        if newest
+        else f"hasteward triage {flags} --deep"
     )
 
 
 def _survivors(report: TriageReport) -> list[Assessment]:
-    """The members that can start the cluster anew."""
-    return [one for one in report.assessments if one.remediation is Remediation.BOOTSTRAP]
+    """Return the members from which the cluster can be bootstrapped."""
+    return [member for member in report.assessments if member.remediation is Remediation.BOOTSTRAP]
 
 
-def _untargeted(report: TriageReport, request: RepairRequest) -> Decision | Refusal:
+def _decide_all_members(report: TriageReport, request: RepairRequest) -> Decision | Refusal:
+    """Decide a repair that names no member: each member gets the remediation that the triage recommends.
+
+    If any volume is full, this run only frees space. A refusal for one member refuses the whole repair.
+    """
     targets: list[Target] = []
     skipped: list[str] = []
     waiting: list[str] = []
-    for member in sorted(report.assessments, key=lambda one: one.remediation is not Remediation.RELIEF):
+    full_first = sorted(report.assessments, key=lambda member: member.remediation is not Remediation.RELIEF)
+    for member in full_first:
         match member.remediation:
             case Remediation.RELIEF:
-                return _relief(report)
+                return _decide_relief(report)
             case Remediation.NONE:
-                skipped.append(_untreated(report, member))
+                skipped.append(_skip_message(report, member))
             case Remediation.WAIT:
                 waiting.append(f"waiting for {member.member}: {member.reason}")
             case Remediation.BOOTSTRAP if _all_stopped(report):
-                starter = _starter(report, request, member)
+                starter = _bootstrap_target(report, request, member)
                 if isinstance(starter, Refusal):
                     return starter
                 targets.append(starter)
             case Remediation.BOOTSTRAP | Remediation.PROMOTE:
                 skipped.append(f"{member.member} starts the cluster anew only if the majority is lost")
             case Remediation.RESTART | Remediation.REWIND | Remediation.RESEED:
-                found = _target(report, request, member, member.remediation)
-                if isinstance(found, Refusal):
-                    return found
-                targets.append(found)
+                target = checked_target(report, request, member, member.remediation)
+                if isinstance(target, Refusal):
+                    return target
+                targets.append(target)
     # Restarts come first: the restarted members may be needed as donors for those that are overwritten. Then
     # those that are down: until they run, an operator may not recreate the pod of a member that we stop.
-    down = {one.member for one in report.assessments if one.health is Health.DOWN}
+    down = {member.member for member in report.assessments if member.health is Health.DOWN}
     targets.sort(key=lambda target: (target.remediation.overwrites, target.member not in down))
     return Decision(tuple(targets), tuple(skipped), tuple(waiting))
 
 
-def _untreated(report: TriageReport, member: Assessment) -> str:
-    """What becomes of a member that is no target. One that joins a new cluster does not stay unchanged."""
+def _skip_message(report: TriageReport, member: Assessment) -> str:
+    """Return the message about a member that is not treated: it joins a new cluster, or stays as it is."""
     starters = _survivors(report) if _all_stopped(report) else []
     if starters:
         return f"{member.member} joins the cluster that {starters[0].member} starts"
-    left = f"is left unchanged: {member.reason}" if member.reason else "needs no repair"
-    return f"{member.member} {left}"
+    outcome = f"is left unchanged: {member.reason}" if member.reason else "needs no repair"
+    return f"{member.member} {outcome}"
 
 
 def _all_stopped(report: TriageReport) -> bool:
-    """Whether no member serves, and one provably has the data of all."""
+    """Return whether there is no primary, although it is proven which member has the latest data."""
     return report.authority is Authority.PROVABLE and not report.primaries
 
 
-def _unchanged(member: Assessment) -> Target:
-    """The member as a target whose data stays as it is."""
-    ordinal = -1 if member.ordinal is None else member.ordinal
-    return Target(member.member, ordinal, member.remediation, member.reason)
+def _relief_target(member: Assessment) -> Target:
+    """Return the member as a target for freeing space. That keeps its data, so no gate applies."""
+    return Target(member.member, target_ordinal(member), member.remediation, member.reason)
 
 
-def _relief(report: TriageReport) -> Decision:
-    """Full volumes come first, also that of the primary, because the other members may need it."""
+def _decide_relief(report: TriageReport) -> Decision:
+    """Decide to free space on the full volumes, and to leave all other repairs to the next run.
+
+    This includes the primary's volume, because the other members may need the primary to recover.
+    """
     targets, waiting = [], []
     for member in report.assessments:
         match member.remediation:
             case Remediation.RELIEF:
-                targets.append(_unchanged(member))
+                targets.append(_relief_target(member))
             case Remediation.NONE:
                 pass
             case _:
@@ -203,10 +220,14 @@ def _relief(report: TriageReport) -> Decision:
     return Decision(tuple(targets), (), tuple(waiting))
 
 
-def _starter(report: TriageReport, request: RepairRequest, member: Assessment) -> Target | Refusal:
-    """The member that starts the cluster. The others join it, so what only they have is captured first."""
-    others = [one for one in report.assessments if one is not member and has_branch(one)]
-    if others and (not request.escrow or request.discard_branch is not None):
+def _bootstrap_target(report: TriageReport, request: RepairRequest, member: Assessment) -> Target | Refusal:
+    """Return the member as the target that bootstraps a stopped cluster.
+
+    The other members join it, so the data that only they have is captured first. A request to skip that
+    capture is refused.
+    """
+    others = [other for other in report.assessments if other is not member and has_branch(other)]
+    if others and skips_capture(request):
         return Refusal(
             Rule.UNCAPTURED,
             f"{holdings(others[0])} exists nowhere else, so it is always captured before {member.member}"
@@ -215,19 +236,23 @@ def _starter(report: TriageReport, request: RepairRequest, member: Assessment) -
         )
     return Target(
         member=member.member,
-        ordinal=-1 if member.ordinal is None else member.ordinal,
+        ordinal=target_ordinal(member),
         remediation=Remediation.BOOTSTRAP,
         reason=member.reason,
-        gives_up="; ".join(f"{holdings(one)}; captured first" for one in others),
-        captures=tuple(one.member for one in others),
+        gives_up="; ".join(f"{holdings(other)}; captured first" for other in others),
+        captures=tuple(other.member for other in others),
     )
 
 
 # --- files that give no position --------------------------------------------------------------------------
 
 
-def _with_illegible(report: TriageReport, request: RepairRequest) -> Decision | Refusal:
-    """No further reading would help, so a person may decide. Nothing is overwritten without a capture."""
+def _decide_with_illegible(report: TriageReport, request: RepairRequest) -> Decision | Refusal:
+    """Decide a repair when the files of some members do not show how recent their data is.
+
+    No further reading would help, so the user may decide by naming a member with ``--force``. Nothing is
+    overwritten without a capture.
+    """
     ordinal = request.instance if request.promote is None else request.promote
     if ordinal is None or not request.force:
         refusal = Refusal(
@@ -241,7 +266,7 @@ def _with_illegible(report: TriageReport, request: RepairRequest) -> Decision | 
     member = find_member(report, ordinal)
     if isinstance(member, Refusal):
         return member
-    if not request.escrow or request.discard_branch is not None:
+    if skips_capture(request):
         return Refusal(
             Rule.UNCAPTURED,
             f"nobody can tell what the files of {', '.join(report.illegible)} hold, so nothing is overwritten"
@@ -250,53 +275,64 @@ def _with_illegible(report: TriageReport, request: RepairRequest) -> Decision | 
         )
     if request.promote is not None:
         return decide_blind_promotion(report, member)
-    found = _blind_target(report, request, member)
-    return found if isinstance(found, Refusal) else Decision((found,))
+    target = _target_despite_illegible(report, request, member)
+    return target if isinstance(target, Refusal) else Decision((target,))
 
 
-def _blind_target(report: TriageReport, request: RepairRequest, member: Assessment) -> Target | Refusal:
-    legible = member.member not in report.illegible
-    if legible and member.remediation is Remediation.RELIEF:
-        return _unchanged(member)
-    gentle = legible and member.remediation in {Remediation.RESTART, Remediation.REWIND}
-    found = _target(report, request, member, member.remediation if gentle else Remediation.RESEED)
-    if isinstance(found, Refusal) or not found.remediation.overwrites or (legible and member.blank):
-        return found
-    return replace(found, capture=True, gives_up=f"{at_stake(report, member)}; captured first")
+def _target_despite_illegible(
+    report: TriageReport, request: RepairRequest, member: Assessment
+) -> Target | Refusal:
+    """Return the member that the user has named as a target, while some members' files are illegible.
+
+    A legible member keeps a remediation that is milder than a reseed. A member that is overwritten is always
+    captured first, unless it is known to have no data.
+    """
+    is_legible = member.member not in report.illegible
+    if is_legible and member.remediation is Remediation.RELIEF:
+        return _relief_target(member)
+    is_mild = is_legible and member.remediation in {Remediation.RESTART, Remediation.REWIND}
+    target = checked_target(report, request, member, member.remediation if is_mild else Remediation.RESEED)
+    if isinstance(target, Refusal) or not target.remediation.overwrites or (is_legible and member.blank):
+        return target
+    return replace(target, capture=True, gives_up=f"{at_stake(report, member)}; captured first")
 
 
 # --- one member -------------------------------------------------------------------------------------------
 
 
-def _targeted(report: TriageReport, request: RepairRequest, ordinal: int) -> Decision | Refusal:
+def _decide_named_member(report: TriageReport, request: RepairRequest, ordinal: int) -> Decision | Refusal:
+    """Decide the repair of the one member that the user has named with ``-i``."""
     member = find_member(report, ordinal)
     if isinstance(member, Refusal):
         return member
     if report.authority is Authority.MAJORITY_LOST:
-        return _survivor_decision(report, request, member)
-    gets_space = member.remediation is Remediation.RELIEF
-    if report.authority is Authority.DIVERGED and not request.force and not gets_space:
+        return _decide_survivor(report, request, member)
+    only_frees_space = member.remediation is Remediation.RELIEF
+    if report.authority is Authority.DIVERGED and not request.force and not only_frees_space:
         return Refusal(
             Rule.DIVERGED,
             f"the members have diverged: {report.authority_reason};"
             f" overwriting {member.member} discards {holdings(member)}",
             f"hasteward repair {report.cluster.flags} -i {ordinal} --force",
         )
-    unforced = None if request.force else _without_overwriting(member)
+    unforced = None if request.force else _decide_without_overwriting(member)
     if unforced is not None:
         return unforced
-    wanted = member.remediation
-    if wanted not in {Remediation.RESTART, Remediation.REWIND}:
-        wanted = Remediation.RESEED  # it was named, and is unhealthy or --force was given
-    found = _target(report, request, member, wanted)
-    return found if isinstance(found, Refusal) else Decision((found,))
+    remediation = member.remediation
+    if remediation not in {Remediation.RESTART, Remediation.REWIND}:
+        remediation = Remediation.RESEED  # it was named, and is unhealthy or --force was given
+    target = checked_target(report, request, member, remediation)
+    return target if isinstance(target, Refusal) else Decision((target,))
 
 
-def _without_overwriting(member: Assessment) -> Decision | None:
-    """What is done for a member that was named without --force, if nothing has to be overwritten."""
+def _decide_without_overwriting(member: Assessment) -> Decision | None:
+    """Decide for a member named without ``--force`` that only needs space or time, or is healthy.
+
+    Return None for any other member, which has to pass the gates.
+    """
     match member.remediation:
         case Remediation.RELIEF:
-            return Decision((_unchanged(member),))
+            return Decision((_relief_target(member),))
         case Remediation.WAIT:
             return Decision((), (), (f"waiting for {member.member}: {member.reason}",))
         case Remediation.NONE if member.health is Health.HEALTHY:
@@ -305,64 +341,62 @@ def _without_overwriting(member: Assessment) -> Decision | None:
             return None
 
 
-def _survivor_decision(
-    report: TriageReport, request: RepairRequest, member: Assessment
-) -> Decision | Refusal:
-    """The majority is lost: the named member starts the cluster anew, if no other has more data. The
-    remaining data is captured first.
+def _decide_survivor(report: TriageReport, request: RepairRequest, member: Assessment) -> Decision | Refusal:
+    """Decide whether the named member may bootstrap a cluster that has lost its majority.
+
+    It may if no remaining member has more data. The remaining data is always captured first.
     """
-    fit = _survivors(report)
-    if member not in fit:
+    survivors = _survivors(report)
+    if member not in survivors:
         return Refusal(
             Rule.SURVIVOR,
             f"{member.member} does not have the latest of the remaining data; name a member that has it,"
-            f" to continue with: {listed(fit)}",
+            f" to continue with: {listed(survivors)}",
             f"hasteward triage {report.cluster.flags}",
         )
-    if not request.escrow or request.discard_branch is not None:
+    if skips_capture(request):
         return Refusal(
             Rule.UNCAPTURED,
             f"the remaining data of {report.cluster} exists nowhere else, so it is always captured first",
             "omit --no-escrow and --discard-branch",
         )
     lost = f"acknowledged commits that {member.member} does not have: {report.authority_reason}"
-    ordinal = -1 if member.ordinal is None else member.ordinal
-    return Decision(
-        (
-            Target(
-                member.member,
-                ordinal,
-                Remediation.BOOTSTRAP,
-                member.reason,
-                capture=True,
-                gives_up=lost,
-            ),
-        )
+    target = Target(
+        member=member.member,
+        ordinal=target_ordinal(member),
+        remediation=Remediation.BOOTSTRAP,
+        reason=member.reason,
+        capture=True,
+        gives_up=lost,
     )
+    return Decision((target,))
 
 
-def _target(
+def checked_target(
     report: TriageReport, request: RepairRequest, member: Assessment, remediation: Remediation
 ) -> Target | Refusal:
-    """The member as a target, or the refusal of the first gate that is closed for it."""
+    """Return the member as a target of `remediation`, or the refusal of the first gate that it fails.
+
+    The target says whether the member's files are captured first, and which data is given up.
+    """
     for gate in (_primary_gate, _authority_gate, _donor_gate, _branch_gate):
-        closed = gate(report, request, member, remediation)
-        if closed is not None:
-            return closed
+        refusal = gate(report, request, member, remediation)
+        if refusal is not None:
+            return refusal
     overwritten = remediation.overwrites
-    own = member.branch is not None and not member.branch.empty and overwritten
-    discarded = own and request.discard_branch == member.ordinal
-    escrowed = member.capture and overwritten and request.escrow and not member.blank
+    loses_branch = has_branch(member) and overwritten
+    is_discarded = loses_branch and request.discard_branch == member.ordinal
+    engine_wants_capture = member.capture and overwritten and request.escrow and not member.blank
     gives_up = ""
-    if own:
-        fate = "NOT captured (--discard-branch)" if discarded else "captured first"
+    if loses_branch:
+        fate = "NOT captured (--discard-branch)" if is_discarded else "captured first"
         gives_up = f"{holdings(member)}; {fate}"
     return Target(
         member=member.member,
-        ordinal=-1 if member.ordinal is None else member.ordinal,
+        ordinal=target_ordinal(member),
         remediation=remediation,
         reason=member.reason or ("--force was given" if request.force else "it was named with -i"),
-        capture=(own or escrowed) and not discarded,
+        capture=(loses_branch or engine_wants_capture) and not is_discarded,
         gives_up=gives_up,
     )
 
@@ -370,13 +404,13 @@ def _target(
 def _primary_gate(
     report: TriageReport, request: RepairRequest, member: Assessment, remediation: Remediation
 ) -> Refusal | None:
-    """The primary is never overwritten or restarted by a repair. That would be a failover. It only gets free
-    space, which needs no gate.
+    """Refuse to overwrite or restart the primary, because that would be a failover.
 
-    The exception is a primary that was named, and whose role another member with the latest data takes first.
+    The exception is a primary that the user has named, and whose role another member with the latest data
+    takes over first. Freeing space on the primary does not go through this gate.
     """
     named = request.instance is not None and request.instance == member.ordinal
-    if member.member not in report.primaries or (named and _switches(report, member.member)):
+    if member.member not in report.primaries or (named and _can_switch_over(report, member.member)):
         return None
     return Refusal(
         Rule.PRIMARY,
@@ -386,36 +420,42 @@ def _primary_gate(
     )
 
 
-def _switches(report: TriageReport, primary: str) -> bool:
-    """Whether the plan for this primary can begin with a switchover that loses nothing."""
-    heirs = set(report.donors) & set(report.newest) - {primary}
-    return report.authority is Authority.PROVABLE and primary in report.switchable and bool(heirs)
+def _can_switch_over(report: TriageReport, primary: str) -> bool:
+    """Return whether the repair of this primary can begin with a switchover that loses nothing."""
+    successors = (set(report.donors) & set(report.newest)) - {primary}
+    return report.authority is Authority.PROVABLE and primary in report.switchable and bool(successors)
 
 
 def _authority_gate(
     report: TriageReport, _request: RepairRequest, member: Assessment, remediation: Remediation
 ) -> Refusal | None:
-    """The member with the latest data is never overwritten, even with --force.
+    """Refuse to overwrite the only member with the latest data, even with ``--force``.
 
     If the latest data is not on the primary, the same holds for every member that has data which the primary
     lacks: the copy would come from a primary that has to be replaced.
     """
-    alone = report.newest == (member.member,)
-    own = member.branch is not None and not member.branch.empty
-    lacked = _primary_lacks_data(report, member) and (own or member.member in report.newest)
-    if not remediation.overwrites or not (alone or lacked):
+    is_only_newest = report.newest == (member.member,)
+    has_newer_data = has_branch(member) or member.member in report.newest
+    is_ahead_of_primary = _primary_lacks_data(report, member) and has_newer_data
+    if not remediation.overwrites or not (is_only_newest or is_ahead_of_primary):
         return None
-    held = "is the only member with the latest data" if alone else "has data that the primary lacks"
+    reason = (
+        "is the only member with the latest data" if is_only_newest else "has data that the primary lacks"
+    )
     return Refusal(
         Rule.AUTHORITY,
-        f"{member.member} {held}, so it is never overwritten, even with --force; promote it instead",
+        f"{member.member} {reason}, so it is never overwritten, even with --force; promote it instead",
         f"hasteward repair {report.cluster.flags} --promote {member.ordinal}"
         + (" --force" if report.illegible else ""),
     )
 
 
 def _primary_lacks_data(report: TriageReport, member: Assessment) -> bool:
-    """With illegible members, the verdict does not say it, but it is still known of the others."""
+    """Return whether the latest data is known not to be on the primary.
+
+    With illegible members the report's authority is undeterminable, but the legible members can still be
+    compared. That comparison counts only if `member` is legible.
+    """
     if report.authority is Authority.UNDETERMINABLE and member.member not in report.illegible:
         return bool(report.newest) and not set(report.newest) & set(report.primaries)
     return report.authority is Authority.LEADER_NOT_PRIMARY
@@ -424,6 +464,7 @@ def _primary_lacks_data(report: TriageReport, member: Assessment) -> bool:
 def _donor_gate(
     report: TriageReport, _request: RepairRequest, member: Assessment, remediation: Remediation
 ) -> Refusal | None:
+    """Refuse to overwrite a member if there is no other healthy member to copy the data from."""
     others = [donor for donor in report.donors if donor != member.member]
     if not remediation.overwrites or others:
         return None
@@ -438,7 +479,10 @@ def _donor_gate(
 def _branch_gate(
     report: TriageReport, request: RepairRequest, member: Assessment, remediation: Remediation
 ) -> Refusal | None:
-    """Commits that only this member has are captured, unless the user discards them explicitly."""
+    """Refuse to lose commits that only this member has, unless they are captured or explicitly discarded.
+
+    A ``--discard-branch`` that names another member is refused too.
+    """
     discarded = request.discard_branch
     if discarded is not None and discarded != member.ordinal:
         return Refusal(
@@ -446,8 +490,8 @@ def _branch_gate(
             f"--discard-branch names member {discarded}, but this repair is about {member.member}",
             f"hasteward repair {report.cluster.flags} -i {discarded} --discard-branch {discarded}",
         )
-    own = member.branch is not None and not member.branch.empty
-    if not remediation.overwrites or not own or request.escrow or discarded is not None:
+    loses_branch = remediation.overwrites and has_branch(member)
+    if not loses_branch or request.escrow or discarded is not None:
         return None
     return Refusal(
         Rule.UNCAPTURED,

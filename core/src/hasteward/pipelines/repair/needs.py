@@ -1,4 +1,4 @@
-"""Try what a plan needs before its first change."""
+"""Check before a repair's first change that Kubernetes would admit the objects which its plan creates."""
 
 from __future__ import annotations
 
@@ -11,18 +11,20 @@ from hasteward.ports.context import EngineContext
 
 
 def try_needs(context: EngineContext, cluster: ClusterRef, plan: RepairPlan) -> None:
-    """Raise Refused if a quota or a policy would not admit a pod or a claim that an act creates."""
-    manifests = dict.fromkeys(
-        value
-        for treatment in plan.treatments
-        for act in treatment.acts
-        for name, value in act.args.items()
-        if name.partition(" ")[0] == MANIFEST
-    )
-    for text in manifests:
+    """Raise Refused if a quota or a policy would not admit a pod or a PVC that the plan creates."""
+    for text in _kubernetes_manifests(plan):
         try:
             body = json.loads(text)
-        except ValueError:  # the engine means something else by this name
+        except ValueError:  # The engine means something else by this argument's name.
             continue
         if can_be_tried(body):
             try_creating(context, cluster.namespace, body)
+
+
+def _kubernetes_manifests(plan: RepairPlan) -> list[str]:
+    """Return the distinct values of the acts' arguments whose name begins with the word `MANIFEST`."""
+    manifests = []
+    for treatment in plan.treatments:
+        for act in treatment.acts:
+            manifests += [value for name, value in act.args.items() if name.partition(" ")[0] == MANIFEST]
+    return list(dict.fromkeys(manifests))

@@ -17,23 +17,28 @@ from hasteward.pipelines.repair.decision import (
     has_branch,
     holdings,
     listed,
+    skips_capture,
+    target_ordinal,
 )
 
 
 def decide_promotion(report: TriageReport, request: RepairRequest, ordinal: int) -> Decision | Refusal:
-    """The member as the target, or why it is not promoted. The report is not undeterminable."""
+    """Return the decision to promote member `ordinal`, or the reason why it is not promoted.
+
+    The caller has already ruled out a report whose authority is undeterminable.
+    """
     member = find_member(report, ordinal)
     if isinstance(member, Refusal):
         return member
     if report.authority is Authority.PROVABLE and report.primaries:
         return Decision((), (f"{report.primaries[0]} is the primary and has the latest data",))
-    others = _branches(report, member)
+    others = _members_with_other_data(report, member)
     for gate in (_newest_gate, _choice_gate, _capture_gate):
-        closed = gate(report, request, member, others)
-        if closed is not None:
-            return closed
-    lost = "; ".join(holdings(one) for one in others)
-    escrowed = _escrowed(report, member, others) if request.escrow else []
+        refusal = gate(report, request, member, others)
+        if refusal is not None:
+            return refusal
+    lost = "; ".join(holdings(other) for other in others)
+    escrowed = _extra_captures(report, member, others) if request.escrow else []
     target = Target(
         member=member.member,
         ordinal=ordinal,
@@ -41,87 +46,99 @@ def decide_promotion(report: TriageReport, request: RepairRequest, ordinal: int)
         reason=f"its data was chosen with --promote {ordinal}",
         capture=has_branch(member),
         gives_up=f"{lost}; captured first" if lost else "",
-        captures=tuple(other.member for other in (*others, *escrowed)),
+        captures=tuple(other.member for other in others + escrowed),
     )
     return Decision((target,))
 
 
 def decide_blind_promotion(report: TriageReport, member: Assessment) -> Decision | Refusal:
-    """A promotion with --force although members are illegible. Only those that are proven to be able to
-    follow the member are not captured.
+    """Decide a forced promotion while the files of some members are illegible.
+
+    A member that is known to be behind is still refused. Every other member is captured first, unless it is
+    proven that it can follow the promoted member.
     """
-    legible = member.member not in report.illegible
-    leads = legible and member.member in report.newest
-    if legible and not leads and (member.blank or (report.newest and not has_branch(member))):
+    is_legible = member.member not in report.illegible
+    is_newest = is_legible and member.member in report.newest
+    has_nothing_of_its_own = member.blank or (report.newest and not has_branch(member))
+    if is_legible and not is_newest and has_nothing_of_its_own:
         return _not_newest(report, member)
-    others = [
-        one
-        for one in report.assessments
-        if one is not member
-        and (one.member in report.illegible or has_branch(one) or not (leads or one.blank))
-    ]
-    lost = "; ".join(at_stake(report, one) for one in others)
+
+    def can_follow(other: Assessment) -> bool:
+        """Return whether `other` is proven to have no data that the promoted member lacks."""
+        if other.member in report.illegible or has_branch(other):
+            return False
+        return is_newest or other.blank
+
+    others = [other for other in report.assessments if other is not member and not can_follow(other)]
+    lost = "; ".join(at_stake(report, other) for other in others)
     target = Target(
         member=member.member,
-        ordinal=-1 if member.ordinal is None else member.ordinal,
+        ordinal=target_ordinal(member),
         remediation=Remediation.PROMOTE,
         reason=f"its data was chosen with --promote {member.ordinal}",
-        capture=has_branch(member) or not legible,
+        capture=has_branch(member) or not is_legible,
         gives_up=f"{lost}; captured first" if lost else "",
-        captures=tuple(other.member for other in (*others, *_escrowed(report, member, others))),
+        captures=tuple(other.member for other in others + _extra_captures(report, member, others)),
     )
     return Decision((target,))
 
 
-def _escrowed(report: TriageReport, member: Assessment, captured: list[Assessment]) -> list[Assessment]:
+def _extra_captures(report: TriageReport, member: Assessment, captured: list[Assessment]) -> list[Assessment]:
     """Return the other members whose files the engine wants saved although they have no branch."""
     wanted = [other for other in report.assessments if other.capture and not other.blank]
     return [other for other in wanted if other is not member and other not in captured]
 
 
-def _branches(report: TriageReport, member: Assessment) -> list[Assessment]:
-    """The others with data that the member lacks."""
+def _members_with_other_data(report: TriageReport, member: Assessment) -> list[Assessment]:
+    """Return the other members that have data which `member` lacks."""
     if report.authority is Authority.LEADER_NOT_PRIMARY:
         return []  # the latest data includes that of all others
-    same = () if report.authority is Authority.DIVERGED else report.newest
+    with_same_data = () if report.authority is Authority.DIVERGED else report.newest
     return [
-        one for one in report.assessments if one is not member and has_branch(one) and one.member not in same
+        other
+        for other in report.assessments
+        if other is not member and has_branch(other) and other.member not in with_same_data
     ]
 
 
 def _newest_gate(
     report: TriageReport, _request: RepairRequest, member: Assessment, _others: list[Assessment]
 ) -> Refusal | None:
-    """Where it is known who has the latest data, nobody else is promoted, even with --force."""
+    """Refuse to promote a member without the latest data, even with ``--force``, unless the members
+    diverged.
+    """
     if report.authority is Authority.DIVERGED or member.member in report.newest:
         return None
     return _not_newest(report, member)
 
 
 def _not_newest(report: TriageReport, member: Assessment) -> Refusal:
-    fit = [one for one in report.assessments if one.member in report.newest]
-    names = report.cluster.flags
+    """Return the refusal to promote a member that is behind, which names the members with the latest data."""
+    newest = [other for other in report.assessments if other.member in report.newest]
+    flags = report.cluster.flags
     force = " --force" if report.illegible else ""
     return Refusal(
         Rule.NOT_NEWEST,
         f"{member.member} does not have the latest data, so it is never promoted, even with --force;"
-        f" these have it: {listed(fit)}",
-        f"hasteward repair {names} --promote {fit[0].ordinal}{force}"
-        if fit
-        else f"hasteward triage {names} --deep",
+        f" these have it: {listed(newest)}",
+        f"hasteward repair {flags} --promote {newest[0].ordinal}{force}"
+        if newest
+        else f"hasteward triage {flags} --deep",
     )
 
 
 def _choice_gate(
     report: TriageReport, request: RepairRequest, member: Assessment, others: list[Assessment]
 ) -> Refusal | None:
-    """Only the user can decide whose data stays, also if no member accepts writes and others may have data
-    that the promoted one lacks.
+    """Require ``--force`` for a promotion that decides whose data stays, because only the user can do that.
+
+    This applies if the members have diverged, or if there is no primary and `others` have data that the
+    promoted member lacks.
     """
     diverged = report.authority is Authority.DIVERGED
     if request.force or not (diverged or (others and not report.primaries)):
         return None
-    lost = "; ".join(holdings(one) for one in others) or "nothing that is known"
+    lost = "; ".join(holdings(other) for other in others) or "nothing that is known"
     why = f"the members have diverged: {report.authority_reason}; " if diverged else ""
     return Refusal(
         Rule.DIVERGED,
@@ -133,12 +150,12 @@ def _choice_gate(
 def _capture_gate(
     _report: TriageReport, request: RepairRequest, member: Assessment, others: list[Assessment]
 ) -> Refusal | None:
-    """Data that only one member has is always captured first."""
-    own = [one for one in (member, *others) if has_branch(one)]
-    if not own or (request.escrow and request.discard_branch is None):
+    """Refuse to skip the capture if `member` or any of the `others` has data that exists nowhere else."""
+    with_branch = [candidate for candidate in (member, *others) if has_branch(candidate)]
+    if not with_branch or not skips_capture(request):
         return None
     return Refusal(
         Rule.UNCAPTURED,
-        f"{holdings(own[0])} exists nowhere else, so it is always captured before a promotion",
+        f"{holdings(with_branch[0])} exists nowhere else, so it is always captured before a promotion",
         "omit --no-escrow and --discard-branch",
     )

@@ -15,7 +15,7 @@ from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import HastewardError, Held, InvalidInput, Refused, RunFailed
 from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.plan import Plan, Reversal, Step
-from hasteward.domain.repair import CAPTURE, HOLD, RepairPlan, RepairRequest, Target, words
+from hasteward.domain.repair import CAPTURE, HOLD, RepairPlan, RepairRequest, Target, Treatment, words
 from hasteward.domain.report import Authority, Health, Remediation, TriageReport
 from hasteward.kit.helperpod import end_helper, left_helpers
 from hasteward.kit.journal import StoredJournal, unfinished
@@ -90,10 +90,11 @@ class RepairResult:
         return last is None or last.healthy
 
 
-def _treated(
+def _final_result(
     result: RepairResult, after: TriageReport, targets: tuple[Target, ...], saved: list[Escrowed]
 ) -> RepairResult:
-    snapshots = tuple(one.snapshot for one in saved)
+    """Return `result` completed with the final report, the treated members and the saved snapshots."""
+    snapshots = tuple(escrowed.snapshot for escrowed in saved)
     return replace(result, after=after, treated=targets, snapshots=snapshots, saved=tuple(saved))
 
 
@@ -106,54 +107,56 @@ def repair(
     *,
     open_on_demand: bool = False,
 ) -> RepairResult:
-    """Repair `cluster`. Without a `repository`, a repair that has to save something is refused. With
-    `open_on_demand`, the repository is not touched until a plan has something to save.
+    """Repair `cluster`, after finishing or undoing what a dead run has left in its journal.
 
-    If an engine supports `plan` but not `heal`, its plan is shown, and the run fails once the plan is
-    approved.
+    Without a `repository`, a repair that has to save something is refused. With `open_on_demand`, the
+    repository is not touched until a plan has something to save. If an engine supports `plan` but not `heal`,
+    its plan is shown, and the run fails once the plan is approved.
     """
     for capability in (Capability.TRIAGE, Capability.PLAN):
         engine.require(capability)
     context = replace(context, depth=max(context.depth, Depth.DEEP))
     run = RepairRun(engine, context, cluster, repository, request)
-    left = unfinished(context, cluster)
-    if left is None:
-        # The repository's errors come before a long triage, but never hold up a resumption.
+    journal = unfinished(context, cluster)
+    if journal is None:
+        # Report a bad repository before a long triage. A resumed repair is not held up by this check.
         if repository is not None and not open_on_demand:
             run.escrow.require()
         return _triage_and_repair(run)
-    first_job = min((record.job for record in left.records), default="")
+    first_job = min((record.job for record in journal.records), default="")
     # One Lease for both parts: without it, our operator would take the journal for that of a dead run.
     with run.guarded():
-        settled = finish_earlier_run(run, left)
-        if not settled.agreed:
+        earlier = finish_earlier_run(run, journal)
+        if not earlier.agreed:
             return RepairResult(None, None, dry_run=True)
-        # the copy has a new escrow: the cluster may be identified now that more servers answer
-        result = _repair_rest(replace(run), settled)
-    result = replace(result, finished=settled.treated, undone=settled.undone, settled_job=first_job)
+        # A copy of the run has a new escrow, which may identify the cluster now that more servers answer.
+        result = _repair_rest(replace(run), earlier)
+    result = replace(result, finished=earlier.treated, undone=earlier.undone, settled_job=first_job)
     saved = (*run.escrow.snapshots, *result.saved)
-    return replace(result, settled=left.run, snapshots=tuple(one.snapshot for one in saved), saved=saved)
+    return replace(
+        result, settled=journal.run, snapshots=tuple(escrowed.snapshot for escrowed in saved), saved=saved
+    )
 
 
-def _repair_rest(run: RepairRun, settled: EarlierRun) -> RepairResult:
+def _repair_rest(run: RepairRun, earlier: EarlierRun) -> RepairResult:
     """Repair what is left after the treatments of a dead run were finished or undone."""
     instance = run.request.instance
-    if instance is not None and instance in {one.ordinal for one in settled.treated}:
+    if instance is not None and instance in {target.ordinal for target in earlier.treated}:
         # the requested member was treated just now, and must not be treated twice
-        after = _triage(run) if settled.journal is None else _finish_postponed(run, settled.journal)
-        return RepairResult(None, after, treated=settled.treated, dry_run=after is None)
-    if settled.journal is None:
-        return _triage_and_repair(run, settled=True)
-    if settled.held is None:
-        return _plan_and_run(run, settled.journal, _triage_started(run))
-    return _plan_and_run(run, settled.journal, _triage(run), settled.held)
+        after = _triage(run) if earlier.journal is None else _finish_postponed(run, earlier.journal)
+        return RepairResult(None, after, treated=earlier.treated, dry_run=after is None)
+    if earlier.journal is None:
+        return _triage_and_repair(run, after_earlier_run=True)
+    if earlier.held is None:
+        return _plan_and_run(run, earlier.journal, _triage_started(run))
+    return _plan_and_run(run, earlier.journal, _triage(run), earlier.held)
 
 
 def _triage(run: RepairRun) -> TriageReport:
     return triage_once(run.engine, run.context, run.cluster)
 
 
-def _recovered(run: RepairRun, report: TriageReport) -> TriageReport:
+def _wait_for_recovery(run: RepairRun, report: TriageReport) -> TriageReport:
     """Repeat the triage while all unhealthy members are recovering, for at most `_RECOVERY_SECONDS`.
 
     A member that was started a moment ago is never treated. If this run has started it, the run also waits
@@ -162,7 +165,7 @@ def _recovered(run: RepairRun, report: TriageReport) -> TriageReport:
     clock = run.context.clock
     deadline = clock.monotonic() + _RECOVERY_SECONDS
     while all_recovering(report) and not report.recovering and clock.monotonic() < deadline:
-        first = next(one for one in report.assessments if one.remediation is Remediation.WAIT)
+        first = next(member for member in report.assessments if member.remediation is Remediation.WAIT)
         run.context.reporter.emit(StepDone("triage", f"waiting for {first.member}: {first.reason}"))
         clock.sleep(_PAUSE_SECONDS)
         report = _triage(run)
@@ -170,17 +173,25 @@ def _recovered(run: RepairRun, report: TriageReport) -> TriageReport:
 
 
 def _triage_started(run: RepairRun, enough: Callable[[TriageReport], bool] = lambda _: False) -> TriageReport:
-    return _recovered(run, triage_started(run.engine, run.context, run.cluster, enough))
+    """Triage after members were started: wait until they answer, and then while they are recovering.
+
+    The first wait ends early if `enough` accepts a report.
+    """
+    return _wait_for_recovery(run, triage_started(run.engine, run.context, run.cluster, enough))
 
 
-def _triage_and_repair(run: RepairRun, *, settled: bool = False) -> RepairResult:
-    """Triage the cluster and repair it, unless its operator turns out to need no help."""
+def _triage_and_repair(run: RepairRun, *, after_earlier_run: bool = False) -> RepairResult:
+    """Triage the cluster and repair it, unless the database's operator recovers it without help.
 
-    def shows_the_way(report: TriageReport) -> bool:
+    `after_earlier_run` means that a dead run was just finished or undone, so servers may still be starting.
+    """
+
+    def has_next_step(report: TriageReport) -> bool:
+        """Return whether the repair can go on, with a harmless stop or by watching the operator."""
         stop = plan_harmless_stop(run.engine, run.context, run.cluster, report, quiet=True)
         return bool(stop.treatments or report.recovering)
 
-    before = _triage_started(run, shows_the_way) if settled else _triage(run)
+    before = _triage_started(run, has_next_step) if after_earlier_run else _triage(run)
     if not before.recovering or _names_member(run.request):
         return _stop_and_repair(run, before)
     if not run.context.approve(watch_plan(before)):
@@ -196,6 +207,10 @@ def _names_member(request: RepairRequest) -> bool:
 
 
 def _stop_plan(run: RepairRun, before: TriageReport) -> RepairPlan:
+    """Return the plan that stops members so that their data can be read; it is empty if none is stopped.
+
+    Without ``--deep=stop``, only a stop that no client would notice is planned.
+    """
     context = run.context
     if run.request.force:
         # after an earlier stop, a server that hangs again seems to be starting; --force does not wait for it
@@ -208,65 +223,71 @@ def _stop_plan(run: RepairRun, before: TriageReport) -> RepairPlan:
 
 
 def _stop_and_repair(run: RepairRun, before: TriageReport) -> RepairResult:
-    """First triage the members whose data can be read only while they are stopped. Without ``--deep=stop``,
-    they are stopped only if nobody would notice it.
+    """Repair the cluster, after examining the members whose data can be read only while they are stopped.
+
+    Without ``--deep=stop``, they are stopped only if no client would notice it.
     """
     context = run.context
     plan = _stop_plan(run, before)
     if not plan.treatments:
         return _plan_and_run(run, None, before)
     try_needs(context, run.cluster, plan)
-    last = "repair the cluster, or undo all of this" if plan.harmless else "undo all of this"
+    last_step = "repair the cluster, or undo all of this" if plan.harmless else "undo all of this"
     with run.guarded():
-        if not run.context.approve(describe_stop(run.cluster, plan, last)):
+        if not run.context.approve(describe_stop(run.cluster, plan, last_step)):
             if before.authority is Authority.DIVERGED and plan.harmless:
                 return _plan_and_run(run, None, before)  # a dry run names the choices too
             return RepairResult(before, None, dry_run=True)
-        with members_stopped(run, plan) as held:
-            result = _start_stopped(run, held, context.approve, harmless=plan.harmless)
+        with members_stopped(run, plan) as stopped:
+            result = _start_from_stopped(run, stopped, context.approve, harmless=plan.harmless)
     if result is not None:
-        if held.stays:  # the start was not approved, but this was no dry run
-            raise held.stays
+        if stopped.stays:  # the start was not approved, but this was no dry run
+            raise stopped.stays
         return result
-    if held.stays:
-        return _plan_and_run(run, held.journal, held.report, held.stays)
-    return _plan_and_run(run, None, with_hanging(_triage_started(run), held.report, held.members))
+    if stopped.stays:
+        return _plan_and_run(run, stopped.journal, stopped.report, stopped.stays)
+    return _plan_and_run(run, None, with_hanging(_triage_started(run), stopped.report, stopped.members))
 
 
-def _start_stopped(
-    run: RepairRun, held: StoppedMembers, approve: Approve, *, harmless: bool
+def _start_from_stopped(
+    run: RepairRun, stopped: StoppedMembers, approve: Approve, *, harmless: bool
 ) -> RepairResult | None:
-    """If no member serves, start the cluster from one of the stopped members: started again, they could not
-    be read any more. None if there is no need for that.
+    """If there is no primary, bootstrap or promote a member while the members are still stopped.
+
+    Once they are started again, their data could no longer be read. Return None if this does not apply, so
+    that the ordinary repair follows. `harmless` means that the stopped members were not serving anyway.
     """
-    seen = held.report
-    records = held.journal.records
-    # `harmless`: they would not serve if they were started again, so nothing more can be found out
-    unclear = seen.authority is Authority.UNDETERMINABLE and not harmless and not seen.illegible
-    if seen.primaries or unclear or len(records) > 1:
+    report = stopped.report
+    records = stopped.journal.records
+    # Starting the members may bring more evidence, but not after a harmless stop: they would not serve.
+    may_learn_more = report.authority is Authority.UNDETERMINABLE and not harmless and not report.illegible
+    if report.primaries or may_learn_more or len(records) > 1:
         return None
-    decision = decide(seen, run.request)
+    decision = decide(report, run.request)
     if isinstance(decision, Refusal):
-        decision = feasible(run.engine, run.context, seen, decision)
+        decision = feasible(run.engine, run.context, report, decision)
         hints = (_with_stop(line, harmless=harmless) for line in decision.hint.splitlines())
         raise refused(replace(decision, hint="\n".join(hints)))
     starts = {Remediation.BOOTSTRAP, Remediation.PROMOTE}
-    if [target.remediation in starts for target in decision.targets] != [True]:
+    if len(decision.targets) != 1 or decision.targets[0].remediation not in starts:
         return None
-    plan = _plan(run, seen, decision.targets)
-    result = RepairResult(seen, None, skipped=decision.skipped, waiting=decision.waiting)
-    last = tuple(Step(act.text, act.reversal) for act in releases(records[0]))
-    if not approve(words(f"repair {run.cluster.namespace}/{run.cluster.name}", plan, after=last)):
+    plan = _checked_plan(run, report, decision.targets)
+    result = RepairResult(report, None, skipped=decision.skipped, waiting=decision.waiting)
+    release_steps = tuple(Step(act.text, act.reversal) for act in releases(records[0]))
+    if not approve(words(f"repair {run.cluster.namespace}/{run.cluster.name}", plan, after=release_steps)):
         return replace(result, dry_run=True)
-    held.continued = True
-    held.journal.set((continuation(records[0], plan.treatments[0]),))
-    treat_member(run, held.journal, 0)
-    after = _conclude(run, held.journal)
-    return _treated(result, after, decision.targets, run.escrow.snapshots)
+    stopped.continued = True
+    stopped.journal.set((continuation(records[0], plan.treatments[0]),))
+    treat_member(run, stopped.journal, 0)
+    after = _conclude(run, stopped.journal)
+    return _final_result(result, after, decision.targets, run.escrow.snapshots)
 
 
 def _with_stop(hint: str, *, harmless: bool) -> str:
-    """The command, for members that can be read only while they are stopped."""
+    """Add ``--deep=stop`` to the command in a hint, so that it sees the same evidence as this run.
+
+    A repair does not need the flag if the stop is `harmless`, because it then stops the members by itself.
+    """
     if "hasteward " not in hint or hint.endswith("--deep=stop") or (harmless and "hasteward repair " in hint):
         return hint
     return f"{hint.removesuffix(' --deep')} --deep=stop"
@@ -275,8 +296,10 @@ def _with_stop(hint: str, *, harmless: bool) -> str:
 def _plan_and_run(
     run: RepairRun, carried: StoredJournal | None, before: TriageReport, held: Held | None = None
 ) -> RepairResult:
-    """`carried` is the journal of an earlier run that has postponed acts, or a fence that has stayed for the
-    reason `held`. `before` is a current report.
+    """Run a repair from the current report `before`: gates, plan, confirmation, escrow and treatments.
+
+    `carried` is the journal of an earlier run that has postponed acts, or a fence that has stayed for the
+    reason `held`.
     """
     with run.guarded():
         decision = decide(before, run.request)
@@ -286,26 +309,31 @@ def _plan_and_run(
                 mention(held, error)
             raise error
         result = RepairResult(before, None, skipped=decision.skipped, waiting=decision.waiting)
-        left = left_helpers(run.context, run.cluster)
+        helper_pods = left_helpers(run.context, run.cluster)
         if not decision.targets and carried is None:
-            return result if _offer_cleanup(run.context, run.cluster, left) else replace(result, dry_run=True)
-        plan = _plan(run, before, decision.targets)
-        first = escrow.steps(
-            run.engine, run.cluster, decision.targets, wanted=run.request.escrow, silent=_silent(before)
+            is_clean = offer_cleanup(run.context, run.cluster, helper_pods)
+            return replace(result, dry_run=not is_clean)
+        plan = _checked_plan(run, before, decision.targets)
+        escrow_steps = escrow.steps(
+            run.engine,
+            run.cluster,
+            decision.targets,
+            wanted=run.request.escrow,
+            silent=_undumpable_members(before),
         )
         plan = replace(plan, waits=(*plan.waits, *decision.waiting))
         title = f"repair {run.cluster.namespace}/{run.cluster.name}"
-        if not run.context.approve(words(title, plan, before=first, after=postponed_steps(carried))):
+        if not run.context.approve(words(title, plan, before=escrow_steps, after=postponed_steps(carried))):
             return replace(result, dry_run=True)
         run.engine.require(Capability.HEAL)
-        _delete_helpers(run.context, run.cluster, left)
-        _save_escrow(run, before, decision.targets, wanted=bool(first))
+        delete_helpers(run.context, run.cluster, helper_pods)
+        _save_escrow(run, before, decision.targets, wanted=bool(escrow_steps))
         after = _conclude(run, treat(run, plan, carried))
-    return _treated(result, after, decision.targets, run.escrow.snapshots)
+    return _final_result(result, after, decision.targets, run.escrow.snapshots)
 
 
 def _finish_postponed(run: RepairRun, carried: StoredJournal) -> TriageReport | None:
-    """Execute the acts that an earlier run postponed; None if the plan was not approved."""
+    """Execute the acts that an earlier run postponed. Return the final report, or None if not approved."""
     with run.guarded():
         if not run.context.approve(Plan(f"finish what run {carried.run} began", postponed_steps(carried))):
             return None
@@ -319,7 +347,9 @@ def _conclude(run: RepairRun, journal: StoredJournal) -> TriageReport:
     try:
         after = _triage(run)
         if any(record.target.remediation is Remediation.RELIEF for record in journal.records):
-            after = _recovered(run, after)  # no act of a relief waits for the other members to reconnect
+            after = _wait_for_recovery(
+                run, after
+            )  # no act of a relief waits for the other members to reconnect
         close_journal(run, journal)
     except (HastewardError, KeyboardInterrupt) as error:
         report_unfinished(run, "all members have been treated, but the journal still exists", error)
@@ -327,7 +357,10 @@ def _conclude(run: RepairRun, journal: StoredJournal) -> TriageReport:
     return after
 
 
-def _plan(run: RepairRun, before: TriageReport, targets: tuple[Target, ...]) -> RepairPlan:
+def _checked_plan(run: RepairRun, before: TriageReport, targets: tuple[Target, ...]) -> RepairPlan:
+    """Let the engine plan the treatments, and check the plan, the repository and the admission of its
+    pods.
+    """
     if not targets:
         return RepairPlan(())
     plan = run.engine.require(Capability.PLAN).plan(
@@ -341,55 +374,56 @@ def _plan(run: RepairRun, before: TriageReport, targets: tuple[Target, ...]) -> 
 
 
 def _may_save(target: Target) -> bool:
-    """A relief may save what it deletes."""
+    """Return whether treating this target may write to the repository.
+
+    That includes freeing space on a volume, which may save the files that it deletes.
+    """
     changes = target.remediation.overwrites or target.remediation is Remediation.RELIEF
     return changes or target.capture or bool(target.captures)
 
 
-def _offer_cleanup(context: EngineContext, cluster: ClusterRef, left: list[str]) -> bool:
-    """Delete the helper pods of dead runs if the user agrees; True if none are left."""
-    if not left:
+def offer_cleanup(context: EngineContext, cluster: ClusterRef, pods: list[str]) -> bool:
+    """Delete the helper pods of dead runs if the user agrees. Return whether none is left."""
+    if not pods:
         return True
     title = f"clean up after dead runs on {cluster.namespace}/{cluster.name}"
-    if not context.approve(Plan(title, _cleanup_steps(left))):
+    if not context.approve(Plan(title, cleanup_steps(pods))):
         return False
-    _delete_helpers(context, cluster, left)
+    delete_helpers(context, cluster, pods)
     return True
 
 
-def _cleanup_steps(left: list[str]) -> tuple[Step, ...]:
+def cleanup_steps(pods: list[str]) -> tuple[Step, ...]:
+    """Return the plan steps that delete these helper pods."""
     return tuple(
-        Step(f"delete helper pod {name}, which another run left", Reversal.READ_ONLY) for name in left
+        Step(f"delete helper pod {name}, which another run left", Reversal.READ_ONLY) for name in pods
     )
 
 
-def _delete_helpers(context: EngineContext, cluster: ClusterRef, left: list[str]) -> None:
-    """A triage that runs at the same time may lose its helper pod. It then reports what it could not read."""
-    for name in left:
+def delete_helpers(context: EngineContext, cluster: ClusterRef, pods: list[str]) -> None:
+    """Delete the helper pods that other runs have left.
+
+    A triage that runs at the same time may lose its helper pod. It then reports what it could not read.
+    """
+    for name in pods:
         end_helper(context, cluster.namespace, name)
         context.reporter.emit(StepDone("helper", f"deleted helper pod {name}, which another run left"))
 
 
 def refused(refusal: Refusal) -> HastewardError:
-    """The refusal as an error."""
+    """Return the error to raise for a gate's refusal."""
     kind = InvalidInput if refusal.rule is Rule.UNKNOWN_MEMBER else Refused
     return kind(refusal.message, hint=refusal.hint, code=f"gate.{refusal.rule}")
 
 
 def _check_plan(plan: RepairPlan, targets: tuple[Target, ...]) -> None:
-    """Check that the engine's plan treats exactly the targets, and captures data before it is lost."""
+    """Raise RunFailed unless the plan treats exactly the targets, and captures data before it is lost."""
     if tuple(treatment.target for treatment in plan.treatments) != targets:
         raise RunFailed(
             "the engine's plan does not treat the members that passed the gates", code="plan.other"
         )
     for treatment in plan.treatments:
-        acts = treatment.acts
-        losses = [
-            place
-            for place, act in enumerate(acts)
-            if act.reversal is Reversal.FORWARD_ONLY and act.kind != HOLD
-        ]
-        captured = {act.member for act in acts[: losses[0] if losses else None] if act.kind == CAPTURE}
+        captured = _captured_in_time(treatment)
         target = treatment.target
         wanted = {target.member} if target.capture else set[str]()
         missing = sorted((wanted | set(target.captures)) - captured)
@@ -400,7 +434,22 @@ def _check_plan(plan: RepairPlan, targets: tuple[Target, ...]) -> None:
             )
 
 
+def _captured_in_time(treatment: Treatment) -> set[str]:
+    """Return the members that the treatment captures before its first act that can destroy data."""
+    captured = set()
+    for act in treatment.acts:
+        if act.reversal is Reversal.FORWARD_ONLY and act.kind != HOLD:
+            break
+        if act.kind == CAPTURE:
+            captured.add(act.member)
+    return captured
+
+
 def _save_escrow(run: RepairRun, report: TriageReport, targets: tuple[Target, ...], *, wanted: bool) -> None:
+    """Before a repair, back up the cluster, and dump each target that is to be captured and still answers.
+
+    `wanted` is False if the plan has no escrow steps.
+    """
     if not wanted:
         if not run.request.escrow:
             run.context.reporter.emit(
@@ -411,37 +460,41 @@ def _save_escrow(run: RepairRun, report: TriageReport, targets: tuple[Target, ..
         run.escrow.cluster_dump(_backup_source(report, targets))
     except Refused as error:
         # a cluster without data needs no backup if all that is overwritten is captured
-        captured = all(one.capture for one in targets if one.remediation.overwrites)
+        captured = all(target.capture for target in targets if target.remediation.overwrites)
         if not captured:
             error.hint = f"{error.hint}\n--no-escrow repairs without a backup of the cluster".lstrip()
         if not captured or error.code != "dump.empty":
             raise
         run.context.reporter.emit(Warned("escrow.none", f"no backup is made first: {error.message}"))
     for target in targets:
-        if target.capture and target.member not in _silent(report):
+        if target.capture and target.member not in _undumpable_members(report):
             run.escrow.diverged_dump(target)
 
 
-def _silent(report: TriageReport) -> set[str]:
-    """The members of which only the files could be read."""
-    return {one.member for one in report.assessments if one.health is Health.DOWN} & set(report.illegible)
+def _undumpable_members(report: TriageReport) -> set[str]:
+    """Return the illegible members that are down. Their files can be captured, but they cannot be dumped."""
+    down = {member.member for member in report.assessments if member.health is Health.DOWN}
+    return down & set(report.illegible)
 
 
 def _backup_source(report: TriageReport, targets: tuple[Target, ...]) -> int | None:
-    """The member to back up if the cluster has diverged, or may have: one whose branch the user keeps."""
+    """Return the ordinal of the member to dump for the escrow, or None to let the engine choose.
+
+    If the cluster has diverged, or may have, the dump must come from a member whose branch the user keeps.
+    """
     if report.authority is not Authority.DIVERGED and not report.illegible:
         return None
     given_up = {target.member for target in targets}
     kept = [name for name in report.donors if name not in given_up]
-    return next((one.ordinal for one in report.assessments if one.member in kept), None)
+    return next((member.ordinal for member in report.assessments if member.member in kept), None)
 
 
 @dataclass(frozen=True, slots=True)
 class UndoResult:
-    """`run` is the run that was undone, `undone` describes its acts; both are empty if there was nothing to
-    undo.
+    """The result of undoing a repair or a restore.
 
-    `kept` names where the data is that was live until then. `unseen` is the reason if it could not be
+    `run` is the run that was undone, and `undone` describes its acts; both are empty if there was nothing to
+    undo. `kept` names where the data is that was live until then. `unseen` is the reason if it could not be
     determined whether there is a restore to undo.
     """
 
@@ -465,7 +518,7 @@ def undo(
     journal = unfinished(context, cluster)
     if journal is None:
         with guarded(context, lock=cluster) as leased:
-            done = _offer_cleanup(leased, cluster, left_helpers(leased, cluster))
+            done = offer_cleanup(leased, cluster, left_helpers(leased, cluster))
         return UndoResult("", (), dry_run=not done)
     if run and run != journal.run:
         raise InvalidInput(
@@ -481,8 +534,8 @@ def undo(
             code="undo.forward_only",
         )
     plan = leftover_plan(cluster, journal, only_back=True)
-    left = left_helpers(context, cluster)
-    plan = replace(plan, steps=(*_cleanup_steps(left), *plan.steps))
+    helper_pods = left_helpers(context, cluster)
+    plan = replace(plan, steps=(*cleanup_steps(helper_pods), *plan.steps))
     if force:
         plan = replace(plan, notes=("--force: its fences are lifted even if that loses data",))
     undoing = RepairRun(engine, context, cluster, None, RepairRequest(escrow=False))
@@ -490,7 +543,7 @@ def undo(
         if not undoing.context.approve(plan):
             return UndoResult(journal.run, (), dry_run=True)
         journal = reread_journal(undoing, journal)
-        _delete_helpers(undoing.context, cluster, left)
+        delete_helpers(undoing.context, cluster, helper_pods)
         if held := roll_back(undoing, journal, whole=True, force=force):
             raise held
         journal.remove()

@@ -1,6 +1,4 @@
-"""Triage, including ``--deep=stop``: members are stopped so that their data can be read, and
-started again.
-"""
+"""Triage with ``--deep=stop``: stop members so that their data can be read, and start them again."""
 
 from __future__ import annotations
 
@@ -31,7 +29,7 @@ class OfflineTriage:
 
 
 def triage(engine: Engine, context: EngineContext, cluster: ClusterRef) -> TriageReport:
-    """The engine's report on `cluster`; at `Depth.STOP`, that of `triage_stopped`."""
+    """Return the engine's report on `cluster`. At `Depth.STOP`, members may be stopped to read their data."""
     report = triage_once(engine, context, cluster)
     if context.depth < Depth.STOP:
         return report
@@ -54,35 +52,46 @@ def triage_stopped(
     with run.guarded():
         if not run.context.approve(describe_stop(cluster, plan)):
             return OfflineTriage(before, agreed=False)
-        with members_stopped(run, plan) as held:
+        with members_stopped(run, plan) as stopped:
             pass
-    if held.stays:
-        return OfflineTriage(held.report)
-    return OfflineTriage(with_hanging(triage_started(engine, context, cluster), held.report, held.members))
+    if stopped.stays:
+        return OfflineTriage(stopped.report)
+    return OfflineTriage(
+        with_hanging(triage_started(engine, context, cluster), stopped.report, stopped.members)
+    )
 
 
 def with_hanging(now: TriageReport, then: TriageReport, stopped: Collection[str]) -> TriageReport:
-    """`now`, in which the members that were `stopped` and hang again are illegible, if nothing else was
-    unknown `then`, during the stop. Another stop would end the same way, so a person may decide.
+    """Return the report `now`, with the members that hang again after a stop marked as illegible.
+
+    `then` is the report from the time when the members were `stopped`. If nothing else was unknown then,
+    another stop would end the same way. Marking the members as illegible lets the user decide instead.
     """
-    hanging = [one.member for one in now.assessments if one.member in stopped and one.health is Health.DOWN]
-    unread = now.authority is Authority.UNDETERMINABLE and not now.illegible
-    read = bool(then.illegible) or then.authority in {Authority.PROVABLE, Authority.DIVERGED}
-    unchanged = now.primaries == then.primaries and set(then.donors) <= set(now.donors)
-    if not (hanging and unread and read and now.primaries and unchanged):
+    down = [member.member for member in now.assessments if member.health is Health.DOWN]
+    hanging = [name for name in down if name in stopped]
+    lacks_evidence = now.authority is Authority.UNDETERMINABLE and not now.illegible
+    was_fully_read = bool(then.illegible) or then.authority in {Authority.PROVABLE, Authority.DIVERGED}
+    has_same_roles = now.primaries == then.primaries and set(then.donors) <= set(now.donors)
+    if not (hanging and lacks_evidence and was_fully_read and now.primaries and has_same_roles):
         return now
+    diagnoses = [
+        replace(finding, remedy="") if finding.member in hanging else finding for finding in now.diagnoses
+    ]
     return replace(
         now,
         illegible=tuple(dict.fromkeys((*then.illegible, *hanging))),
         newest=tuple(name for name in then.newest if name not in hanging),
-        diagnoses=tuple(replace(one, remedy="") if one.member in hanging else one for one in now.diagnoses),
+        diagnoses=tuple(diagnoses),
     )
 
 
 def plan_harmless_stop(
     engine: Engine, context: EngineContext, cluster: ClusterRef, before: TriageReport, *, quiet: bool = False
 ) -> RepairPlan:
-    """The engine's plan if it is needed and nobody would notice it; otherwise an empty one."""
+    """Return the engine's plan to stop members if no client would notice it, otherwise an empty plan.
+
+    A stop is considered only if there is no primary, and it is unclear whose data should stay.
+    """
     in_doubt = before.authority in {Authority.UNDETERMINABLE, Authority.DIVERGED}
     if not engine.supports("plan_stop") or before.primaries or not in_doubt:
         return RepairPlan(())
@@ -93,8 +102,10 @@ def plan_harmless_stop(
 def plan_stop(
     engine: Engine, context: EngineContext, cluster: ClusterRef, before: TriageReport, *, quiet: bool = False
 ) -> RepairPlan:
-    """The engine's plan, which must be reversible. If it has none, an empty plan and, unless `quiet`, a
-    warning.
+    """Return the engine's plan to stop members so that their data can be read.
+
+    If the engine cannot or will not stop them, the plan is empty, with a warning. `quiet` suppresses the
+    warning about a refusal. Raises RunFailed if the plan could not be undone.
     """
     if not engine.supports("plan_stop"):
         context.reporter.emit(
@@ -118,21 +129,25 @@ def plan_stop(
     return plan
 
 
-def _members(plan: RepairPlan) -> str:
+def _describe_members(plan: RepairPlan) -> str:
+    """Name the members that the plan stops, for a message. A harmless stop is of all members."""
     if plan.harmless:
         return "all members"
     return ", ".join(treatment.target.member for treatment in plan.treatments)
 
 
 def describe_stop(cluster: ClusterRef, plan: RepairPlan, last: str = "undo all of this") -> Plan:
-    """The plan to confirm. It undoes everything itself, unless the `last` step says something else."""
-    acts = [act for treatment in plan.treatments for act in treatment.acts]
-    steps = [Step(act.text, act.reversal) for act in acts]
-    members = _members(plan)
+    """Return the plan that the user confirms for a stop. `last` is the text of its final step."""
+    steps = []
+    reasons = []
+    for treatment in plan.treatments:
+        steps += [Step(act.text, act.reversal) for act in treatment.acts]
+        reasons.append(f"{treatment.target.member}: {treatment.target.reason}")
+    members = _describe_members(plan)
     return Plan(
         f"stop {members} of {cluster.namespace}/{cluster.name} to read their data",
         (*steps, Step(f"read {members}"), Step(last)),
-        notes=(*(f"{one.target.member}: {one.target.reason}" for one in plan.treatments), *plan.notes),
+        notes=(*reasons, *plan.notes),
     )
 
 
@@ -151,36 +166,44 @@ class StoppedMembers:
 
     @property
     def members(self) -> set[str]:
-        """Their names."""
+        """The names of the stopped members."""
         return {record.target.member for record in self.journal.records}
 
 
 @contextlib.contextmanager
 def members_stopped(run: RepairRun, plan: RepairPlan) -> Iterator[StoppedMembers]:
-    """Stop the members and triage. Afterwards everything is undone, unless `continued` is set."""
+    """Stop the members, triage the cluster, and yield the result while they stay stopped.
+
+    The stop is undone at the end of the block, also after an error, unless the caller has set `continued`.
+    """
     records = tuple(new_record(run, treatment) for treatment in plan.treatments)
     journal = start(run.context, run.cluster, records)
-    held = None
+    stopped = None
     try:
-        for place in range(len(journal.records)):
-            advance(run, journal.treatment(place))
+        for index in range(len(journal.records)):
+            advance(run, journal.treatment(index))
         # the report also mentions our own fence; only the authority matters here
         report = triage_once(run.engine, run.context, run.cluster)
         were = "were" if plan.harmless else "was"
-        text = f"while {_members(plan)} {were} stopped: {report.authority_reason}"
+        text = f"while {_describe_members(plan)} {were} stopped: {report.authority_reason}"
         run.context.reporter.emit(StepDone("triage", text))
-        held = StoppedMembers(journal, report)
-        yield held
+        stopped = StoppedMembers(journal, report)
+        yield stopped
     except BaseException as error:
-        if (held is None or not held.continued) and (stays := _let_go(run, journal)):
+        if stopped is not None and stopped.continued:
+            raise
+        if stays := _undo_stop(run, journal):
             mention(stays, error)
         raise
-    if not held.continued:
-        held.stays = _let_go(run, journal)
+    if not stopped.continued:
+        stopped.stays = _undo_stop(run, journal)
 
 
-def _let_go(run: RepairRun, journal: StoredJournal) -> Held | None:
-    """Undo everything and remove the journal. If that fails, say how, because it blocks every repair."""
+def _undo_stop(run: RepairRun, journal: StoredJournal) -> Held | None:
+    """Undo the stop and remove its journal. If a fence has to stay, return the reason instead.
+
+    A journal that is left behind blocks every repair, so a warning says how to remove it.
+    """
     if stays := roll_back(run, journal, whole=True):
         return stays
     try:
@@ -193,7 +216,10 @@ def _let_go(run: RepairRun, journal: StoredJournal) -> Held | None:
 
 
 def releases(stopped: Record) -> tuple[Act, ...]:
-    """The acts that undo what stopped the members. An act's argument ``release`` is the text for that."""
+    """Return the acts that undo the reversible acts of a stop, last act first.
+
+    An act's argument ``release``, if present, is the text that describes undoing it.
+    """
     done = [entry.act for entry in stopped.entries if entry.act.reversal is Reversal.REVERSIBLE]
     return tuple(
         Act(
@@ -209,7 +235,10 @@ def releases(stopped: Record) -> tuple[Act, ...]:
 
 
 def continuation(stopped: Record, treatment: Treatment) -> Record:
-    """A treatment that was planned while the members were stopped. What stopped them is undone at its end."""
+    """Return the journal record of a stop, extended by a treatment that was planned during the stop.
+
+    The acts that undo the stop come last.
+    """
     acts = (*treatment.acts, *releases(stopped))
     return replace(
         stopped,

@@ -1,4 +1,4 @@
-"""Tells whoever triages a cluster that its fences and pauses may be those of an unfinished repair."""
+"""Point out in a triage report that the cluster's fences and pauses may belong to an unfinished repair."""
 
 from __future__ import annotations
 
@@ -12,16 +12,17 @@ from hasteward.ports.context import EngineContext
 
 
 def with_unfinished_repair(context: EngineContext, report: TriageReport) -> TriageReport:
-    """The report with a first finding if a repair has left its journal; as it is if that cannot be read.
+    """Add a finding to the report if a repair has left its journal; otherwise return the same report.
 
-    The other findings then name no command: lifting a fence or a pause of the repair by hand can lose data.
+    While the repair may have fences in place, its finding comes first and the other findings lose their
+    commands: lifting a fence or a pause by hand can lose data.
     """
     if report.healthy and not report.maintenance:
         return report
     cluster = report.cluster
     try:
         journal = unfinished(context, cluster)
-    except HastewardError:  # triage does not need the right to read it
+    except HastewardError:  # A triage must work without the privilege to read journals.
         return report
     if journal is None:
         return report
@@ -51,7 +52,7 @@ def with_unfinished_repair(context: EngineContext, report: TriageReport) -> Tria
 
 
 def _is_interrupted(context: EngineContext, report: TriageReport) -> bool:
-    """Whether the run is known to be dead. Its Lease stays valid for up to a minute after a kill."""
+    """Return whether the repair's run is known to be dead. Its Lease outlives a kill by up to a minute."""
     try:
         repair = open_repair(context.kubernetes, report.cluster, context.clock.now())
     except HastewardError:

@@ -17,8 +17,10 @@ from hasteward.ports.context import Direction, EngineContext, HealRequest
 
 @dataclass(frozen=True, slots=True)
 class UnpauseResult:
-    """`run` is the interrupted run, "" if there is none. The treatments of `unpaused` have passed their point
-    of no return: they pause nothing any more, but a repair still has to finish them.
+    """The result of ending the pause of an interrupted repair.
+
+    `run` is the interrupted run, or "" if there is none. The treatments in `unpaused` have passed their point
+    of no return: they no longer pause anything, but a repair still has to finish them.
     """
 
     run: str = ""
@@ -28,9 +30,10 @@ class UnpauseResult:
 
 
 def unpause(engine: Engine, context: EngineContext, cluster: ClusterRef) -> UnpauseResult:
-    """Undo the repair; past its point of no return, only let the engine end its pause.
+    """Resume the database's operator after an interrupted repair, so that failover works again.
 
-    Raises Held if a fence protects data, and Refused if a treatment needs its pause until it is finished.
+    The repair is undone. If it is past its point of no return, the engine only ends its pause. Raises Held if
+    a fence protects data, and Refused if a treatment needs its pause until it is finished.
     """
     journal = unfinished(context, cluster)
     if journal is None:
@@ -42,9 +45,9 @@ def unpause(engine: Engine, context: EngineContext, cluster: ClusterRef) -> Unpa
         journal = reread_journal(run, journal)
         undone = tuple(record.target for record in journal.records if record.backward)
         unpaused = []
-        for place, record in enumerate(journal.records):
+        for index, record in enumerate(journal.records):
             if record.forward and not record.over:
-                _end_pause(run, journal, place)
+                _end_pause(run, journal, index)
                 unpaused.append(record.target)
         if unpaused:
             # An unfinished treatment may rely on the fence of an earlier one, so nothing else is undone.
@@ -57,6 +60,9 @@ def unpause(engine: Engine, context: EngineContext, cluster: ClusterRef) -> Unpa
 
 
 def _plan(cluster: ClusterRef, journal: StoredJournal) -> Plan:
+    """Return the plan that undoes the repair, or only resumes the operator if a treatment must be
+    finished.
+    """
     steps = []
     for record in reversed(journal.records):
         if record.backward:
@@ -72,8 +78,9 @@ def _plan(cluster: ClusterRef, journal: StoredJournal) -> Plan:
     )
 
 
-def _end_pause(run: RepairRun, journal: StoredJournal, place: int) -> None:
-    order = HealRequest(journal.treatment(place), run.escrow, Direction.BACK, only_pause=True)
+def _end_pause(run: RepairRun, journal: StoredJournal, index: int) -> None:
+    """Let the engine resume the operator that the treatment at `index` has paused, and undo nothing else."""
+    order = HealRequest(journal.treatment(index), run.escrow, Direction.BACK, only_pause=True)
     try:
         run.engine.require(Capability.HEAL).heal(context=run.context, cluster=run.cluster, order=order)
     except Refused as error:

@@ -29,7 +29,8 @@ def watch_recovery(run: RepairRun, report: TriageReport) -> TriageReport:
 
     Nothing is changed, and no Lease is held.
     """
-    context, clock = run.context, run.context.clock
+    context = run.context
+    clock = context.clock
     triage = run.engine.require(Capability.TRIAGE).triage
     begun = next_report = clock.monotonic()
     while report.recovering and clock.monotonic() - begun < context.tuning.heal_seconds:
