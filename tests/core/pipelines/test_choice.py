@@ -12,8 +12,8 @@ import pytest
 from hasteward import DumpProof, InvalidInput, Plan, Refused, RestoreOptions, Unproven, Warned, hookimpl
 from hasteward.domain.snapshot import SnapshotFilter
 from hasteward.pipelines.backup import BackupOptions, save_dump
+from hasteward.pipelines.dump_choice import choose
 from hasteward.pipelines.export import export
-from hasteward.pipelines.extract import choose
 from hasteward.pipelines.restore import RestoreParameters, restore
 from hasteward.testing import ToyWorld
 from hasteward.testing.toy.engine import ToyEngine

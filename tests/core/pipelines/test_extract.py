@@ -17,9 +17,10 @@ from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter, SnapshotTyp
 from hasteward.kit.sections import SectionWriter
 from hasteward.pipelines.backup import BackupOptions, backup
 from hasteward.pipelines.catalog import backups, find
+from hasteward.pipelines.dump_choice import choose, is_capture, wanted_snapshot, wanted_snapshots
 from hasteward.pipelines.escrow import Escrow
 from hasteward.pipelines.export import export
-from hasteward.pipelines.extract import choose, extract, is_capture, wanted_snapshot, wanted_snapshots
+from hasteward.pipelines.extract import extract
 from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore
 from hasteward.ports.context import (
     DumpProof,

@@ -15,7 +15,8 @@ from hasteward.domain.plan import Plan
 from hasteward.domain.repair import Entry, Record, RepairRequest, Target
 from hasteward.domain.report import Remediation
 from hasteward.kit.journal import journal_name, start
-from hasteward.pipelines.repair.run import UndoResult, repair
+from hasteward.pipelines.repair.rollback import UndoResult
+from hasteward.pipelines.repair.run import repair
 from hasteward.pipelines.undo import capabilities, needed, undo
 from hasteward.ports.context import EngineContext, PutBack
 from hasteward.ports.host import HostRef

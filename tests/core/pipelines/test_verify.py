@@ -24,7 +24,7 @@ from hasteward.domain.events import Progress, Warned
 from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter
 from hasteward.domain.verdict import VerdictResult
 from hasteward.pipelines.catalog import LATEST_VERIFIED, backups, find
-from hasteward.pipelines.verify import VerifyResult
+from hasteward.pipelines.verdict import VerifyResult
 from hasteward.plugins import Engine
 from hasteward.testing import Approval, ToyEngine, ToyWorld
 

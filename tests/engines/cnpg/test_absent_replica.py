@@ -20,7 +20,7 @@ from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.reading import Known, Unread
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import Remediation
-from hasteward.pipelines.repair.run import undo
+from hasteward.pipelines.repair.rollback import undo
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PodRef

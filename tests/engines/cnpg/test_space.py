@@ -14,7 +14,8 @@ from hasteward import testing
 from hasteward.domain.errors import HastewardError, Refused
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import Remediation
-from hasteward.pipelines.repair.run import repair, undo
+from hasteward.pipelines.repair.rollback import undo
+from hasteward.pipelines.repair.run import repair
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth
 from hasteward.ports.kubernetes import PERSISTENT_VOLUME_CLAIMS, PODS

@@ -19,7 +19,8 @@ from hasteward.domain.reading import Absent, Known, Reading, Unread
 from hasteward.domain.repair import RepairRequest
 from hasteward.domain.report import Authority, Remediation, TriageReport
 from hasteward.pipelines.repair.advice import advised
-from hasteward.pipelines.repair.run import repair, undo
+from hasteward.pipelines.repair.rollback import undo
+from hasteward.pipelines.repair.run import repair
 from hasteward.pipelines.repair.stopped import triage, with_hanging
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth

@@ -12,7 +12,7 @@ from heal_kit import CLUSTER, DIVERGED, REPLICA, STUCK, WithADump
 from worst_moment import Point, play, points, sweep
 
 from hasteward import Depth, Held, Known, Refused, RepairRequest, Unread
-from hasteward.pipelines.repair.run import undo
+from hasteward.pipelines.repair.rollback import undo
 from hasteward.plugins import Engine
 from hasteward.testing.faults import Killed
 from hasteward.testing.kubernetes import Result

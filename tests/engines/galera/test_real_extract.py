@@ -18,8 +18,9 @@ from galera_real import Node, Steward, as_this_user
 from local_servers import mariadb_11_8
 
 from hasteward import PODS, PodRef, RunFailed, Warned
+from hasteward.pipelines.dump_choice import choose
 from hasteward.pipelines.escrow import Escrow
-from hasteward.pipelines.extract import choose, extract
+from hasteward.pipelines.extract import extract
 from hasteward.testing import load_engine
 from hasteward.testing.kubernetes import FakeKubernetes, Result
 from hasteward_galera.capture import Stopped, save_datadir

@@ -26,10 +26,11 @@ from hasteward.domain.selection import Selection
 from hasteward.domain.share import ServerShare
 from hasteward.pipelines.backup import BackupOptions, BackupResult, backup
 from hasteward.pipelines.kept import DiscardResult, discard_unused, list_kept
-from hasteward.pipelines.repair.run import UndoResult
+from hasteward.pipelines.repair.rollback import UndoResult
 from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore
 from hasteward.pipelines.undo import undo
-from hasteward.pipelines.verify import VerifyParameters, VerifyResult, verify
+from hasteward.pipelines.verdict import VerifyResult
+from hasteward.pipelines.verify import VerifyParameters, verify
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext, RestoreOptions, Run, Tuning
 from hasteward.ports.drill import DrillOptions

@@ -17,7 +17,8 @@ import standalone_kit
 
 from hasteward.domain.inventory import differences
 from hasteward.domain.verdict import VerdictResult
-from hasteward.pipelines.verify import VerifyParameters, VerifyResult, verify
+from hasteward.pipelines.verdict import VerifyResult
+from hasteward.pipelines.verify import VerifyParameters, verify
 from hasteward_standalone.drill.inventory import TarInventory
 
 

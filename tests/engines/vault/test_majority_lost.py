@@ -14,8 +14,8 @@ from hasteward.domain.errors import DependencyError, HastewardError, InvalidInpu
 from hasteward.domain.plan import Reversal, Step
 from hasteward.domain.report import Authority, Remediation, TriageReport
 from hasteward.pipelines.catalog import find
-from hasteward.pipelines.extract import choose, wanted_snapshot
-from hasteward.pipelines.repair.run import undo
+from hasteward.pipelines.dump_choice import choose, wanted_snapshot
+from hasteward.pipelines.repair.rollback import undo
 from hasteward.ports.kubernetes import CONFIG_MAPS, LEASES, PERSISTENT_VOLUME_CLAIMS, PODS
 from hasteward.testing.repository import FakeRepository
 from hasteward_vault.plugin import plugin

@@ -26,7 +26,7 @@ def up_to_now(
     """Options without a target. The repository is opened only if the engine asks for backups."""
 
     def backups() -> Iterable[RestoreSource]:
-        from hasteward.pipelines.recover import ClusterHistory
+        from hasteward.pipelines.cluster_history import ClusterHistory
 
         if repository is None or is_out_of_reach(repository):
             raise InvalidInput(

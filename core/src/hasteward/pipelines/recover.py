@@ -6,46 +6,30 @@ repairs go on meanwhile.
 
 from __future__ import annotations
 
-import shlex
-from collections.abc import Iterable, Iterator
-from contextlib import contextmanager, suppress
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
-from functools import cached_property, partial
+from functools import partial
 
 from hasteward.domain.capability import Capability
-from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.contents import holds
-from hasteward.domain.errors import HastewardError, Refused, Untried
+from hasteward.domain.errors import HastewardError
 from hasteward.domain.events import Planned, StepDone, Warned
-from hasteward.domain.history import own_backups
-from hasteward.domain.identity import to_tag
 from hasteward.domain.moment import shown
 from hasteward.domain.plan import Plan, Reversal, Step, outdated
 from hasteward.domain.selection import Selection
 from hasteward.domain.skipped import MAY_SKIP
-from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotType, data_path, entries
+from hasteward.domain.snapshot import SnapshotEntry, SnapshotType, data_path, entries
 from hasteward.pipelines import elsewhere
-from hasteward.pipelines.backup import SnapshotSink, save, tags_of
-from hasteward.pipelines.catalog import backups, called
-from hasteward.pipelines.dropped import dated
-from hasteward.pipelines.existing_table import ways_forward
-from hasteward.pipelines.extract import wanted_snapshot
-from hasteward.pipelines.manifests import manifest_of
-from hasteward.pipelines.owner import identifiers
+from hasteward.pipelines.backup import save, tags_of
+from hasteward.pipelines.catalog import called
+from hasteward.pipelines.cluster_history import ClusterHistory
+from hasteward.pipelines.recovery_hints import suggesting_alternatives
 from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore, skip_marker
-from hasteward.pipelines.sections import StoredSections
-from hasteward.plugins import Engine
-from hasteward.ports.context import DumpOptions, DumpProof, EngineContext, RestoreOptions, RestoreOutcome
+from hasteward.pipelines.sink import SnapshotSink
+from hasteward.ports.context import DumpOptions, DumpProof, RestoreOptions, RestoreOutcome
 from hasteward.ports.recovery import KeptServer, LastCommit, RecoveredServer, RecoveryOptions
-from hasteward.ports.repository import Repository
 
 #: how long a prune keeps a recovered snapshot
 _LIFETIME = timedelta(days=7)
-#: The codes of gates about the live server. The restore of a backup has to pass the same gates.
-_RESTORE_GATES = ("restore.", "lock.")
-#: how many backups are searched for one to suggest; each costs a read of the repository
-_MAX_SEARCHED = 5
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,64 +43,6 @@ class RecoveryResult:
     last_commit: LastCommit | None = None
     expires: datetime | None = None
     server: KeptServer | None = None
-
-
-@dataclass(frozen=True)
-class ClusterHistory:
-    """A cluster and its backups."""
-
-    engine: Engine
-    context: EngineContext
-    cluster: ClusterRef
-    repository: Repository
-    #: the ids of the backups that the engine has found to precede the target, and to follow it
-    earlier: set[str] = field(default_factory=set)
-    later: set[str] = field(default_factory=set)
-
-    @cached_property
-    def identity(self) -> str:
-        """The cluster's identifiers, as a tag."""
-        return to_tag(identifiers(self.engine, self.context, self.cluster))
-
-    @cached_property
-    def backups(self) -> list[SnapshotEntry]:
-        """The cluster's own proven and undamaged backups, newest first."""
-        wanted = wanted_snapshot(self.engine.layout(self.context.options), self.cluster, None)
-        intact = [entry for entry in backups(self.repository, wanted) if entry.proven and not entry.damaged]
-        return own_backups(intact, self.identity)
-
-    def bases(self, until: datetime | None = None) -> Iterator[StoredSections]:
-        """Yield the backups up to `until` from which a recovery can start, newest first.
-
-        None means no limit. Implements `RecoveryOptions.backups`.
-        """
-        yield from self._sources(
-            entry for entry in self.backups if until is None or entry.snapshot.time <= until
-        )
-
-    def later_bases(self, after: datetime | None) -> Iterator[StoredSections]:
-        """Yield the backups that are dated later than `after`, oldest first; none if `after` is None.
-
-        Implements `RecoveryOptions.later_backups`.
-        """
-        yield from self._sources(
-            entry for entry in reversed(self.backups) if after and entry.snapshot.time > after
-        )
-
-    def precedes(self, backup: Snapshot, time: datetime | None) -> bool:
-        """Return whether the backup was made before the recovery target, whose `time` may be unknown.
-
-        What the engine has found out about the backup overrules the backup's date.
-        """
-        is_dated_before = time is not None and backup.time <= time
-        return backup.id in self.earlier or (is_dated_before and backup.id not in self.later)
-
-    def _sources(self, entries: Iterable[SnapshotEntry]) -> Iterator[StoredSections]:
-        """Yield a reader for each backup, except for backups that are flagged as incomplete."""
-        for entry in entries:
-            if not entry.snapshot.incomplete:
-                manifest = partial(manifest_of, self.repository, entry)
-                yield StoredSections(self.context, self.repository, entry.snapshot, manifest)
 
 
 def recover(history: ClusterHistory, request: RestoreParameters, asked: RecoveryOptions) -> RecoveryResult:
@@ -319,83 +245,3 @@ def _restore_recovered(history: ClusterHistory, request: RestoreParameters, conf
             command = request.command + (" --force" if request.options.explicit_force else "")
             error.add_hint(f"to go on without a new recovery: {command} --snapshot {request.snapshot[:8]}")
         raise
-
-
-@contextmanager
-def suggesting_alternatives(
-    history: ClusterHistory, options: RecoveryOptions, command: str
-) -> Iterator[None]:
-    """Add the commands that the user can try next to an error of the recovery in the block.
-
-    If the recovery itself is not possible, the error also suggests the nearest backup.
-    """
-    try:
-        yield
-    except HastewardError as error:
-        if error.is_of_existing_table and options.restore:
-            moment = target_flags(replace(options, keep=False))
-            error.hint = ways_forward(history.engine, options.restore, command, moment=moment)
-        elif error.is_forcible:
-            error.add_hint(f"to go on anyway: {command} {target_flags(options)} {error.forcing_flag}")
-        if not isinstance(error, Refused | Untried) or error.code.startswith(_RESTORE_GATES):
-            raise
-        with suppress(HastewardError):  # A failure here must not hide the original error.
-            _suggest_nearest_backup(error, history, options, command)
-        raise
-
-
-def target_flags(options: RecoveryOptions) -> str:
-    """Return the flags that ask for the same recovery again. A time like "10 minutes ago" is absolute."""
-    target = options.target
-    flags = ["--at", shown(target.time)] if target.time else ["--before", target.before]
-    if options.keep:
-        flags.append("--keep-server")
-    if options.scratch.programs:
-        flags += ["--programs", options.scratch.programs]
-    return shlex.join(flags)
-
-
-def _suggest_nearest_backup(
-    error: HastewardError, history: ClusterHistory, options: RecoveryOptions, command: str
-) -> None:
-    """Add to the error of a failed recovery which backup could be used instead.
-
-    The last backup before the moment is preferred, because a later backup may contain the accident.
-    """
-    time = options.target.time
-    databases = options.selection.databases
-    verb = "compare" if options.compares else "restore"
-    by_id = {entry.snapshot.id: entry for entry in history.backups}
-    snapshots = (entry.snapshot for entry in history.backups)
-    with_databases = [
-        backup for backup in snapshots if all(map(Selection.of(backup.selection).holds, databases))
-    ]
-    if not with_databases:
-        error.message += f"; this cluster has no backup to {verb} instead"
-        error.add_hint("`get backups` also lists those from before it was upgraded or created again")
-        return
-    earlier = [backup for backup in with_databases if history.precedes(backup, time)]
-    if not (earlier or time):
-        error.message += f"; the newest backup is {dated(with_databases[0])}"
-        error.add_hint(
-            f"no backup is known to precede {options.target.before}; `get backups` lists their times"
-        )
-        return
-    candidates = earlier or list(reversed(with_databases))
-    for backup in candidates[:_MAX_SEARCHED]:
-        if _may_restore(history, by_id[backup.id], options):
-            error.message += f"; the nearest backup is {dated(backup)}"
-            if not earlier:
-                error.message += ", which is after that moment"
-            error.add_hint(f"to {verb} that backup: {command} --snapshot {backup.short_id}")
-            return
-    error.message += f"; the nearest backup, {dated(candidates[0])}, lacks that database or table"
-
-
-def _may_restore(history: ClusterHistory, entry: SnapshotEntry, options: RecoveryOptions) -> bool:
-    """Return False if the backup is known to lack a database or table that is asked for."""
-    if not options.selection.databases:
-        return True
-    manifest = manifest_of(history.repository, entry)
-    table = options.restore.table if options.restore else ""
-    return holds(manifest, options.selection.databases, table) is not False

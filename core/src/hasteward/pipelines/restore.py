@@ -28,8 +28,9 @@ from hasteward.pipelines import elsewhere
 from hasteward.pipelines.approval import guarded, sharing_host
 from hasteward.pipelines.catalog import LATEST, LATEST_VERIFIED, Choose
 from hasteward.pipelines.dropped import OLDER
+from hasteward.pipelines.dump_choice import choose, is_capture
 from hasteward.pipelines.existing_table import ways_forward
-from hasteward.pipelines.extract import choose, extract, is_capture
+from hasteward.pipelines.extract import extract
 from hasteward.pipelines.holding import snapshot_hold
 from hasteward.pipelines.manifests import manifest_of, require_format, require_proven
 from hasteward.pipelines.owner import Owner, identify, succession

@@ -10,8 +10,8 @@ from hasteward.domain.plan import Plan
 from hasteward.domain.restores import nothing_kept
 from hasteward.kit.journal import unfinished
 from hasteward.pipelines.approval import guarded, sharing_host
-from hasteward.pipelines.repair.run import UndoResult
-from hasteward.pipelines.repair.run import undo as undo_repair
+from hasteward.pipelines.repair.rollback import UndoResult
+from hasteward.pipelines.repair.rollback import undo as undo_repair
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext
 from hasteward.ports.kubernetes import ApiForbidden

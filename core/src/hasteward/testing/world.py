@@ -20,11 +20,13 @@ from hasteward.kit.journal import journal_name
 from hasteward.pipelines.backup import BackupOptions, BackupResult, backup, save
 from hasteward.pipelines.catalog import backups
 from hasteward.pipelines.manifests import manifest_of
-from hasteward.pipelines.repair.run import RepairResult, UndoResult, repair
+from hasteward.pipelines.repair.rollback import UndoResult
+from hasteward.pipelines.repair.run import RepairResult, repair
 from hasteward.pipelines.repair.stopped import triage
 from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore
 from hasteward.pipelines.undo import undo
-from hasteward.pipelines.verify import VerifyParameters, VerifyResult, verify
+from hasteward.pipelines.verdict import VerifyResult
+from hasteward.pipelines.verify import VerifyParameters, verify
 from hasteward.plugins import Engine
 from hasteward.ports.context import Depth, DumpProof, DumpSink, EngineContext, RestoreOptions, Run
 from hasteward.ports.drill import DrillOptions

@@ -8,7 +8,8 @@ import pytest
 
 from hasteward.domain.repair import RepairRequest
 from hasteward.kit.helperpod import Helper, Mount, manifest
-from hasteward.pipelines.repair.run import repair, undo
+from hasteward.pipelines.repair.rollback import undo
+from hasteward.pipelines.repair.run import repair
 from hasteward.ports.kubernetes import PODS
 
 LEFT = "delete helper pod hasteward-box-2-dead, which another run left"

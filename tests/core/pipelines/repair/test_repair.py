@@ -12,7 +12,8 @@ from hasteward.domain.errors import DependencyError, HastewardError, InvalidInpu
 from hasteward.domain.plan import Reversal
 from hasteward.domain.repair import CAPTURE, Act, RepairPlan, RepairRequest, Treatment
 from hasteward.domain.snapshot import entries
-from hasteward.pipelines.repair.run import repair, undo
+from hasteward.pipelines.repair.rollback import undo
+from hasteward.pipelines.repair.run import repair
 
 GOOD = b"row\n" * 10 + b"-- the end\n"
 MINE = b"a row that only box-3 has\n-- the end\n"

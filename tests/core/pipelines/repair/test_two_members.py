@@ -11,7 +11,8 @@ import pytest
 from hasteward.domain.errors import DependencyError, HastewardError, Refused, RunFailed
 from hasteward.domain.events import Warned
 from hasteward.domain.repair import RepairRequest
-from hasteward.pipelines.repair.run import repair, undo
+from hasteward.pipelines.repair.rollback import undo
+from hasteward.pipelines.repair.run import repair
 from hasteward.testing import ToyEngine, ToyWorld
 
 ENDS_IT = "hasteward repair -e toy -c box -n db"

@@ -9,7 +9,8 @@ import pytest
 
 from hasteward.domain.errors import DependencyError, InvalidInput, Refused, RunFailed
 from hasteward.domain.repair import RepairRequest
-from hasteward.pipelines.repair.run import repair, undo
+from hasteward.pipelines.repair.rollback import undo
+from hasteward.pipelines.repair.run import repair
 
 
 def _undisturbed(_name: str) -> None:

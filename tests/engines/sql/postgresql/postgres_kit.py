@@ -25,7 +25,8 @@ from hasteward import ExportOptions, RestoreOptions
 from hasteward.domain.snapshot import SnapshotFilter
 from hasteward.pipelines.export import export
 from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore
-from hasteward.pipelines.verify import VerifyParameters, VerifyResult, verify
+from hasteward.pipelines.verdict import VerifyResult
+from hasteward.pipelines.verify import VerifyParameters, verify
 from hasteward.ports.drill import DrillOptions
 from hasteward_lab.programs import MissingError, postgres_bin
 from hasteward_sql.postgresql.facts import spans

@@ -13,7 +13,7 @@ from hasteward.builtin.diff.request import DiffData
 from hasteward.domain.errors import ExitCode, RunFailed
 from hasteward.domain.snapshot import Snapshot
 from hasteward.domain.units import some_of
-from hasteward.pipelines.extract import member_of
+from hasteward.pipelines.dump_choice import member_of
 from hasteward.ports.comparison import ComparedTable
 
 

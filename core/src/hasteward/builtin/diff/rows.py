@@ -19,10 +19,10 @@ from hasteward.builtin.diff.row_results import (
 )
 from hasteward.domain.capability import Capability
 from hasteward.pipelines.catalog import LATEST
+from hasteward.pipelines.cluster_history import ClusterHistory
 from hasteward.pipelines.compare.parameters import CompareParameters, require_valid
 from hasteward.pipelines.compare.run import CompareResult, ComparisonRun, by_ids
 from hasteward.pipelines.compare.sides import is_branch
-from hasteward.pipelines.recover import ClusterHistory
 from hasteward.ports.request import ClusterRequest, RepositoryRequest
 
 if TYPE_CHECKING:

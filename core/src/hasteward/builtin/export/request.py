@@ -15,9 +15,10 @@ from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter
 from hasteward.domain.units import size
 from hasteward.pipelines.catalog import LATEST, LATEST_VERIFIED, find
+from hasteward.pipelines.dump_choice import choose, is_capture, wanted_snapshot
 from hasteward.pipelines.elsewhere import require_one_database
 from hasteward.pipelines.export import ExportResult, export
-from hasteward.pipelines.extract import choose, extract, is_capture, wanted_snapshot
+from hasteward.pipelines.extract import extract
 from hasteward.pipelines.owner import succession
 from hasteward.ports.context import ExportOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest

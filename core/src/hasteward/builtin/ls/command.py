@@ -31,7 +31,7 @@ def _wanted(inputs: Inputs) -> SnapshotFilter:
     from hasteward.domain.capability import Capability
     from hasteward.domain.cluster import ClusterRef
     from hasteward.domain.snapshot import SnapshotFilter, SnapshotType
-    from hasteward.pipelines.extract import wanted_snapshot
+    from hasteward.pipelines.dump_choice import wanted_snapshot
 
     name, namespace, cluster = (inputs.settings.text(setting.name) for setting in (ENGINE, NAMESPACE, NAME))
     wanted = SnapshotFilter(name.lower(), namespace, cluster, SnapshotType.BACKUP)

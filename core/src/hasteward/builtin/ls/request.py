@@ -18,7 +18,7 @@ from hasteward.domain.errors import InvalidInput
 from hasteward.domain.selection import Selection
 from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter, SnapshotType, entries, newest_proven
 from hasteward.pipelines.catalog import LATEST, LATEST_VERIFIED, find, require_one_cluster
-from hasteward.pipelines.extract import is_capture
+from hasteward.pipelines.dump_choice import is_capture
 from hasteward.pipelines.manifests import manifest_of
 from hasteward.pipelines.owner import succession
 from hasteward.pipelines.sections import StoredSections, StoredTree

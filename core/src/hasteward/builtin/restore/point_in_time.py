@@ -12,7 +12,8 @@ from hasteward.builtin.restore.request import PointInTimeData, RestoreData, Rest
 from hasteward.domain.capability import Capability
 from hasteward.domain.errors import InvalidInput
 from hasteward.pipelines.catalog import LATEST
-from hasteward.pipelines.recover import ClusterHistory, recover
+from hasteward.pipelines.cluster_history import ClusterHistory
+from hasteward.pipelines.recover import recover
 from hasteward.ports.drill import DrillOptions
 from hasteward.ports.recovery import RecoveryOptions, RecoveryTarget
 

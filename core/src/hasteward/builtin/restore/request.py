@@ -17,7 +17,7 @@ from hasteward.domain.errors import ExitCode, RunFailed
 from hasteward.domain.selection import WHOLE, Selection
 from hasteward.domain.skipped import OBJECTS_SKIPPED
 from hasteward.domain.units import some_of
-from hasteward.pipelines.extract import choose, is_capture
+from hasteward.pipelines.dump_choice import choose, is_capture
 from hasteward.pipelines.restore import RestoreParameters, RestoreResult, restore
 from hasteward.ports.context import RestoreOptions
 from hasteward.ports.request import ClusterRequest, RepositoryRequest

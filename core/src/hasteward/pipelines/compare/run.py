@@ -14,15 +14,18 @@ from hasteward.domain.manifest import Manifest
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry
 from hasteward.kit.quoting import printable
+from hasteward.pipelines.cluster_history import ClusterHistory
 from hasteward.pipelines.compare.context import PHASE, comparison_context
 from hasteward.pipelines.compare.databases import choose_databases, require_databases
 from hasteward.pipelines.compare.parameters import SIDES, CompareParameters
 from hasteward.pipelines.compare.sides import choose_side, is_branch, live_owner, references_of, source_first
 from hasteward.pipelines.dropped import dated
-from hasteward.pipelines.extract import extract, is_capture
+from hasteward.pipelines.dump_choice import is_capture
+from hasteward.pipelines.extract import extract
 from hasteward.pipelines.holding import snapshot_hold
 from hasteward.pipelines.manifests import manifest_of, require_format
-from hasteward.pipelines.recover import ClusterHistory, recover_snapshot, target_flags
+from hasteward.pipelines.recover import recover_snapshot
+from hasteward.pipelines.recovery_hints import target_flags
 from hasteward.pipelines.sections import StoredSections
 from hasteward.ports.comparison import CompareOptions, RowComparison
 from hasteward.ports.context import DumpSink

@@ -11,12 +11,12 @@ from hasteward.domain.events import Warned
 from hasteward.domain.identity import IdentityMatch, kinship
 from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotType, entries
 from hasteward.pipelines.catalog import LATEST, LATEST_VERIFIED, Choose, called
+from hasteward.pipelines.cluster_history import ClusterHistory
 from hasteward.pipelines.compare.parameters import SIDES, CompareParameters, require_two_sides
+from hasteward.pipelines.dump_choice import choose, member_of
 from hasteward.pipelines.elsewhere import newest_of_one
-from hasteward.pipelines.extract import choose, member_of
 from hasteward.pipelines.manifests import require_proven
 from hasteward.pipelines.owner import Owner, identify, succession
-from hasteward.pipelines.recover import ClusterHistory
 from hasteward.ports.lineage import Lineage
 
 

@@ -9,7 +9,7 @@ from hasteward.domain.errors import HastewardError
 from hasteward.domain.snapshot import SnapshotEntry, SnapshotFilter, SnapshotType, newest_proven
 from hasteward.pipelines.catalog import backups
 from hasteward.pipelines.compare.parameters import compares_rows
-from hasteward.pipelines.extract import wanted_snapshots
+from hasteward.pipelines.dump_choice import wanted_snapshots
 from hasteward.pipelines.repair.run import RepairResult
 from hasteward.plugins import Engine
 from hasteward.ports.context import EngineContext

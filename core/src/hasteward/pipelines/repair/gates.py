@@ -171,7 +171,7 @@ def _decide_all_members(report: TriageReport, request: RepairRequest) -> Decisio
             case Remediation.BOOTSTRAP | Remediation.PROMOTE:
                 skipped.append(f"{member.member} starts the cluster anew only if the majority is lost")
             case Remediation.RESTART | Remediation.REWIND | Remediation.RESEED:
-                target = checked_target(report, request, member, member.remediation)
+                target = _checked_target(report, request, member, member.remediation)
                 if isinstance(target, Refusal):
                     return target
                 targets.append(target)
@@ -291,7 +291,7 @@ def _target_despite_illegible(
     if is_legible and member.remediation is Remediation.RELIEF:
         return _relief_target(member)
     is_mild = is_legible and member.remediation in {Remediation.RESTART, Remediation.REWIND}
-    target = checked_target(report, request, member, member.remediation if is_mild else Remediation.RESEED)
+    target = _checked_target(report, request, member, member.remediation if is_mild else Remediation.RESEED)
     if isinstance(target, Refusal) or not target.remediation.overwrites or (is_legible and member.blank):
         return target
     return replace(target, capture=True, gives_up=f"{at_stake(report, member)}; captured first")
@@ -321,7 +321,7 @@ def _decide_named_member(report: TriageReport, request: RepairRequest, ordinal: 
     remediation = member.remediation
     if remediation not in {Remediation.RESTART, Remediation.REWIND}:
         remediation = Remediation.RESEED  # it was named, and is unhealthy or --force was given
-    target = checked_target(report, request, member, remediation)
+    target = _checked_target(report, request, member, remediation)
     return target if isinstance(target, Refusal) else Decision((target,))
 
 
@@ -372,7 +372,7 @@ def _decide_survivor(report: TriageReport, request: RepairRequest, member: Asses
     return Decision((target,))
 
 
-def checked_target(
+def _checked_target(
     report: TriageReport, request: RepairRequest, member: Assessment, remediation: Remediation
 ) -> Target | Refusal:
     """Return the member as a target of `remediation`, or the refusal of the first gate that it fails.

@@ -8,7 +8,7 @@ only undoes, if no treatment has passed its point of no return.
 from __future__ import annotations
 
 from collections.abc import Callable
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, replace
 
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
@@ -17,28 +17,28 @@ from hasteward.domain.events import StepDone, Warned
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.repair import CAPTURE, HOLD, RepairPlan, RepairRequest, Target, Treatment, words
 from hasteward.domain.report import Authority, Health, Remediation, TriageReport
-from hasteward.kit.helperpod import end_helper, left_helpers
+from hasteward.kit.helperpod import left_helpers
 from hasteward.kit.journal import StoredJournal, unfinished
 from hasteward.pipelines import escrow
-from hasteward.pipelines.approval import guarded
 from hasteward.pipelines.escrow import Escrowed
 from hasteward.pipelines.repair.decision import Refusal, Rule
-from hasteward.pipelines.repair.executor import (
+from hasteward.pipelines.repair.earlier_run import (
     EarlierRun,
+    finish_earlier_run,
+)
+from hasteward.pipelines.repair.executor import (
     RepairRun,
     close_journal,
-    finish_earlier_run,
-    leftover_plan,
     mention,
     postponed_steps,
     report_unfinished,
-    reread_journal,
     roll_back,
     treat,
     treat_member,
 )
 from hasteward.pipelines.repair.feasible import feasible
 from hasteward.pipelines.repair.gates import all_recovering, decide
+from hasteward.pipelines.repair.helper_pods import delete_helpers, offer_cleanup
 from hasteward.pipelines.repair.needs import try_needs
 from hasteward.pipelines.repair.stopped import (
     StoppedMembers,
@@ -382,34 +382,6 @@ def _may_save(target: Target) -> bool:
     return changes or target.capture or bool(target.captures)
 
 
-def offer_cleanup(context: EngineContext, cluster: ClusterRef, pods: list[str]) -> bool:
-    """Delete the helper pods of dead runs if the user agrees. Return whether none is left."""
-    if not pods:
-        return True
-    title = f"clean up after dead runs on {cluster.namespace}/{cluster.name}"
-    if not context.approve(Plan(title, cleanup_steps(pods))):
-        return False
-    delete_helpers(context, cluster, pods)
-    return True
-
-
-def cleanup_steps(pods: list[str]) -> tuple[Step, ...]:
-    """Return the plan steps that delete these helper pods."""
-    return tuple(
-        Step(f"delete helper pod {name}, which another run left", Reversal.READ_ONLY) for name in pods
-    )
-
-
-def delete_helpers(context: EngineContext, cluster: ClusterRef, pods: list[str]) -> None:
-    """Delete the helper pods that other runs have left.
-
-    A triage that runs at the same time may lose its helper pod. It then reports what it could not read.
-    """
-    for name in pods:
-        end_helper(context, cluster.namespace, name)
-        context.reporter.emit(StepDone("helper", f"deleted helper pod {name}, which another run left"))
-
-
 def refused(refusal: Refusal) -> HastewardError:
     """Return the error to raise for a gate's refusal."""
     kind = InvalidInput if refusal.rule is Rule.UNKNOWN_MEMBER else Refused
@@ -487,64 +459,3 @@ def _backup_source(report: TriageReport, targets: tuple[Target, ...]) -> int | N
     given_up = {target.member for target in targets}
     kept = [name for name in report.donors if name not in given_up]
     return next((member.ordinal for member in report.assessments if member.member in kept), None)
-
-
-@dataclass(frozen=True, slots=True)
-class UndoResult:
-    """The result of undoing a repair or a restore.
-
-    `run` is the run that was undone, and `undone` describes its acts; both are empty if there was nothing to
-    undo. `kept` names where the data is that was live until then. `unseen` is the reason if it could not be
-    determined whether there is a restore to undo.
-    """
-
-    run: str
-    undone: tuple[str, ...]
-    kept: tuple[str, ...] = ()
-    dry_run: bool = False
-    unseen: Refused | None = field(default=None, compare=False)
-    untriaged: bool = False
-
-
-def undo(
-    engine: Engine, context: EngineContext, cluster: ClusterRef, run: str = "", *, force: bool = False
-) -> UndoResult:
-    """Undo the acts of an unfinished repair of `cluster`. If `run` is given, it must be that repair's id.
-
-    Raises Refused if a forward-only act has begun, with the command that finishes the repair, and Held if a
-    fence protects data, unless `force` is set.
-    """
-    engine.require(Capability.HEAL)
-    journal = unfinished(context, cluster)
-    if journal is None:
-        with guarded(context, lock=cluster) as leased:
-            done = offer_cleanup(leased, cluster, left_helpers(leased, cluster))
-        return UndoResult("", (), dry_run=not done)
-    if run and run != journal.run:
-        raise InvalidInput(
-            f"the unfinished repair of {cluster} belongs to run {journal.run}, not to {run}",
-            hint=f"hasteward undo {journal.run} {cluster.flags}",
-            code="undo.other_run",
-        )
-    barrier = journal.point_of_no_return
-    if barrier is not None:
-        raise Refused(
-            f"cannot undo any more: a forward-only step has begun ({barrier.act.text})",
-            hint=f"hasteward repair {cluster.flags}",
-            code="undo.forward_only",
-        )
-    plan = leftover_plan(cluster, journal, only_back=True)
-    helper_pods = left_helpers(context, cluster)
-    plan = replace(plan, steps=(*cleanup_steps(helper_pods), *plan.steps))
-    if force:
-        plan = replace(plan, notes=("--force: its fences are lifted even if that loses data",))
-    undoing = RepairRun(engine, context, cluster, None, RepairRequest(escrow=False))
-    with undoing.guarded():
-        if not undoing.context.approve(plan):
-            return UndoResult(journal.run, (), dry_run=True)
-        journal = reread_journal(undoing, journal)
-        delete_helpers(undoing.context, cluster, helper_pods)
-        if held := roll_back(undoing, journal, whole=True, force=force):
-            raise held
-        journal.remove()
-    return UndoResult(journal.run, tuple(step.text for step in plan.steps))

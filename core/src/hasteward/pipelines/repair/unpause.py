@@ -10,7 +10,8 @@ from hasteward.domain.errors import Refused
 from hasteward.domain.plan import Plan, Reversal, Step
 from hasteward.domain.repair import RepairRequest, Target
 from hasteward.kit.journal import StoredJournal, unfinished
-from hasteward.pipelines.repair.executor import RepairRun, reread_journal, roll_back, undo_steps
+from hasteward.pipelines.repair.earlier_run import reread_journal
+from hasteward.pipelines.repair.executor import RepairRun, roll_back, undo_steps
 from hasteward.plugins import Engine
 from hasteward.ports.context import Direction, EngineContext, HealRequest
 

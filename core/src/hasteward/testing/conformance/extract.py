@@ -6,7 +6,8 @@ from functools import partial
 
 from hasteward.domain.capability import Capability
 from hasteward.domain.snapshot import SnapshotEntry
-from hasteward.pipelines.extract import REASON, extract
+from hasteward.pipelines.dump_choice import REASON
+from hasteward.pipelines.extract import extract
 from hasteward.plugins import Engine
 from hasteward.testing.conformance.base import Attempt, Conformance, everything
 from hasteward.testing.conformance.scratch import State, changes, created, state_of

@@ -1,0 +1,104 @@
+"""Finish or undo the treatments that a dead run has left in its journal."""
+
+from __future__ import annotations
+
+import contextlib
+from dataclasses import dataclass, replace
+
+from hasteward.domain.cluster import ClusterRef
+from hasteward.domain.errors import Held, Overtaken, Refused
+from hasteward.domain.plan import Plan, Step
+from hasteward.domain.repair import CAPTURE, Record, Target
+from hasteward.kit.journal import StoredJournal, unfinished
+from hasteward.pipelines.repair.executor import (
+    RepairRun,
+    advance,
+    roll_back,
+    undo_steps,
+)
+
+
+def leftover_plan(cluster: ClusterRef, journal: StoredJournal, *, only_back: bool = False) -> Plan:
+    """Return the plan that finishes or undoes the treatments of a dead run. `only_back` undoes them all."""
+    where = f"{cluster.namespace}/{cluster.name}"
+    finishes = False
+    to_finish: list[Step] = []
+    to_undo: list[Step] = []
+    for record in journal.records:
+        if record.forward and not only_back:
+            finishes = True
+            to_finish += [
+                Step(entry.act.text, entry.act.reversal) for entry in record.entries if not entry.over
+            ]
+        else:
+            to_undo = undo_steps(record) + to_undo
+    begun = [record.target.member for record in journal.records if record.begun]
+    members = ", ".join(dict.fromkeys(begun))
+    # If every act is done, removing the journal still finishes the repair.
+    verb = "finish" if to_finish or (finishes and not to_undo) else "undo"
+    notes = ("a fence stays as long as it protects data that is not captured",) if to_undo else ()
+    subject = f"{members} of {where}" if members else where
+    return Plan(f"{verb} what run {journal.run} began on {subject}", tuple(to_finish + to_undo), notes=notes)
+
+
+@dataclass(frozen=True, slots=True)
+class EarlierRun:
+    """The result of `finish_earlier_run`. `treated` are the members whose treatments were finished.
+
+    `journal` is set if acts are left that must wait until other members have been treated, or a fence
+    that has stayed for the reason `held`.
+    """
+
+    agreed: bool
+    treated: tuple[Target, ...] = ()
+    journal: StoredJournal | None = None
+    held: Held | None = None
+    undone: tuple[Target, ...] = ()
+
+
+def finish_earlier_run(run: RepairRun, journal: StoredJournal) -> EarlierRun:
+    """Finish the treatments of a dead run that are past their point of no return, and undo the others.
+
+    The caller then plans the rest of the repair anew.
+    """
+    plan = leftover_plan(run.cluster, journal)
+    has_postponed_acts = any(record.postponed for record in journal.records)
+    if has_postponed_acts and not plan.steps:
+        return EarlierRun(agreed=True, journal=journal)
+    if any(record.forward and _has_pending_capture(record) for record in journal.records):
+        run.escrow.require()
+    plan = replace(plan, steps=plan.steps or (Step("remove its journal; nothing else is left of it"),))
+    if any(record.backward for record in journal.records):
+        plan = replace(plan, notes=(*plan.notes, "then the repair is planned anew, and that plan is shown"))
+    with run.guarded():
+        if not run.context.approve(plan):
+            return EarlierRun(agreed=False)
+        journal = reread_journal(run, journal)
+        for index, record in enumerate(journal.records):
+            if record.forward and not record.over:
+                with contextlib.suppress(Overtaken):  # it is undone below, and planned anew
+                    advance(run, journal.treatment(index))
+        treated = tuple(record.target for record in journal.records if record.forward)
+        undone = tuple(record.target for record in journal.records if record.backward)
+        held = roll_back(run, journal, replans=True)
+        if held or any(record.postponed for record in journal.records):
+            return EarlierRun(agreed=True, treated=treated, journal=journal, held=held, undone=undone)
+        journal.remove()
+    return EarlierRun(agreed=True, treated=treated, undone=undone)
+
+
+def _has_pending_capture(record: Record) -> bool:
+    return any(entry.act.kind == CAPTURE and not entry.over for entry in record.entries)
+
+
+def reread_journal(run: RepairRun, journal: StoredJournal) -> StoredJournal:
+    """Read the journal again under the Lease. Raises Refused if its run was alive and has continued."""
+    current = unfinished(run.context, run.cluster)
+    if current is None or current.records != journal.records:
+        raise Refused(
+            f"run {journal.run} has continued the repair of {run.cluster} in the meantime",
+            hint=f"hasteward triage {run.cluster.flags}",
+            code="journal.changed",
+        )
+    current.take_over()
+    return current

@@ -1,0 +1,179 @@
+"""An installed engine as core sees it: its description, its capabilities and its hooks."""
+
+from __future__ import annotations
+
+import contextlib
+import importlib
+import inspect
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Any, Literal, cast
+
+import pluggy
+
+from hasteward.domain.capability import Capability, DumpLayout, EngineInfo, Feature, Supported, Unsupported
+from hasteward.domain.errors import InvalidInput
+from hasteward.domain.option import OptionSpec, Value
+from hasteward.hookspecs import (
+    CommandSpec,
+    EngineSpec,
+    PluginSpec,
+)
+from hasteward.plugins.entry_points import EntryPoint
+from hasteward.plugins.manager import call_hook, implements_hook, new_manager
+
+#: the hooks that an engine may lack
+OptionalHook = (
+    Literal[
+        "layout",
+        "export",
+        "contents",
+        "identify",
+        "put_back",
+        "plan_stop",
+        "capture",
+        "survey",
+        "in_container",
+        "kept",
+        "kept_in_use",
+        "skip_reason",
+        "discard",
+        "recovery_window",
+        "changes",
+        "compare_rows",
+    ]
+    | Capability
+)
+
+
+class _EngineHooks:
+    """A proxy that turns a method call into a hook call on one engine's own plugin manager.
+
+    `Engine` gives the proxy the type `EngineSpec`.
+    """
+
+    def __init__(self, plugin: object, manager: pluggy.PluginManager) -> None:
+        self._plugin = plugin
+        self._manager = manager
+
+    def __getattr__(self, name: str) -> Any:
+        """Return a function that calls the hook `name`, or the plugin's own attribute if it is no hook."""
+        if not implements_hook(self._manager, name):
+            return getattr(self._plugin, name)
+
+        def call(*args: Any, **kwargs: Any) -> Any:
+            if args:
+                # pluggy accepts only keyword arguments, so the specification supplies the names.
+                _self, *names = inspect.signature(getattr(EngineSpec, name)).parameters
+                kwargs = dict(zip(names, args, strict=False)) | kwargs
+            return call_hook(self._manager, name, kwargs)
+
+        return call
+
+
+class Engine:
+    """An installed engine. Core calls it only through `hooks`, or through `require`, which returns them.
+
+    `info` is the engine's own description, plus the capabilities that follow from the `implemented` hooks.
+    """
+
+    def __init__(
+        self,
+        info: EngineInfo,
+        plugin: EngineSpec,
+        implemented: frozenset[str],
+        options: tuple[OptionSpec, ...] = (),
+        *,
+        manager: pluggy.PluginManager | None = None,
+    ) -> None:
+        missing = Unsupported("the engine does not implement it")
+        implied = {hook: Supported() if hook in implemented else missing for hook in Capability}
+        self.commands: tuple[CommandSpec, ...] = ()
+        self.info = replace(info, capabilities={**implied, **info.capabilities})
+        self.options = options
+        self.hooks = cast(
+            "EngineSpec", _EngineHooks(plugin, manager or new_manager(info.name, plugin, EngineSpec))
+        )
+        self._plugin = plugin
+        self._implemented = implemented
+
+    def supports(self, hook: OptionalHook) -> bool:
+        """Return whether the engine implements `hook` and does not declare it as unsupported."""
+        declared = self.info.capability(Capability(hook)) if hook in self.info.capabilities else None
+        return hook in self._implemented and not isinstance(declared, Unsupported)
+
+    def layout(self, options: Mapping[str, Value]) -> DumpLayout:
+        """Return the file name and the format that the engine's dumps have with `options`."""
+        if self.supports("layout"):
+            return self.hooks.layout(options=options)
+        return DumpLayout(self.info.dump_file, self.info.dump_format, features=self.info.features)
+
+    def require_features(self, wanted: Mapping[Feature, str], options: Mapping[str, Value]) -> None:
+        """Raise InvalidInput if the engine does not offer a wanted feature.
+
+        `wanted` maps each feature to the flag that asks for it, which the error names.
+        """
+        for feature, flag in wanted.items():
+            layout = self.layout(options)
+            if feature not in layout.features:
+                kind = f" for {layout.file}" if self.supports("layout") else ""
+                raise InvalidInput(
+                    f"engine {self.info.name} does not offer {flag}{kind}",
+                    hint="omit it",
+                    code="option.not_offered",
+                )
+
+    @property
+    def module(self) -> str:
+        """The module that defines the plugin's class."""
+        return type(self._plugin).__module__
+
+    def load(self, capability: Capability) -> None:
+        """Import the engine's code for `capability` in advance.
+
+        The code is expected in a module of that name next to the plugin. Hooks import their code on the first
+        call; the caller saves that time by importing it while it waits for the API server. An ImportError is
+        ignored here, because the hook will raise it.
+        """
+        package = self.module.rpartition(".")[0]
+        if package:
+            with contextlib.suppress(ImportError):
+                importlib.import_module(f"{package}.{capability}")
+
+    def require(self, capability: Capability) -> EngineSpec:
+        """Return the engine's hooks, or raise InvalidInput if the engine does not support `capability`."""
+        match self.info.capability(capability):
+            case Unsupported(reason):
+                raise InvalidInput(
+                    f"engine {self.info.name} does not support {capability}: {reason}",
+                    code="engine.unsupported",
+                )
+            case _ if capability.value not in self._implemented:
+                raise InvalidInput(
+                    f"engine {self.info.name} declares {capability} but does not implement it",
+                    code="engine.unsupported",
+                )
+            case _:
+                return self.hooks
+
+    # Kept for compatibility. New code uses `supports` and `hooks`.
+    puts_back = property(lambda self: self.hooks if self.supports("put_back") else None)
+    identifies = property(lambda self: self.hooks if self.supports("identify") else None)
+    captures = property(lambda self: self.hooks if self.supports("capture") else None)
+    stops = property(lambda self: self.hooks if self.supports("plan_stop") else None)
+
+
+def new_engine(
+    entry: EntryPoint, plugin: PluginSpec, manager: pluggy.PluginManager, options: tuple[OptionSpec, ...]
+) -> Engine:
+    """Wrap a registered plugin as an `Engine`. Raise InvalidInput if its ``info()`` is missing or wrong."""
+    if not implements_hook(manager, "info"):
+        raise InvalidInput("an engine must implement the hook info()")
+    hooks = cast("EngineSpec", _EngineHooks(plugin, manager))
+    info = hooks.info()
+    if not isinstance(info, EngineInfo):
+        raise InvalidInput(f"info() returned {type(info).__name__}, not EngineInfo")
+    if info.name != entry.name:
+        raise InvalidInput(f"the engine calls itself {info.name!r} but its entry point is {entry.name!r}")
+    implemented = frozenset(hook.name for hook in manager.get_hookcallers(plugin) or ())
+    return Engine(info, cast("EngineSpec", plugin), implemented, options, manager=manager)

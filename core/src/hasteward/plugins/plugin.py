@@ -1,0 +1,109 @@
+"""A single plugin, loaded or broken, and the observers that a plugin provides."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, cast
+
+import pluggy
+
+from hasteward.domain.option import OptionSpec, Value
+from hasteward.hookspecs import (
+    ENGINE_GROUP,
+    CommandSpec,
+    ObserverSpec,
+)
+from hasteward.plugins.entry_points import BuiltInEntryPoint, EntryPoint
+from hasteward.plugins.manager import call_hook, implements_hook, new_manager
+
+if TYPE_CHECKING:
+    from hasteward.ports.kubernetes import Kubernetes
+    from hasteward.ports.request import Access, RepositoryRequest
+
+
+#: A function that finds the address, the password and the credentials of a named repository.
+Lookup = Callable[["Kubernetes", "Access"], "RepositoryRequest"]
+#: seconds that core waits for a hook of an observer
+OBSERVER_SECONDS = 10.0
+
+
+@dataclass(frozen=True, slots=True)
+class Broken:
+    """A plugin that could not be loaded, and the reason."""
+
+    name: str
+    origin: str
+    reason: str
+    is_engine: bool = False
+
+
+class Observer:
+    """A plugin that observes runs. `seconds` is how long core waits for one of its hooks."""
+
+    def __init__(self, name: str, manager: pluggy.PluginManager, seconds: float = OBSERVER_SECONDS) -> None:
+        self.name = name
+        self.seconds = seconds
+        self._manager = manager
+
+    def implements(self, hook: str) -> bool:
+        """Return whether the plugin implements `hook`."""
+        return implements_hook(self._manager, hook)
+
+    def call(self, hook: str, **kwargs: Any) -> None:
+        """Call `hook`; exceptions propagate."""
+        getattr(self._manager.hook, hook)(**kwargs)
+
+    # Kept for compatibility.
+    hears = implements
+    tell = call
+
+
+def observer(name: str, plugin: ObserverSpec, seconds: float = OBSERVER_SECONDS) -> Observer:
+    """Wrap an observer that does not come from an entry point; its signatures are checked as well."""
+    return Observer(name, new_manager(name, plugin, ObserverSpec), seconds)
+
+
+class Plugin:
+    """A loaded plugin or engine, with the hooks that any plugin may implement."""
+
+    def __init__(self, entry: EntryPoint, manager: pluggy.PluginManager) -> None:
+        self.name = entry.name
+        self.origin = entry.value
+        self.is_engine = entry.group == ENGINE_GROUP
+        self.is_built_in = isinstance(entry, BuiltInEntryPoint)
+        self._manager = manager
+        callers = manager.get_hookcallers(manager.get_plugin(entry.name)) or ()
+        #: the names of the hooks that the plugin implements
+        self.hooks = tuple(sorted(hook.name for hook in callers))
+        self.commands: tuple[CommandSpec, ...] = tuple(self.call("commands") or ())
+        self.options: tuple[OptionSpec, ...] = tuple(self.call("options") or ())
+
+    def call(self, hook: str, **kwargs: Any) -> Any:
+        """Call `hook` and return its result, or None if the plugin does not implement the hook."""
+        return call_hook(self._manager, hook, kwargs) if hook in self.hooks else None
+
+    def observers(
+        self, options: Mapping[str, Value], log: Callable[[str], None], *, of_part: bool = False
+    ) -> list[Observer]:
+        """Create the plugin's observers for one run.
+
+        `of_part` means that the run is part of a larger run. Observers with ``whole_runs_only`` are then
+        left out.
+        """
+        implementations = self.call("observers", options=options, log=log) or {}
+        observers = []
+        for name, implementation in implementations.items():
+            if of_part and getattr(implementation, "whole_runs_only", False):
+                continue
+            seconds = getattr(implementation, "patience", OBSERVER_SECONDS)
+            observers.append(observer(name, implementation, seconds))
+        return observers
+
+    def repository(self, location: str) -> Lookup | None:
+        """Return a function that looks up the repository `location`, or None if it is not this plugin's."""
+        return cast("Lookup | None", self.call("repository", location=location))
+
+    def repository_missing(self, request: RepositoryRequest) -> str:
+        """Return the plugin's advice on how to get a deleted or replaced repository back, or ""."""
+        return str(self.call("repository_missing", request=request) or "")

@@ -1,0 +1,241 @@
+"""Load all plugins, and look up their engines and commands."""
+
+from __future__ import annotations
+
+import functools
+import importlib
+from collections.abc import Collection, Iterable, Mapping, Sequence
+from dataclasses import dataclass
+from typing import Any
+
+from hasteward.domain.errors import InvalidInput
+from hasteward.domain.option import OptionSpec, Value
+from hasteward.hookspecs import (
+    ENGINE_GROUP,
+    CommandSpec,
+)
+from hasteward.plugins.conflicts import distinct_commands, initial_reservations, reserve_options
+from hasteward.plugins.engine import Engine, new_engine
+from hasteward.plugins.entry_points import (
+    DISABLE_VARIABLE,
+    BuiltInEntryPoint,
+    EntryPoint,
+    plugin_and_group_names,
+    switched_off,
+)
+from hasteward.plugins.manager import register
+from hasteward.plugins.plugin import Broken, Observer, Plugin
+
+#: This hint names no distribution, because pip would look for it in a public index.
+INSTALL_AN_ENGINE = "install hasteward from the root of its repository, which brings every engine"
+
+
+@dataclass(frozen=True, slots=True)
+class Plugins:
+    """All installed plugins.
+
+    `clashes` are the commands that were left out because their names are taken. `off` are the entry points
+    that are switched off, and therefore not loaded.
+    """
+
+    engines: Mapping[str, Engine]
+    broken: tuple[Broken, ...]
+    commands: tuple[CommandSpec, ...]
+    observers: tuple[Observer, ...] = ()
+    loaded: tuple[Plugin, ...] = ()
+    clashes: tuple[Broken, ...] = ()
+    off: tuple[EntryPoint, ...] = ()
+
+    def collect(self, hook: str, **kwargs: Any) -> list[Any]:
+        """Call a hook of `PluginSpec` on each plugin in turn, and return the results that are not None."""
+        results = [plugin.call(hook, **kwargs) for plugin in self.loaded]
+        return [result for result in results if result is not None]
+
+    def is_off(self, name: str) -> bool:
+        """Return whether the plugin is switched off, by its own name or by the name of its group."""
+        return any(entry.name == name for entry in self.off)
+
+    def is_missing(self, name: str) -> bool:
+        """Return whether the plugin is switched off or could not be loaded."""
+        return self.is_off(name) or self._load_failure(name) is not None
+
+    def _load_failure(self, name: str) -> Broken | None:
+        """Return why the plugin `name` could not be loaded, or None if it has not failed."""
+        if any(plugin.name == name for plugin in self.loaded):
+            return None  # Any failure belongs to another plugin with the same name.
+        return next((broken for broken in self.broken if broken.name == name), None)
+
+    def require(self, name: str, what: str) -> None:
+        """Raise InvalidInput if the plugin is switched off or could not be loaded.
+
+        `what` is the setting or guard that needs the plugin.
+        """
+        self.require_switched_on(name, what)
+        if broken := self._load_failure(name):
+            raise InvalidInput(
+                f"{what} needs the plugin {name}, which cannot be loaded: {broken.reason}",
+                hint="install it again; to see all that is broken: hasteward plugins",
+                code="plugin.broken",
+            )
+
+    def require_switched_on(self, name: str, what: str) -> None:
+        """Raise InvalidInput if the plugin is switched off. `what` names the thing that needs the plugin.
+
+        Unlike in `require`, a broken plugin passes: a backup or a restore must not wait until it is fixed.
+        """
+        for entry in self.off:
+            if entry.name == name:
+                disabled_as = min(plugin_and_group_names(entry) & switched_off(), default=name)
+                raise InvalidInput(
+                    f"{what} needs the plugin {disabled_as}, which is switched off",
+                    hint=f"remove {disabled_as} from {DISABLE_VARIABLE}",
+                    code="plugin.disabled",
+                )
+
+    def kind(self, engine: str, options: Mapping[str, Value], stored_format: str = "") -> str:
+        """Return the kind of database to display for a cluster with these options or this backup format.
+
+        The default is the name of the engine.
+        """
+        kind = self.engines[engine].info.kind if engine in self.engines else ""
+        if isinstance(kind, str):
+            return kind or engine
+        return kind(options, stored_format) or engine
+
+    def require_command(self, words: str) -> None:
+        """Raise InvalidInput if the command or command group `words` belongs to a switched-off plugin.
+
+        This explains why a command was not found.
+        """
+        for plugin in self.dormant().loaded:
+            if any(f"{spec.name} ".startswith(f"{words} ") for spec in plugin.commands):
+                self.require(plugin.name, f"the command {words!r}")
+
+    def require_known(self) -> None:
+        """Raise InvalidInput if a name in ``HASTEWARD_DISABLE_PLUGINS`` matches no plugin and no group."""
+        unknown = switched_off()
+        for entry in self.off:
+            unknown -= plugin_and_group_names(entry)
+        if unknown:
+            raise InvalidInput(
+                f"{DISABLE_VARIABLE}: there is no plugin or group {min(unknown)!r}",
+                hint=f"env -u {DISABLE_VARIABLE} hasteward plugins",
+                code="plugin.unknown",
+            )
+
+    def dormant(self) -> Plugins:
+        """Load the built-in plugins that are switched off, to see which commands and options they declare.
+
+        An error can then name the plugin to switch on. Other switched-off plugins are never imported.
+        """
+        modules = tuple(entry.value for entry in self.off if isinstance(entry, BuiltInEntryPoint))
+        return _load_built_in(modules, frozenset())
+
+    def command(self, name: str) -> CommandSpec | None:
+        """Return the command called `name`, or None."""
+        return next((spec for spec in self.commands if spec.name == name), None)
+
+    @property
+    def options(self) -> dict[str, tuple[OptionSpec, ...]]:
+        """The options of each engine, by its name."""
+        return {name: engine.options for name, engine in sorted(self.engines.items())}
+
+    def engine(self, name: str) -> Engine:
+        """Return the engine called `name`. Raise InvalidInput if it is switched off, broken or unknown."""
+        if name in self.engines:
+            return self.engines[name]
+        self.require_switched_on(name.lower(), f"a cluster of engine {name}")
+        broken = next((failure for failure in self.broken if failure.name == name), None)
+        if broken is not None:
+            raise InvalidInput(
+                f"engine {name} is installed but could not be loaded: {broken.reason}",
+                hint="hasteward engines",
+                code="engine.broken",
+            )
+        if not self.engines:
+            raise InvalidInput(
+                f"no engine is installed, so {name!r} is not known",
+                hint=INSTALL_AN_ENGINE,
+                code="engine.unknown",
+            )
+        raise InvalidInput(
+            f"engine {name!r} is not known; installed: {', '.join(sorted(self.engines))}",
+            hint="hasteward engines",
+            code="engine.unknown",
+        )
+
+
+NO_PLUGINS = Plugins({}, (), ())
+
+
+def built_in() -> Plugins:
+    """Load only the built-in plugins.
+
+    They need no search for entry points, which takes longer than a quick command.
+    """
+    return _load_built_in(importlib.import_module("hasteward.builtin").DEFAULT_PLUGINS, switched_off())
+
+
+@functools.cache
+def _load_built_in(modules: tuple[str, ...], disabled: frozenset[str]) -> Plugins:
+    """Load the built-in plugins in `modules`, except the `disabled` plugins and groups."""
+    return _load(
+        [BuiltInEntryPoint(module) for module in modules], reserved=(), after=NO_PLUGINS, disabled=disabled
+    )
+
+
+def load(
+    entry_points: Iterable[EntryPoint], reserved: Collection[str] = (), *, after: Plugins = NO_PLUGINS
+) -> Plugins:
+    """Load every entry point, in addition to the already loaded plugins `after`.
+
+    If two engines have the same name, neither is used. `reserved` are the names of core's own settings, which
+    a plugin cannot use for its options.
+    """
+    return _load(sorted(entry_points, key=lambda entry: entry.name), reserved, after, switched_off())
+
+
+def _load(
+    entry_points: Sequence[EntryPoint], reserved: Collection[str], after: Plugins, disabled: frozenset[str]
+) -> Plugins:
+    """Return the plugins `after`, plus the entry points whose name or group is not `disabled`.
+
+    A plugin that fails to load, or that declares a `reserved` option name, is recorded as broken. It does
+    not affect the other plugins.
+    """
+    off = [entry for entry in entry_points if plugin_and_group_names(entry) & disabled]
+    enabled = [entry for entry in entry_points if not plugin_and_group_names(entry) & disabled]
+    reservations = initial_reservations(reserved, after.loaded)
+    engines = dict(after.engines)
+    broken = list(after.broken)
+    observers = list(after.observers)
+    loaded = list(after.loaded)
+    names = [entry.name for entry in enabled if entry.group == ENGINE_GROUP]
+    for entry in enabled:
+        try:
+            if entry.group == ENGINE_GROUP and names.count(entry.name) > 1:
+                raise InvalidInput(f"{names.count(entry.name)} installed engines are called {entry.name!r}")
+            implementation, manager = register(entry)
+            plugin = Plugin(entry, manager)
+            engine = new_engine(entry, implementation, manager, plugin.options) if plugin.is_engine else None
+            reserve_options(plugin, reservations)
+        except (Exception, SystemExit) as error:  # noqa: BLE001  third-party code can raise anything
+            reason = f"{type(error).__name__}: {error}"
+            broken.append(Broken(entry.name, entry.value, reason, is_engine=entry.group == ENGINE_GROUP))
+            continue
+        loaded.append(plugin)
+        if engine is not None:
+            engine.commands = plugin.commands
+            engines[entry.name] = engine
+        elif not plugin.is_built_in:
+            observers.append(Observer(entry.name, manager))
+    commands, clashes = distinct_commands(loaded)
+    return Plugins(
+        engines=engines,
+        broken=tuple(broken),
+        commands=commands,
+        observers=tuple(observers),
+        loaded=tuple(loaded),
+        clashes=clashes,
+        off=(*after.off, *off),
+    )
