@@ -1,3 +1,4 @@
-"""Work by schedule, for the operator and for hosts alike: what is due, what may start, what is retried, and
-whether it was done in time.
+"""Scheduling, shared by the operator and by hosts.
+
+This package decides what is due, what may start, what is retried, and whether it was done in time.
 """

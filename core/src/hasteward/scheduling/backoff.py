@@ -4,12 +4,14 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-_FIRST, _LONGEST = timedelta(minutes=10), timedelta(days=1)
+_FIRST_DELAY = timedelta(minutes=10)
+_MAX_DELAY = timedelta(days=1)
 
 
-def backoff(failures: int, first: timedelta = _FIRST) -> timedelta:
-    """The delay after this number of consecutive failures. `first` is the delay after one failure."""
+def backoff(failures: int, first: timedelta = _FIRST_DELAY) -> timedelta:
+    """Return the delay after this many consecutive failures. `first` is the delay after one failure."""
     delay = first
-    while failures > 1 and delay < _LONGEST:
-        delay, failures = 2 * delay, failures - 1
-    return min(delay, _LONGEST)
+    while failures > 1 and delay < _MAX_DELAY:
+        delay *= 2
+        failures -= 1
+    return min(delay, _MAX_DELAY)

@@ -1,6 +1,7 @@
-"""Which clusters have backups in a repository, and what follows for the operator's records.
+"""The census of a repository: which clusters have backups in it.
 
-The operator never opens a repository. Its ``stats`` Jobs do, and report a census when they end.
+The operator never opens a repository. Its ``stats`` Jobs do, and report a census when they end. The operator
+compares the census with its records to notice backups that have vanished.
 """
 
 from __future__ import annotations
@@ -15,10 +16,10 @@ from hasteward.domain.gaps import BackupGap, digest
 from hasteward.domain.retention_policy import Policy
 from hasteward.scheduling.promise import Promise, PromiseRecord, TaskKind, utc_minute
 
-#: the code of the gap that stands for all backups of a cluster in a repository
+#: the code of the gap that is opened when all backups of a cluster have gone from a repository
 VANISHED = "backup.vanished"
-#: So many clusters fit into a termination message. If there are more, each hour has another part of them.
-_PART = 80
+#: how many clusters fit into the termination message of a pod
+_MAX_CLUSTERS = 80
 _ALL_KEYS = range(2**32)
 _SECOND = timedelta(seconds=1)
 #: the times of runs and snapshots are rounded
@@ -36,44 +37,62 @@ class Span:
 
 @dataclass(frozen=True, slots=True)
 class Census:
-    """What a repository held at `time`. It only tells of the clusters whose key is `covered`."""
+    """The backups that a repository held at `time`, for the clusters whose key is in the range `covered`."""
 
     time: datetime
     spans: Mapping[int, Span]
     covered: range = _ALL_KEYS
 
     def covers(self, cluster: str) -> bool:
-        """Whether it tells anything of the cluster with this full name."""
+        """Return whether the census has counted the cluster with this full name."""
         return _key(cluster) in self.covered
 
     def span_of(self, cluster: str) -> Span | None:
-        """The backups of the cluster; None if it has none, or is not covered."""
+        """Return the span of the cluster's backups, or None if it has no backups or is not covered."""
         return self.spans.get(_key(cluster))
 
 
 def _key(cluster: str) -> int:
-    """A number is short, and cannot be mistaken for a secret and removed from the message."""
+    """Return the number that stands for a cluster's full name in a census.
+
+    A number is short, and cannot be mistaken for a secret and redacted from the termination message.
+    """
     return zlib.crc32(cluster.encode())
 
 
 def encode_census(spans: Mapping[str, Span], time: datetime) -> dict[str, Any]:
-    """Return the census as JSON. `spans` are by the full names of the clusters."""
+    """Return the census as JSON for a Job's termination message. `spans` is keyed by full cluster name."""
     timestamp = int(time.timestamp())
     time = datetime.fromtimestamp(timestamp, UTC)
     by_key = {_key(cluster): span for cluster, span in spans.items()}
-    keys = sorted(by_key)
-    borders = [_ALL_KEYS.start, *keys[_PART::_PART], _ALL_KEYS.stop]
-    part = timestamp // 3600 % (len(borders) - 1)
-    covered = range(borders[part], borders[part + 1])
+    covered = _keys_to_report(sorted(by_key), timestamp)
     ages = []
     for key, span in by_key.items():
         if key in covered:
-            ages.append([key, (time - span.oldest) // _SECOND, (time - span.newest) // _SECOND, span.count])
+            oldest_age = (time - span.oldest) // _SECOND
+            newest_age = (time - span.newest) // _SECOND
+            ages.append([key, oldest_age, newest_age, span.count])
     return {"time": timestamp, "covered": [covered.start, covered.stop], "ages": ages}
 
 
+def _keys_to_report(sorted_keys: list[int], timestamp: int) -> range:
+    """Return the range of cluster keys that the census covers.
+
+    If the clusters do not fit into one termination message, they are split into parts that take hourly turns.
+    """
+    borders = [_ALL_KEYS.start, *sorted_keys[_MAX_CLUSTERS::_MAX_CLUSTERS], _ALL_KEYS.stop]
+    hour = timestamp // 3600
+    part = hour % (len(borders) - 1)
+    return range(borders[part], borders[part + 1])
+
+
 def decode_census(document: Any) -> Census | None:
-    """The opposite of `encode_census`; None if the document is missing or was cut."""
+    """Parse the output of `encode_census`. Return None if the document is missing or was truncated.
+
+    Each row of ``ages`` has a key, the ages in seconds of the oldest and the newest backup, and the count::
+
+        {"time": 1772366400, "covered": [0, 4294967296], "ages": [[91527361, 604800, 3600, 7]]}
+    """
     try:
         time = datetime.fromtimestamp(document["time"], UTC)
         spans = {}
@@ -94,11 +113,14 @@ def reconcile(
     retention: Policy | None,
     is_writing: bool = False,
 ) -> PromiseRecord:
-    """Return the record of a backup or copy, corrected by what its repository holds.
+    """Return the record of a backup or copy, corrected by what the census has found in its repository.
 
-    `previous` is the time of the census before, or of a later prune; None if it is not known. A cluster that
-    had backups then must still have one that is as old, so that a new backup cannot hide the loss,
-    unless its `retention` keeps no backup that old. With `is_writing`, a run is under way or has broken off.
+    The record is marked `missing` if the last backup has gone. It gets a gap if all earlier backups have
+    gone.
+
+    `previous` is the time of the previous census, or of a later prune; None if it is not known. A cluster
+    that had backups then must still have a backup that old, so that a new backup cannot hide the loss, unless
+    its `retention` keeps nothing that old. `is_writing` means that a run is in progress or was interrupted.
     """
     if not census.covers(cluster):
         return record
@@ -106,24 +128,27 @@ def reconcile(
     # A new copy brings old backups too, but not those that the source has pruned.
     may_be_new_copies = promise.kind is TaskKind.COPY and (is_writing or not record.missing)
     if span is not None and not may_be_new_copies:
-        record = _close_returned(record, span)
+        record = _close_gaps_of_returned_backups(record, span)
     if record.stored_since is None or record.stored_since >= census.time:
         return record
-    last = record.succeeded or record.stored_since
-    expected = max(record.stored_since, previous or last)
-    if span is not None and (span.oldest <= expected or _fills_retention(span, retention)):
-        is_complete = promise.kind is TaskKind.COPY or last >= census.time or _has_last(record, span)
-        return replace(record, missing=not is_complete)
-    gaps = (*record.gaps, _vanished(cluster, promise, found=census.time, made_until=expected))
-    if span is None and last < census.time:
+    last_success = record.succeeded or record.stored_since
+    had_backups_at = max(record.stored_since, previous or last_success)
+    if span is not None and (span.oldest <= had_backups_at or _fills_retention(span, retention)):
+        has_last_backup = (
+            promise.kind is TaskKind.COPY or last_success >= census.time or _has_last_backup(record, span)
+        )
+        return replace(record, missing=not has_last_backup)
+    gaps = (*record.gaps, _vanished_gap(cluster, promise, noticed=census.time, made_until=had_backups_at))
+    if span is None and last_success < census.time:
         return replace(record, gaps=gaps, stored_since=None, missing=True, baseline="")
-    return replace(record, gaps=gaps, stored_since=max(last, census.time))
+    return replace(record, gaps=gaps, stored_since=max(last_success, census.time))
 
 
 def _fills_retention(span: Span, retention: Policy | None) -> bool:
-    """Whether the retention keeps nothing older than these backups.
+    """Return whether the backups that are left are all that the retention keeps.
 
-    The operator does not learn of a prune by a person or by another scheduler, which must raise no alert.
+    A prune then explains why older backups have gone. The operator does not learn of a prune by a person or
+    by another scheduler, and such a prune must not raise an alert.
     """
     if retention is None or retention.within:
         return False
@@ -132,25 +157,28 @@ def _fills_retention(span: Span, retention: Policy | None) -> bool:
     return periods <= 1 and span.count >= retention.last
 
 
-def _has_last(record: PromiseRecord, span: Span) -> bool:
-    """Whether the backup of the last successful run is there. A snapshot has the time when its run began."""
+def _has_last_backup(record: PromiseRecord, span: Span) -> bool:
+    """Return whether the repository still has the backup of the last successful run; True if unknown."""
     if record.succeeded is None or record.seconds is None:
         return True
-    return span.newest >= record.succeeded - timedelta(seconds=record.seconds) - _ROUNDING
+    # A snapshot is dated at the start of its run, but the record has the end.
+    run_started = record.succeeded - timedelta(seconds=record.seconds)
+    return span.newest >= run_started - _ROUNDING
 
 
-def _close_returned(record: PromiseRecord, span: Span) -> PromiseRecord:
-    """Close the gap if the vanished backups are back, for example with the old bucket."""
+def _close_gaps_of_returned_backups(record: PromiseRecord, span: Span) -> PromiseRecord:
+    """Return the record without the gaps of vanished backups that are back, as with a restored bucket."""
     gaps = tuple(gap for gap in record.gaps if gap.code != VANISHED or span.oldest > gap.since)
     if gaps == record.gaps:
         return record
     return replace(record, gaps=gaps, stored_since=span.oldest)
 
 
-def _vanished(cluster: str, promise: Promise, *, found: datetime, made_until: datetime) -> BackupGap:
+def _vanished_gap(cluster: str, promise: Promise, *, noticed: datetime, made_until: datetime) -> BackupGap:
+    """Return the gap which reports that all of the cluster's backups up to `made_until` have gone."""
     repository = promise.target or promise.repository
     return BackupGap(
-        id=digest(cluster, repository, found.isoformat())[:8],
+        id=digest(cluster, repository, noticed.isoformat())[:8],
         code=VANISHED,
         subject=repository,
         text=f"all backups that it had in {repository} at {utc_minute(made_until)} are gone",

@@ -1,7 +1,7 @@
-"""What a front can know about a cluster or a repository. `scheduling.verdict` judges it.
+"""The facts that can be known about a cluster or a repository. `hasteward.scheduling.verdict` assesses them.
 
-`flags` are the options that name the cluster or repository of a fact in a command, and `next` is a whole
-command. `repository` is the name that people know.
+In all facts, `flags` are the command-line options that select the cluster or repository, `next` is the whole
+command to suggest to the user, and `repository` is the repository's display name.
 """
 
 from __future__ import annotations
@@ -25,9 +25,7 @@ class Triaged:
 
 @dataclass(frozen=True, slots=True)
 class Promised:
-    """The operator's record of something that it does again and again. With `missing`, it is a backup or a
-    copy that is not there.
-    """
+    """The operator's record of a recurring task. `missing` marks a backup or copy that does not exist."""
 
     promise: Promise
     record: PromiseRecord
@@ -37,7 +35,9 @@ class Promised:
 
 @dataclass(frozen=True, slots=True)
 class FailedRun:
-    """The last run of a job has failed, as have all `since` then. `command` is the job's."""
+    """A job whose runs have all failed from the time `since` on. `command` is the command that the job
+    runs.
+    """
 
     command: str
     repository: str
@@ -51,8 +51,10 @@ class FailedRun:
 
 @dataclass(frozen=True, slots=True)
 class Scheduled:
-    """Something that is scheduled has `last` succeeded then, or never. The next time is `due`, and may take
-    `patience`. `series` names the data if the cluster has several, and `why` replaces the usual words.
+    """A scheduled command, with its last success and its next run.
+
+    `last` is None if it has never succeeded. The next run is `due`, and counts as late `patience` after that.
+    `series` names the data if the cluster has several series. `why` replaces the default message.
     """
 
     command: str
@@ -68,8 +70,9 @@ class Scheduled:
 
 @dataclass(frozen=True, slots=True)
 class Gaps:
-    """The gaps of the newest backup of a series, also if it has none. `accept` replaces the command that
-    accepts them.
+    """The gaps of the newest backup of a series. The fact is also reported if there are no gaps.
+
+    `accept` replaces the default command for accepting the gaps.
     """
 
     repository: str
@@ -80,7 +83,7 @@ class Gaps:
 
 @dataclass(frozen=True, slots=True)
 class Damaged:
-    """A check has found damage, or a drill that a backup `differs`."""
+    """Damage that a check has found or, with `differs`, a difference that a restore test has found."""
 
     repository: str
     text: str
@@ -90,7 +93,7 @@ class Damaged:
 
 @dataclass(frozen=True, slots=True)
 class NearlyFull:
-    """A repository is about to be full; `text` is that of `domain.space.shortage`."""
+    """A repository that is about to be full. `text` comes from `domain.space.shortage`."""
 
     repository: str
     text: str
@@ -99,8 +102,10 @@ class NearlyFull:
 
 @dataclass(frozen=True, slots=True)
 class Obstacle:
-    """Anything else that stands in the way of what is scheduled, such as a policy that is gone or a dead
-    timer. `about` is one word for that, and `summary` a few. With `unread`, it is evidence that is missing.
+    """Any other problem that blocks scheduled work, such as a deleted policy or a dead timer.
+
+    `about` names the topic in one word, and `summary` the problem in a few. `unread` means that nothing is
+    known to be wrong, but evidence is missing.
     """
 
     about: str
@@ -124,7 +129,7 @@ class Uncovered:
 
 @dataclass(frozen=True, slots=True)
 class InterruptedRepair:
-    """The repair of `run` has left its journal, and nobody works on it. `held` says why a fence must stay."""
+    """A repair whose journal is still open although its `run` is dead. `held` says why a fence must stay."""
 
     run: str
     flags: str
@@ -134,7 +139,7 @@ class InterruptedRepair:
 
 @dataclass(frozen=True, slots=True)
 class AbandonedScratch:
-    """A recovery has died and left its scratch cluster."""
+    """A scratch cluster that an interrupted recovery has left behind."""
 
     name: str
     flags: str

@@ -34,7 +34,7 @@ Route = Callable[[str], Response]
 
 
 def metrics(registry: CollectorRegistry) -> Route:
-    """All metrics, in the format that the client prefers."""
+    """Return a route that serves all metrics of the registry, in the format that the client prefers."""
 
     def respond(accept: str) -> Response:
         encode, content_type = choose_encoder(accept)
@@ -44,12 +44,15 @@ def metrics(registry: CollectorRegistry) -> Route:
 
 
 class Listener:
-    """Answers GET requests until `close` is called. An empty `host` means all addresses, and port 0 a free
-    one.
+    """An HTTP server that answers GET requests in the background until `close` is called.
+
+    An empty `host` means all addresses. Port 0 picks a free port.
     """
 
     def __init__(self, port: int, routes: Mapping[str, Route], *, host: str = "") -> None:
-        self._server = _Server(_socket(host, port), type("Handler", (_Handler,), {"routes": dict(routes)}))
+        # The server creates a handler for each connection, so the routes have to be a class attribute.
+        handler_class = type("Handler", (_Handler,), {"routes": dict(routes)})
+        self._server = _Server(_listening_socket(host, port), handler_class)
         self.port = int(self._server.socket.getsockname()[1])
         self._thread = threading.Thread(
             target=self._server.serve_forever, name=f"http {self.port}", daemon=True
@@ -63,12 +66,12 @@ class Listener:
         self._server.server_close()
 
 
-def _socket(host: str, port: int) -> socket.socket:
-    """A listening socket, for IPv4 and IPv6 if the machine supports both."""
-    both = not host and socket.has_dualstack_ipv6()
-    family = socket.AF_INET6 if both or ":" in host else socket.AF_INET
+def _listening_socket(host: str, port: int) -> socket.socket:
+    """Open a listening socket. Without a `host`, it takes IPv4 and IPv6 if the machine supports both."""
+    is_dual_stack = not host and socket.has_dualstack_ipv6()
+    family = socket.AF_INET6 if is_dual_stack or ":" in host else socket.AF_INET
     try:
-        return socket.create_server((host, port), family=family, dualstack_ipv6=both, backlog=64)
+        return socket.create_server((host, port), family=family, dualstack_ipv6=is_dual_stack, backlog=64)
     except OSError as error:
         raise DependencyError(
             f"cannot listen on port {port}: {error.strerror or error}", code="serve.port"
@@ -76,7 +79,7 @@ def _socket(host: str, port: int) -> socket.socket:
 
 
 class _Server(socketserver.ThreadingTCPServer):
-    """Unlike the server of `http.server`, it does not look up its own host name in the DNS."""
+    """A threaded server on a given socket. Unlike `http.server`, it does not look up its own host name."""
 
     daemon_threads = True
     block_on_close = False
@@ -98,10 +101,12 @@ class _Handler(BaseHTTPRequestHandler):
     timeout = _CLIENT_TIMEOUT_SECONDS
 
     def do_GET(self) -> None:
-        """Answer a request."""
+        """Send the response of the path's route, compressed if the client accepts gzip, or else a 404."""
         route = self.routes.get(self.path.partition("?")[0])
-        missing = Response(b"not found\n", HTTPStatus.NOT_FOUND)
-        response = missing if route is None else route(self.headers.get("Accept", ""))
+        if route is None:
+            response = Response(b"not found\n", HTTPStatus.NOT_FOUND)
+        else:
+            response = route(self.headers.get("Accept", ""))
         body = response.body
         self.send_response(response.status)
         self.send_header("Content-Type", response.content_type)
@@ -113,7 +118,7 @@ class _Handler(BaseHTTPRequestHandler):
         self.wfile.write(body)
 
     def version_string(self) -> str:
-        """The Server header, without versions, which could help attackers."""
+        """Return the Server header. It has no version numbers, because they could help attackers."""
         return "hasteward"
 
     def log_message(self, format: str, *args: object) -> None:  # noqa: A002  the base class's name

@@ -1,7 +1,7 @@
-"""What a schedule promises, and whether it is kept.
+"""Promises: the recurring tasks that a schedule commits to, and whether they are done in time.
 
-A promise is judged by its outcome alone: it is broken if a run was due and none has succeeded in time. So an
-obstacle shows although nobody has thought of it. The operator and `get status` both use `judge`.
+A promise is judged by its outcome alone: it is broken if a run was due and none has succeeded in time. That
+way even a cause that nobody has foreseen is reported. The operator and `get status` both use `judge`.
 """
 
 from __future__ import annotations
@@ -19,11 +19,13 @@ from hasteward.scheduling.renamed_fields import keep_old_field_names
 GRACE = timedelta(minutes=12)
 #: how long a run may wait for others, and how long the first one may take, whose usual time is not known
 PATIENCE = timedelta(hours=1)
-#: the usual time follows a longer run at once, and shorter ones by this factor
+#: a longer run raises the usual duration at once; a shorter run lowers it by at most this factor
 _DECAY = 0.9
-_MAX_OBSTACLE = 600
-#: what a `Breach` is about if not a kind of task: the policy does not apply; the status cannot be written
-POLICY, STATUS = "policy", "status"
+_MAX_MESSAGE_LENGTH = 600
+#: `Breach.about` if the policy is not applied
+POLICY = "policy"
+#: `Breach.about` if the operator cannot write the status of an object
+STATUS = "status"
 
 
 class TaskKind(StrEnum):
@@ -55,7 +57,7 @@ WRITES = (TaskKind.BACKUP, TaskKind.COPY)
 
 @dataclass(frozen=True, slots=True, order=True)
 class Promise:
-    """One thing that is done again and again. `target` is the repository to which a copy goes."""
+    """A recurring task, such as the backup to one repository. `target` is the destination of a copy."""
 
     kind: TaskKind
     repository: str = ""
@@ -73,48 +75,65 @@ class Promise:
 
 @dataclass(frozen=True, slots=True)
 class PromiseRecord:
-    """What is known of a promise.
+    """What is known about the runs of a promise."""
 
-    `due` is the first time for which no run has succeeded; None if none is expected. `succeeded` is the end
-    of the last successful run, and `seconds` how long one usually takes. A run that is under way has waited
-    for others since `queued`, or has `begun`. `error` and `obstacle` are the code and the text of the last
-    failure since the last success, `hint` is its advice, and `retry` the end of the delay after it.
-
-    `gaps` were open in the last backup that was saved, and `baseline` is what the next one compares with.
-    The repository has had backups of the cluster at least since `stored_since`. With `missing`, the backup of
-    the last successful run is not there any more.
-    """
-
+    #: the first scheduled time for which no run has succeeded; None if no run is expected
     due: datetime | None = None
+    #: the end of the last successful run
     succeeded: datetime | None = None
+    #: how long a run usually takes
     seconds: int | None = None
+    #: since when the current run has waited for other runs
     queued: datetime | None = None
+    #: when the current run started
     begun: datetime | None = None
+    #: the code of the last failure since the last success
     error: str = ""
+    #: the message of that failure
     obstacle: str = ""
+    #: the advice of that failure
     hint: str = ""
+    #: when the delay after that failure ends
     retry: datetime | None = None
+    #: the gaps that were open in the last saved backup
     gaps: tuple[BackupGap, ...] = ()
+    #: what the next backup is compared with
     baseline: str = ""
+    #: the repository has had backups of the cluster at least since this time
     stored_since: datetime | None = None
+    #: whether the backup of the last successful run has gone from the repository
     missing: bool = False
 
     @property
     def last_stored(self) -> datetime | None:
         """The time of the last backup or copy; None if there was none, or it has gone."""
-        return None if self.missing else self.succeeded or self.stored_since
+        if self.missing:
+            return None
+        return self.succeeded or self.stored_since
 
     def after_success(self, ended: datetime, seconds: float, due: datetime | None) -> PromiseRecord:
-        """A run has succeeded, and the next one is `due`. That alone closes no gap."""
-        usual = round(max(seconds, _DECAY * (self.seconds or 0)))
+        """Return the record after a successful run that took `seconds`. The next run is `due`.
+
+        The last failure is forgotten. The gaps stay, because a success alone does not close them.
+        """
+        decayed_seconds = _DECAY * (self.seconds or 0)
         return PromiseRecord(
-            due, ended, usual, gaps=self.gaps, baseline=self.baseline, stored_since=self.stored_since
+            due=due,
+            succeeded=ended,
+            seconds=round(max(seconds, decayed_seconds)),
+            gaps=self.gaps,
+            baseline=self.baseline,
+            stored_since=self.stored_since,
         )
 
     def after_failure(self, ended: datetime, error: str, obstacle: str, hint: str = "") -> PromiseRecord:
-        """A run has failed, or could not start."""
-        due, obstacle = min(self.due or ended, ended), obstacle[:_MAX_OBSTACLE]
-        return replace(self, due=due, queued=None, begun=None, error=error, obstacle=obstacle, hint=hint)
+        """Return the record after a run has failed or could not start. The run stays due.
+
+        `error` is the code of the failure, and `obstacle` its message.
+        """
+        due = min(self.due or ended, ended)
+        message = obstacle[:_MAX_MESSAGE_LENGTH]
+        return replace(self, due=due, queued=None, begun=None, error=error, obstacle=message, hint=hint)
 
 
 @dataclass(frozen=True, slots=True)
@@ -193,5 +212,5 @@ def _delay_of(record: PromiseRecord, due: datetime) -> _Delay:
 
 
 def utc_minute(moment: datetime) -> str:
-    """A time as the texts of reasons have it."""
+    """Format a time for a message, as in ``2026-03-01 02:00 UTC``."""
     return f"{moment.astimezone(UTC):%Y-%m-%d %H:%M} UTC"

@@ -11,8 +11,8 @@
   the delay, and so are other tasks if the error may be temporary; `ledger` queues the rest again. A backup
   that was saved with a gap is not repeated: the next would have it too.
 - STATS is retried soon, because a new BackupRepository may refer to a repository that is created later. When
-  it succeeds and finds room, unlike the one before, the tasks that have failed because of the repository are
-  not delayed any longer.
+  STATS finds that a repository has become usable, the tasks that have failed because of that repository are
+  no longer delayed.
 """
 
 from __future__ import annotations
@@ -24,6 +24,7 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import replace
 from datetime import datetime, timedelta
 from itertools import chain, count, islice
+from typing import NamedTuple
 
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import ExitCode
@@ -35,21 +36,30 @@ from hasteward.scheduling.timers import Timers
 MAX_WAIT = timedelta(hours=1)
 _URGENT = (TaskKind.RESTORE, TaskKind.REPAIR, TaskKind.PLAN)
 _EXCLUSIVE = frozenset({TaskKind.PRUNE, TaskKind.CHECK})
-#: these do not take the cluster's Lease
-_BESIDE = frozenset({TaskKind.COPY, TaskKind.VERIFY, TaskKind.NATIVE_VERIFY})
+#: these kinds do not take the cluster's Lease, so they can run beside its other tasks
+_WITHOUT_LEASE = frozenset({TaskKind.COPY, TaskKind.VERIFY, TaskKind.NATIVE_VERIFY})
 #: retried after every error
 _BACKUPS = frozenset({TaskKind.BACKUP, TaskKind.NATIVE, TaskKind.COPY})
 #: the exit codes of errors that may be temporary; None if the task was killed or its node was lost
 _TEMPORARY = frozenset({None, ExitCode.DEPENDENCY, ExitCode.REPOSITORY_LOCKED, ExitCode.INTERRUPTED})
-#: the first and the longest delay of STATS
-_STATS_DELAY, _MAX_STATS_DELAY = timedelta(minutes=1), timedelta(minutes=10)
+_STATS_DELAY = timedelta(minutes=1)
+_MAX_STATS_DELAY = timedelta(minutes=10)
 #: the first delay after a check or verify has found a fault, which a retry at once would only find again
-_VERDICT_DELAY = timedelta(hours=1)
+_FAULT_DELAY = timedelta(hours=1)
 _RANKS = {kind: rank for rank, kind in enumerate(TaskKind)}
 
-#: the time since when a task has been due, the rank of its kind, and a unique number
-_Position = tuple[datetime, int, int]
-_Line = list[tuple[_Position, Series]]
+
+class _QueuePosition(NamedTuple):
+    """The sort key of a waiting task."""
+
+    due: datetime
+    kind_rank: int
+    #: unique, so that no two positions are equal
+    number: int
+
+
+#: waiting tasks of one kind, sorted by position
+_Line = list[tuple[_QueuePosition, Series]]
 
 
 class Queue:
@@ -59,7 +69,7 @@ class Queue:
         self.limit = limit
         self._running: dict[Series, Task] = {}
         self._waiting: dict[Series, Task] = {}
-        self._positions: dict[Series, _Position] = {}
+        self._positions: dict[Series, _QueuePosition] = {}
         #: the waiting tasks that are not delayed, sorted by position
         self._lines: dict[TaskKind, _Line] = {kind: [] for kind in TaskKind}
         self._numbers = count()
@@ -84,29 +94,33 @@ class Queue:
 
     @property
     def oldest(self) -> datetime | None:
-        """Since when the first task has been due that waits for others, and not for the end of a delay."""
-        return min((line[0][0][0] for line in self._lines.values() if line), default=None)
+        """The earliest due time of the waiting tasks, not counting tasks that are delayed after a failure."""
+        first_in_line = [line[0] for line in self._lines.values() if line]
+        return min((position.due for position, _ in first_in_line), default=None)
 
     def __contains__(self, series: object) -> bool:
-        """Whether a task of the series waits or runs."""
+        """Return whether a task of the series is waiting or running."""
         return series in self._running or series in self._waiting
 
     def runs(self, series: Series) -> bool:
-        """Whether a task of the series runs."""
+        """Return whether a task of the series is running."""
         return series in self._running
 
     def delayed_until(self, series: Series) -> datetime | None:
-        """When the delay after a failure ends; None if the series is not delayed."""
+        """Return when the delay after a failure ends, or None if the series is not delayed."""
         return self._delays.get(series)
 
     def put(self, task: Task) -> None:
-        """Add a task. It takes the position of a waiting task of the same series, and replaces it."""
+        """Add a task, unless the same or a later task of its series is already running.
+
+        If a task of the series is waiting, the new task replaces it and inherits its position.
+        """
         series = task.series
         self._dropped.discard(series)
         if series in self._running and self._running[series].due >= task.due:
             return
         if series not in self._waiting:
-            self._positions[series] = task.due, _RANKS[task.kind], next(self._numbers)
+            self._positions[series] = _QueuePosition(task.due, _RANKS[task.kind], next(self._numbers))
             if series not in self._delays:
                 self._enter_line(series)
         self._waiting[series] = task
@@ -119,7 +133,7 @@ class Queue:
     def drop(self, series: Series) -> None:
         """Remove the waiting task of a series. A running one continues, but is not retried."""
         if series in self._waiting:
-            self._remove(series)
+            self._remove_waiting(series)
         if series in self._running:
             self._dropped.add(series)
         self._delays.cancel(series)
@@ -128,45 +142,58 @@ class Queue:
         del self._failures[series]
 
     def start(self, now: datetime) -> list[Task]:
-        """The tasks to start now, the most urgent first. They count as running until `ended` is called."""
+        """Return the tasks to start now, the most urgent first. They count as running until `ended`."""
         for series in self._delays.expired(now):
             if series in self._waiting:
                 self._enter_line(series)
         resumptions = self._start_resumptions()
-        free = self.limit - len(self._running)
-        used = _Used(self._running.values())
-        chosen = []
-        for series in self._in_order(now) if free > 0 else ():
-            task = self._waiting[series]
-            if used.allows(task):
-                chosen.append(task)
-                if len(chosen) == free:
-                    break
-            used.add(task)
+        chosen = self._choose_tasks(now)
         for task in chosen:
-            self._remove(task.series)
+            self._remove_waiting(task.series)
             self._running[task.series] = task
         return [*resumptions, *chosen]
 
+    def _choose_tasks(self, now: datetime) -> list[Task]:
+        """Return the waiting tasks that fit within the limit and whose cluster and repositories are free."""
+        free_slots = self.limit - len(self._running)
+        if free_slots <= 0:
+            return []
+        reservations = _Reservations(self._running.values())
+        chosen = []
+        for series in self._in_starting_order(now):
+            task = self._waiting[series]
+            if reservations.allows(task):
+                chosen.append(task)
+                if len(chosen) == free_slots:
+                    break
+            # A task that must wait also reserves what it needs, so that later tasks cannot starve it.
+            reservations.add(task)
+        return chosen
+
     def _start_resumptions(self) -> list[Task]:
+        """Start and return the repairs that follow an interrupted repair, if their cluster is free.
+
+        They ignore the limit, because the interrupted repair may have left failover off.
+        """
         started = []
         for _, series in tuple(self._lines[TaskKind.REPAIR]):
             task = self._waiting[series]
             # It does not wait for a prune either: most interrupted repairs end without the repository.
-            if task.purpose and _Used(self._running.values()).allows(replace(task, repository="")):
-                self._remove(series)
+            if task.purpose and _Reservations(self._running.values()).allows(replace(task, repository="")):
+                self._remove_waiting(series)
                 self._running[series] = task
                 started.append(task)
         return started
 
     def put_back(self, task: Task) -> None:
-        """Let a task wait again that could not be started."""
+        """Return a task that could not be started to the waiting tasks."""
         self._running.pop(task.series, None)
         self.put(task)
 
     def ended(self, task: Task, outcome: Outcome) -> None:
-        """Handle the end of a task. After a restart, call this for all known tasks, in the order of their
-        end.
+        """Handle the end of a task: clear the delay of its series, or delay the series after a failure.
+
+        After a restart, call this for all known tasks in the order in which they ended.
         """
         series = task.series
         running = self._running.get(series)
@@ -176,25 +203,30 @@ class Queue:
             return
         self._running.pop(series, None)
         self._supersede(task)
-        dropped = series in self._dropped
+        was_dropped = series in self._dropped
         self._dropped.discard(series)
-        if outcome.succeeded or (task.kind is TaskKind.BACKUP and outcome.status is ExitCode.PARTIAL):
+        if outcome.succeeded or _is_saved_with_gap(task.kind, outcome):
             self._end_delay(series)
         # `auto_repair` has delays of its own
-        elif task.kind is not TaskKind.REPAIR and not dropped:
-            self._failed(task, outcome)
+        elif task.kind is not TaskKind.REPAIR and not was_dropped:
+            self._delay_after_failure(task, outcome)
         if task.kind is TaskKind.STATS:
             self._stats_ended(task, outcome)
 
     def _stats_ended(self, task: Task, outcome: Outcome) -> None:
-        """A repository that can be read all along may still refuse writes, whose delay must then grow."""
+        """Track whether the repository is usable, and release its delayed tasks when it becomes usable.
+
+        Only the change counts. A repository that is readable all along may still refuse writes, and the delay
+        of those writes must keep growing.
+        """
         if not outcome.succeeded or outcome.facts.get("shortage"):
             self._usable.discard(task.series)
         elif task.series not in self._usable:
             self._usable.add(task.series)
-            self._repository_opened(task.repository, outcome.ended)
+            self._end_delays_of_repository(task.repository, outcome.ended)
 
     def _end_delay(self, series: Series) -> None:
+        """Forget the failures of a series, and let its waiting task start without further delay."""
         self._refused.discard(series)
         del self._failures[series]
         if series in self._delays:
@@ -202,20 +234,27 @@ class Queue:
             if series in self._waiting:
                 self._enter_line(series)
 
-    def _repository_opened(self, repository: str, now: datetime) -> None:
-        for series in [one for one in self._refused if repository in one[2:]]:
+    def _end_delays_of_repository(self, repository: str, now: datetime) -> None:
+        """End the delay of each series that has failed because of this repository, which works again."""
+        for series in list(self._refused):
+            _kind, _cluster, source, target = series
+            if repository not in {source, target}:
+                continue
             if task := self._waiting.get(series):
-                # in a later minute than the failed task, so that it has another name
+                # The retry is due in a later minute than the failed task, so that it gets another name.
                 self._waiting[series] = replace(task, due=min(task.due, now + timedelta(minutes=1)))
             self._end_delay(series)
 
     def _supersede(self, task: Task) -> None:
-        """Remove the waiting task of the same series, unless it is later."""
+        """Remove the waiting task of the same series, unless it is due later than `task`, which replaces
+        it.
+        """
         waiting = self._waiting.get(task.series)
         if waiting and waiting.due <= task.due:
-            self._remove(task.series)
+            self._remove_waiting(task.series)
 
-    def _failed(self, task: Task, outcome: Outcome) -> None:
+    def _delay_after_failure(self, task: Task, outcome: Outcome) -> None:
+        """Delay the series of a failed task, and queue a retry if this kind of failure is retried."""
         series = task.series
         self._failures[series] += 1
         retry = outcome.ended + retry_delay(task.kind, outcome, self._failures[series])
@@ -228,50 +267,72 @@ class Queue:
         self._delays.set(series, retry)
         if series not in self._waiting and is_retried(task.kind, outcome):
             if task.kind is TaskKind.STATS:
-                # after several edits in one minute it is dated ahead, and the earlier names are taken
+                # After several edits in one minute the task is dated ahead. A task's name contains its
+                # minute, and the names of the earlier minutes are taken.
                 retry = max(retry, task.due + _STATS_DELAY)
             self.put(replace(task, due=retry))
 
-    def _in_order(self, now: datetime) -> Iterator[Series]:
-        others = [line for kind, line in self._lines.items() if kind not in _URGENT]
-        overdue = [bisect_left(line, ((now - MAX_WAIT,),)) for line in others]
-        first = heapq.merge(*(islice(line, many) for line, many in zip(others, overdue, strict=True)))
-        rest = (islice(line, many, None) for line, many in zip(others, overdue, strict=True))
-        return (series for _, series in chain(*map(self._lines.__getitem__, _URGENT), first, *rest))
+    def _in_starting_order(self, now: datetime) -> Iterator[Series]:
+        """Return the waiting series in the order in which they may start.
+
+        The urgent kinds come first, then the tasks that have waited for longer than `MAX_WAIT`, oldest first,
+        and then the rest by kind.
+        """
+        urgent = [self._lines[kind] for kind in _URGENT]
+        # This partial key sorts before every task that is due at that time or later.
+        overdue_limit = ((now - MAX_WAIT,),)
+        overdue = []
+        rest = []
+        for kind, line in self._lines.items():
+            if kind not in _URGENT:
+                overdue_count = bisect_left(line, overdue_limit)
+                overdue.append(islice(line, overdue_count))
+                rest.append(islice(line, overdue_count, None))
+        ordered = chain(*urgent, heapq.merge(*overdue), *rest)
+        return (series for _, series in ordered)
 
     def _enter_line(self, series: Series) -> None:
-        insort(self._lines[series[0]], (self._positions[series], series))
+        """Insert a waiting series into the line of its kind, from which tasks are started."""
+        kind = series[0]
+        insort(self._lines[kind], (self._positions[series], series))
 
     def _leave_line(self, series: Series) -> None:
-        line, position = self._lines[series[0]], self._positions[series]
-        found = bisect_left(line, (position,))
-        if found < len(line) and line[found][0] == position:
-            del line[found]
+        """Take a waiting series out of the line of its kind. A delayed series is in no line."""
+        kind = series[0]
+        line = self._lines[kind]
+        position = self._positions[series]
+        index = bisect_left(line, (position,))
+        if index < len(line) and line[index] == (position, series):
+            del line[index]
 
-    def _remove(self, series: Series) -> None:
+    def _remove_waiting(self, series: Series) -> None:
         self._leave_line(series)
         del self._waiting[series], self._positions[series]
 
 
 def retry_delay(kind: TaskKind, outcome: Outcome, failures: int) -> timedelta:
-    """How long a series waits after the last of so many failures in a row."""
+    """Return how long a series is delayed after `failures` consecutive failures, the last with `outcome`."""
     if outcome.status is ExitCode.UNPROVEN and kind not in _BACKUPS:
-        return backoff(failures, _VERDICT_DELAY)
-    return (
-        min(backoff(failures, _STATS_DELAY), _MAX_STATS_DELAY)
-        if kind is TaskKind.STATS
-        else backoff(failures)
-    )
+        return backoff(failures, _FAULT_DELAY)
+    if kind is TaskKind.STATS:
+        return min(backoff(failures, _STATS_DELAY), _MAX_STATS_DELAY)
+    return backoff(failures)
 
 
 def is_retried(kind: TaskKind, outcome: Outcome) -> bool:
-    """Whether a failed task is tried again after the delay, and not only at its next time."""
-    saved = kind is TaskKind.BACKUP and outcome.status is ExitCode.PARTIAL
-    return not saved and (kind is TaskKind.STATS or kind in _BACKUPS or outcome.status in _TEMPORARY)
+    """Return whether a failed task is retried after the delay, rather than at its next scheduled time."""
+    if _is_saved_with_gap(kind, outcome):
+        # Another backup would have the same gap.
+        return False
+    return kind is TaskKind.STATS or kind in _BACKUPS or outcome.status in _TEMPORARY
 
 
-class _Used:
-    """The clusters and repositories of running tasks, and of tasks that wait in front."""
+def _is_saved_with_gap(kind: TaskKind, outcome: Outcome) -> bool:
+    return kind is TaskKind.BACKUP and outcome.status is ExitCode.PARTIAL
+
+
+class _Reservations:
+    """The clusters and repositories that are taken by running tasks, or by tasks further up in the queue."""
 
     def __init__(self, tasks: Iterable[Task]) -> None:
         self._clusters: set[ClusterRef] = set()
@@ -281,17 +342,23 @@ class _Used:
             self.add(task)
 
     def add(self, task: Task) -> None:
-        if task.cluster and task.kind not in _BESIDE:
+        """Reserve the cluster and the repositories that the task needs."""
+        if task.cluster and task.kind not in _WITHOUT_LEASE:
             self._clusters.add(task.cluster)
         self._repositories |= _repositories(task)
         if task.kind in _EXCLUSIVE:
             self._exclusive |= _repositories(task)
 
     def allows(self, task: Task) -> bool:
+        """Return whether the task can run beside the tasks that were added.
+
+        A prune or check needs a repository that no task uses. Other tasks can share a repository.
+        """
         blocked = self._repositories if task.kind in _EXCLUSIVE else self._exclusive
-        free = task.kind in _BESIDE or task.cluster not in self._clusters
-        return free and blocked.isdisjoint(_repositories(task))
+        is_cluster_free = task.kind in _WITHOUT_LEASE or task.cluster not in self._clusters
+        return is_cluster_free and blocked.isdisjoint(_repositories(task))
 
 
 def _repositories(task: Task) -> set[str]:
+    """Return the names of the repositories that the task reads or writes."""
     return {task.repository, task.target} - {""}

@@ -45,9 +45,10 @@ _NICKNAMES = {
     "@yearly": "0 0 1 1 *",
     "@annually": "0 0 1 1 *",
 }
-_SPREAD = re.compile(r"H(?:\((\d{1,2}-\d{1,2})\))?(?:/(\d{1,2}))?")
+#: ``H`` with an optional range and step, as in ``H(0-29)/10``
+_HASH_TERM = re.compile(r"H(?:\((\d{1,2}-\d{1,2})\))?(?:/(\d{1,2}))?")
 #: the maximum length of a value in a message
-_SHOWN = 60
+_MAX_QUOTED = 60
 _DAY = timedelta(days=1)
 #: works without a time zone database, which small images lack
 UTC_ZONE = "Etc/UTC"
@@ -57,7 +58,10 @@ _ANY_TIME = datetime(2000, 1, 1, tzinfo=UTC)
 
 @dataclass(frozen=True, slots=True)
 class Schedule:
-    """Use `parse` to create one. In `text`, each ``H`` is replaced by numbers. All runs are at `second`."""
+    """A cron schedule in a time zone. Use `parse` to create one.
+
+    In `text`, each ``H`` has been replaced by numbers. Every run starts at `second` within its minute.
+    """
 
     text: str
     zone: str = UTC_ZONE
@@ -65,122 +69,154 @@ class Schedule:
 
     @classmethod
     def parse(cls, text: str, zone: str = UTC_ZONE, name: str = "") -> Schedule:
-        """Parse a schedule. Each ``H`` is derived from `name`. Raises InvalidInput."""
+        """Parse a schedule such as ``H 2 * * *`` or ``@daily``, or raise InvalidInput.
+
+        The value of each ``H`` is derived from `name`.
+        """
         typed = " ".join(text.split())
-        fields = _NICKNAMES.get(typed.lower(), typed).upper().replace("?", "*").split()
+        expanded = _NICKNAMES.get(typed.lower(), typed)
+        fields = expanded.upper().replace("?", "*").split()
         if len(fields) != len(_FIELDS):
             raise _invalid(typed, f"it needs {len(_FIELDS)} fields, not {len(fields)}", fields)
-        resolved = [
-            _resolve(fields[place], f"{title} {name}", usual)
-            for place, (title, usual) in enumerate(_FIELDS.items())
-        ]
-        if _is_valid(f"* * {resolved[2]} * *") and _is_valid(f"* * * * {resolved[4]}"):
-            resolved[2], resolved[4] = _days(resolved[2], resolved[4])
+        minute, hour, day, month, weekday = (
+            _resolve_field(field, f"{title} {name}", _FIELDS[title])
+            for field, title in zip(fields, _FIELDS, strict=True)
+        )
+        if _is_valid(f"* * {day} * *") and _is_valid(f"* * * * {weekday}"):
+            day, weekday = _day_fields_for_cronsim(day, weekday)
+        resolved = [minute, hour, day, month, weekday]
         if not _is_valid(" ".join(resolved)):
-            raise _invalid(typed, _why(fields, resolved), fields)
-        second = _number(f"second {name}") % 60 if "H" in fields[0] else 0
+            raise _invalid(typed, _why_invalid(fields, resolved), fields)
+        is_minute_derived = "H" in fields[0]
+        second = _stable_hash(f"second {name}") % 60 if is_minute_derived else 0
         return cls(" ".join(resolved), time_zone(zone), second)
 
     def next(self, after: datetime) -> datetime:
-        """The first time after `after`, in UTC."""
+        """Return the first scheduled time after `after`, in UTC."""
         seconds = timedelta(seconds=self.second)
         after -= seconds
         day = after.astimezone(UTC).date()
         while True:
-            times = self._times(day)
-            place = bisect_right(times, after)
-            if place < len(times):
-                return times[place] + seconds
+            times = self._times_on(day)
+            index = bisect_right(times, after)
+            if index < len(times):
+                return times[index] + seconds
             day += _DAY
 
     def latest(self, until: datetime) -> datetime:
-        """The last time that is not after `until`, in UTC."""
+        """Return the last scheduled time that is not after `until`, in UTC."""
         seconds = timedelta(seconds=self.second)
         until -= seconds
         day = until.astimezone(UTC).date()
         while True:
-            times = self._times(day)
-            place = bisect_right(times, until)
-            if place:
-                return times[place - 1] + seconds
+            times = self._times_on(day)
+            index = bisect_right(times, until)
+            if index:
+                return times[index - 1] + seconds
             day -= _DAY
 
-    def _times(self, day: date) -> tuple[datetime, ...]:
-        """All times on a day in UTC. The days are checked first, because most schedules have few."""
-        return _times(self.text, self.zone, day) if any(_named_around(self.text, day)) else ()
+    def _times_on(self, day: date) -> tuple[datetime, ...]:
+        """Return the scheduled times on a UTC day. Days without runs are ruled out first, which is cheap."""
+        if not _scheduled_days_around(self.text, day):
+            return ()
+        return _times_on(self.text, self.zone, day)
 
 
 @cache
 def time_zone(name: str) -> str:
-    """The time zone's name as the IANA database spells it."""
+    """Return the time zone's name as the IANA database spells it, or raise InvalidInput."""
     wanted = "_".join(name.split()).lower()
     if wanted in {"utc", "etc/utc"}:
         return UTC_ZONE
-    found = next((zone for zone in available_timezones() if zone.lower() == wanted), None)
-    if found is None:
-        raise InvalidInput(
-            f"{name!r} is not a time zone",
-            hint='use a name of the IANA database, as in "Europe/Berlin"',
-            code="schedule.zone",
-        )
-    return found
+    for zone in available_timezones():
+        if zone.lower() == wanted:
+            return zone
+    raise InvalidInput(
+        f"{name!r} is not a time zone",
+        hint='use a name of the IANA database, as in "Europe/Berlin"',
+        code="schedule.zone",
+    )
 
 
 def _invalid(typed: str, why: str, fields: list[str]) -> InvalidInput:
+    """Return the error for an invalid schedule, with a special hint if it has seconds or a time zone."""
     hint = 'write minute, hour, day of the month, month and day of the week, as in "0 2 * * *"'
     if len(fields) == len(_FIELDS) + 1:
         hint = f'there are no seconds; write "{" ".join(fields[1:])}"'
     if "TZ=" in typed.upper():
         hint = "set the time zone in timeZone"
-    return InvalidInput(f"{typed[:_SHOWN]!r} is not a schedule: {why}", hint=hint, code="schedule.invalid")
+    return InvalidInput(
+        f"{typed[:_MAX_QUOTED]!r} is not a schedule: {why}", hint=hint, code="schedule.invalid"
+    )
 
 
-def _why(fields: list[str], resolved: list[str]) -> str:
-    """The reason why a schedule is invalid."""
-    for place, title in enumerate(_FIELDS):
-        if not _is_valid(" ".join(resolved[place] if place == one else "*" for one in range(len(_FIELDS)))):
-            return f"the {title} {fields[place][:_SHOWN]!r} is not valid"
+def _why_invalid(fields: list[str], resolved: list[str]) -> str:
+    """Return why a schedule is invalid, by trying each field alone.
+
+    `fields` are as the user wrote them. In `resolved`, each ``H`` has been replaced.
+    """
+    for index, title in enumerate(_FIELDS):
+        field_alone = ["*"] * len(_FIELDS)
+        field_alone[index] = resolved[index]
+        if not _is_valid(" ".join(field_alone)):
+            return f"the {title} {fields[index][:_MAX_QUOTED]!r} is not valid"
     return "there is no such day"
 
 
-def _number(name: str) -> int:
-    """A large number that is derived from a name."""
+def _stable_hash(name: str) -> int:
+    """Return a large number that is derived from a name, and is the same in every process."""
     return int.from_bytes(hashlib.sha256(name.encode()).digest()[:8])
 
 
-def _resolve(field: str, name: str, usual: range) -> str:
-    """Replace each ``H`` by numbers. An invalid one is left as it is, and makes the field invalid."""
-
-    def values(term: str) -> str:
-        found = _SPREAD.fullmatch(term)
-        if found is None:
-            return term
-        span, step = usual, int(found[2] or len(usual))
-        if found[1]:
-            first, last = map(int, found[1].split("-"))
-            span = range(first, last + 1)
-        if step == 0 or not span or span[0] not in usual or span[-1] not in usual:
-            return term
-        every = min(step, len(span))
-        return ",".join(map(str, span[_number(name) % every :: every]))
-
-    return ",".join(values(term) for term in field.split(","))
+def _resolve_field(field: str, name: str, allowed: range) -> str:
+    """Replace each ``H`` in a cron field by numbers from `allowed` that are derived from `name`."""
+    return ",".join(_resolve_term(term, name, allowed) for term in field.split(","))
 
 
-def _days(of_month: str, of_week: str) -> tuple[str, str]:
-    """Write the two fields so that CronSim reads them as a CronJob does. It follows Debian's cron, where both
-    must match if one begins with a star, as ``*/2`` does.
+def _resolve_term(term: str, name: str, allowed: range) -> str:
+    """Turn a term such as ``H/15`` into numbers such as ``7,22,37,52``, offset by a hash of `name`.
+
+    Other terms are returned unchanged. So is an invalid ``H``, which then makes the field invalid.
     """
-    month, week = ("*" if {"*", "*/1"} & set(one.split(",")) else one for one in (of_month, of_week))
-    if "*" in {month, week}:
-        return month, week
-    return month.replace("*", "1-31"), week.replace("*", "0-6")
+    match = _HASH_TERM.fullmatch(term)
+    if match is None:
+        return term
+    range_text, step_text = match.groups()
+    step = int(step_text or len(allowed))
+    span = allowed
+    if range_text:
+        first, last = map(int, range_text.split("-"))
+        span = range(first, last + 1)
+    if step == 0 or not span or span[0] not in allowed or span[-1] not in allowed:
+        return term
+    step = min(step, len(span))
+    offset = _stable_hash(name) % step
+    return ",".join(map(str, span[offset::step]))
+
+
+def _day_fields_for_cronsim(of_month: str, of_week: str) -> tuple[str, str]:
+    """Rewrite the day of the month and the day of the week so that CronSim reads them as a CronJob does.
+
+    If both are restricted, a CronJob runs when either matches. CronSim follows Debian's cron, where both must
+    match if one begins with a star, as ``*/2`` does. So such stars are written as ranges.
+    """
+    of_month = _star_if_unrestricted(of_month)
+    of_week = _star_if_unrestricted(of_week)
+    if "*" in {of_month, of_week}:
+        return of_month, of_week
+    return of_month.replace("*", "1-31"), of_week.replace("*", "0-6")
+
+
+def _star_if_unrestricted(field: str) -> str:
+    """Return ``*`` if a term of the cron field matches every value, otherwise the field."""
+    terms = field.split(",")
+    return "*" if "*" in terms or "*/1" in terms else field
 
 
 @lru_cache(maxsize=8192)
 def _is_valid(text: str) -> bool:
-    """Whether the schedule can be parsed, and is ever due."""
-    from cronsim import CronSim, CronSimError  # only who has a schedule needs it
+    """Return whether the schedule can be parsed and is ever due."""
+    from cronsim import CronSim, CronSimError  # imported late, because most commands have no schedule
 
     try:
         return next(CronSim(text, _ANY_TIME), None) is not None
@@ -189,7 +225,7 @@ def _is_valid(text: str) -> bool:
 
 
 @lru_cache(maxsize=1024)
-def _rule(text: str) -> CronSim:
+def _parse_cron(text: str) -> CronSim:
     from cronsim import CronSim
 
     return CronSim(text, _ANY_TIME)
@@ -197,29 +233,35 @@ def _rule(text: str) -> CronSim:
 
 @cache
 def _zone(name: str) -> tzinfo:
+    """Return the time zone with this name. UTC needs no time zone database, which small images lack."""
     return UTC if name == UTC_ZONE else ZoneInfo(name)
 
 
-def _named_around(text: str, day: date) -> list[date]:
-    """The days of the schedule that can overlap with `day` in UTC, in whichever time zone."""
-    rule = _rule(text)
+def _scheduled_days_around(text: str, day: date) -> list[date]:
+    """Return the local days on which the schedule runs and which can overlap the UTC `day`, in any zone."""
+    rule = _parse_cron(text)
     around = (day - _DAY, day, day + _DAY)
-    return [one for one in around if one.month in rule.months and rule.match_day(one)]
+    return [local_day for local_day in around if local_day.month in rule.months and rule.match_day(local_day)]
 
 
 @lru_cache(maxsize=4096)
-def _times(text: str, zone: str, day: date) -> tuple[datetime, ...]:
-    rule, place = _rule(text), _zone(zone)
-    every_hour = len(rule.hours) == len(_FIELDS["hour"])
-    found = set()
-    for named in _named_around(text, day):
+def _times_on(text: str, zone: str, day: date) -> tuple[datetime, ...]:
+    """Return the sorted UTC times at which the schedule, read in `zone`, runs on the UTC `day`.
+
+    When clocks go back, only a schedule for every hour also runs in the repeated hour.
+    """
+    rule = _parse_cron(text)
+    local_zone = _zone(zone)
+    runs_every_hour = len(rule.hours) == len(_FIELDS["hour"])
+    times = set()
+    for local_day in _scheduled_days_around(text, day):
         for hour in rule.hours:
             for minute in rule.minutes:
-                clock = datetime.combine(named, time(hour, minute), place)
-                first = clock.astimezone(UTC)
-                found.add(first)
-                # for a skipped time, fold=1 gives an earlier time, which is ignored
-                again = clock.replace(fold=1).astimezone(UTC)
-                if every_hour and again > first:
-                    found.add(again)
-    return tuple(sorted(one for one in found if one.date() == day))
+                local_time = datetime.combine(local_day, time(hour, minute), local_zone)
+                first = local_time.astimezone(UTC)
+                times.add(first)
+                # For a skipped time, fold=1 gives an earlier time, which is ignored.
+                repeated = local_time.replace(fold=1).astimezone(UTC)
+                if runs_every_hour and repeated > first:
+                    times.add(repeated)
+    return tuple(sorted(moment for moment in times if moment.date() == day))

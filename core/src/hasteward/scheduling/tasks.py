@@ -21,7 +21,8 @@ __all__ = ["Outcome", "Purpose", "Series", "Subject", "Task", "TaskKind"]
 _REPOSITORY_ERRORS = frozenset({"repository", "restic", "rclone", "resource"})
 
 
-#: the tasks of one schedule: their kind, cluster, repository and target; or of one object: its owner last
+#: What the tasks of one schedule have in common: kind, cluster, repository and target. For a task that an
+#: object asks for, the owner takes the place of the target.
 Series = tuple[TaskKind, ClusterRef | None, str, str]
 #: a cluster, or the name of a repository
 Subject = ClusterRef | str
@@ -38,10 +39,12 @@ class Purpose(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Task:
-    """`due` is the time in the schedule, not the start time. The retry of a failed task is due when its delay
+    """One run for a cluster or a repository.
+
+    `due` is the time in the schedule, not the start time. The retry of a failed task is due when its delay
     ends.
 
-    `repository` is the name of a BackupRepository, and `target` that of the one to copy to. `cluster` is None
+    `repository` is the name of a BackupRepository, and `target` the destination of a copy. `cluster` is None
     if the task is only about a repository.
 
     `owner` is the DatabaseBackup or DatabaseRestore that asks for the task, as ``NAME/UID``; a plan adds
@@ -60,12 +63,12 @@ class Task:
 
     @property
     def series(self) -> Series:
-        """The series of the task."""
+        """The key that this task shares with the earlier and later tasks of its schedule or owner."""
         return self.kind, self.cluster, self.repository, self.owner or self.target
 
     @property
     def subject(self) -> Subject:
-        """What the task is about."""
+        """The task's cluster, or the name of its repository if it has no cluster."""
         return self.cluster or self.repository
 
     @property
@@ -75,14 +78,18 @@ class Task:
 
     @property
     def name(self) -> str:
-        """The name for the task's Kubernetes object. It is unique, and the same for all replicas."""
+        """The name of the task's Kubernetes object, as in ``backup-shop-1a2b3c4d-202603010200``.
+
+        It is unique to the task, and all replicas of the operator compute the same name.
+        """
         cluster = self.cluster
-        about = (cluster.engine, cluster.namespace, cluster.name) if cluster else ("", "", "")
-        digest = hashlib.sha256("\0".join((*about, *self.series[2:])).encode()).hexdigest()
-        text = re.sub("[^a-z0-9]+", "-", (cluster.name if cluster else self.repository).lower())[:24]
-        return "-".join(
-            filter(None, (self.kind, text.strip("-"), digest[:8], f"{self.due.astimezone(UTC):%Y%m%d%H%M}"))
-        )
+        cluster_parts = (cluster.engine, cluster.namespace, cluster.name) if cluster else ("", "", "")
+        identity = "\0".join((*cluster_parts, self.repository, self.owner or self.target))
+        digest = hashlib.sha256(identity.encode()).hexdigest()
+        subject_name = cluster.name if cluster else self.repository
+        slug = re.sub("[^a-z0-9]+", "-", subject_name.lower())[:24].strip("-")
+        parts = (self.kind, slug, digest[:8], f"{self.due.astimezone(UTC):%Y%m%d%H%M}")
+        return "-".join(part for part in parts if part)
 
 
 @dataclass(frozen=True, slots=True)
@@ -109,7 +116,7 @@ class Outcome:
 
     @property
     def is_done(self) -> bool:
-        """Whether it has succeeded, or has saved a backup and reports the gaps of that."""
+        """Whether the task has succeeded, or has saved a backup and reported that backup's gaps."""
         return self.succeeded or (self.status is ExitCode.PARTIAL and bool(self.facts.get("gaps")))
 
     @property

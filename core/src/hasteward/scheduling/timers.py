@@ -32,11 +32,11 @@ class Timers(Generic[KeyT]):
         return key in self._times
 
     def get(self, key: KeyT) -> datetime | None:
-        """The time of the timer of `key`, if there is one."""
+        """Return when the timer of `key` expires, or None if there is no such timer."""
         return self._times.get(key)
 
     def set(self, key: KeyT, time: datetime) -> None:
-        """Set the timer of `key`, or replace it."""
+        """Set or replace the timer of `key`. The heap is rebuilt when it holds too many replaced timers."""
         self._times[key] = time
         heapq.heappush(self._heap, (time, next(self._numbers), key))
         if len(self._heap) > 2 * len(self._times) + _MAX_REPLACED:
@@ -48,12 +48,16 @@ class Timers(Generic[KeyT]):
         self._times.pop(key, None)
 
     def expired(self, now: datetime) -> list[KeyT]:
-        """Remove the timers that have expired, and return their keys, the earliest first."""
-        set_back = self._checked is not None and now < self._checked - _CORRECTION
+        """Remove the timers that have expired, and return their keys, the earliest first.
+
+        If the clock was set back, all timers expire, because they may have been set while it was wrong.
+        """
+        was_set_back = self._checked is not None and now < self._checked - _CORRECTION
         self._checked = now
         keys = []
-        while self._heap and (set_back or self._heap[0][0] <= now):
+        while self._heap and (was_set_back or self._heap[0][0] <= now):
             time, _, key = heapq.heappop(self._heap)
+            # The heap also holds timers that were replaced or cancelled.
             if self._times.get(key) == time:
                 del self._times[key]
                 keys.append(key)

@@ -1,16 +1,16 @@
-"""Whether a cluster or a repository needs attention, and why.
+"""Decide whether a cluster or a repository needs attention, and why.
 
-The command line, the console, messages, metrics and conditions gather facts and show the answer of `verdict`.
-None of them judges by itself.
+The command line, the console, notifications, metrics and conditions only gather facts and show the reasons
+that this module derives from them, so they all agree.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterable, Iterator, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime
 
-from hasteward.domain.gaps import SAVED_WITH_GAP, SHRUNK
+from hasteward.domain.gaps import SAVED_WITH_GAP, SHRUNK, BackupGap
 from hasteward.scheduling.census import VANISHED
 from hasteward.scheduling.evidence import (
     AbandonedScratch,
@@ -30,10 +30,19 @@ from hasteward.scheduling.promise import GRACE, Breach, Deadline, TaskKind, judg
 from hasteward.scheduling.renamed_fields import keep_old_field_names
 
 #: what a reason is about, besides the kinds of tasks
-HEALTH, GAP, SPACE = "health", "gap", "space"
-REPAIR, SCRATCH = "repair", "scratch"
-FAILOVER_OFF, INTERRUPTED, ABANDONED = "repair.paused", "repair.interrupted", "scratch.abandoned"
-DAMAGED, DIFFERS, FULL = "check.damaged", "verify.differs", "repository.space"
+HEALTH = "health"
+GAP = "gap"
+SPACE = "space"
+REPAIR = "repair"
+SCRATCH = "scratch"
+
+#: codes of reasons
+FAILOVER_OFF = "repair.paused"
+INTERRUPTED = "repair.interrupted"
+ABANDONED = "scratch.abandoned"
+DAMAGED = "check.damaged"
+DIFFERS = "verify.differs"
+FULL = "repository.space"
 _SUMMARIES = {
     DAMAGED: "backups are damaged",
     DIFFERS: "backup differs when restored",
@@ -44,19 +53,20 @@ _WORST_FIRST = (REPAIR, HEALTH, "timer", TaskKind.BACKUP, TaskKind.NATIVE, "poli
 
 @dataclass(frozen=True, slots=True)
 class Reason(Breach):
-    """Why a person is needed. `summary` says in a few words what has happened, and `next` is one command.
-    `last_good` is the time of the last run that succeeded, or of the last backup without the gap. `item`
-    tells reasons apart that are about the same thing: it is the id of a gap, or names a series.
+    """A reason why a cluster or repository needs a person's attention."""
 
-    With `unread`, evidence is missing. With `retrying`, the operator still has time to put it right.
-    """
-
+    #: what has happened, in a few words
     summary: str
+    #: the command to run next
     next: str
     hint: str = ""
+    #: the time of the last successful run, or of the last backup without the gap
     last_good: datetime | None = None
+    #: distinguishes reasons with the same topic and code: the id of a gap, or the name of a series
     item: str = ""
+    #: nothing is known to be wrong, but evidence is missing
     unread: bool = False
+    #: the operator still has time to fix the problem itself
     retrying: bool = False
 
 
@@ -64,53 +74,82 @@ keep_old_field_names(Reason, promise="about", obstacle="code")
 
 
 def verdict(facts: Iterable[Fact], now: datetime) -> list[Reason]:
-    """The reasons for one cluster or repository, the worst first; none if all is well."""
+    """Return why one cluster or repository needs attention, the worst reason first; [] if all is well.
+
+    A reason that only repeats another reason, or follows from it, is left out.
+    """
     facts = list(facts)
-    found = [(fact, reason) for fact in facts for reason in _reasons(fact, now)]
-    reasons: dict[tuple[str, ...], Reason] = {}
-    for fact, reason in found:
-        if not _is_outdated(reason, facts) and not _follows(fact, found) and not _repeats_job(fact, facts):
-            reasons.setdefault((reason.about, reason.repository, reason.code, reason.item), reason)
-    return sorted(reasons.values(), key=rank)
+    candidates: list[tuple[Fact, Reason]] = []
+    for fact in facts:
+        candidates += [(fact, reason) for reason in _reasons(fact, now)]
+    unique: dict[tuple[str, ...], Reason] = {}
+    for fact, reason in candidates:
+        if (
+            _is_superseded_by_gaps(reason, facts)
+            or _is_consequence(fact, candidates)
+            or _repeats_job(fact, facts)
+        ):
+            continue
+        unique.setdefault((reason.about, reason.repository, reason.code, reason.item), reason)
+    return sorted(unique.values(), key=rank)
 
 
 def rank(reason: Reason) -> tuple[bool, int]:
-    """Sorts the worst first."""
-    return reason.unread, (*_WORST_FIRST, reason.about).index(reason.about)
+    """Return the sort key that puts the worst reason first, and missing evidence after all known problems."""
+    if reason.about in _WORST_FIRST:
+        return reason.unread, _WORST_FIRST.index(reason.about)
+    return reason.unread, len(_WORST_FIRST)
 
 
 def breaks_promise(reason: Breach) -> bool:
-    """Whether something that was promised is not done. Nobody promises health or free space."""
-    undecided = isinstance(reason, Reason) and (reason.retrying or reason.unread)
-    return not undecided and reason.about not in {HEALTH, SPACE, REPAIR, SCRATCH}
+    """Return whether the reason shows that scheduled work was not done.
+
+    A schedule does not promise health or free space. While the operator is still retrying, or evidence is
+    missing, the promise does not count as broken.
+    """
+    is_undecided = isinstance(reason, Reason) and (reason.retrying or reason.unread)
+    return not is_undecided and reason.about not in {HEALTH, SPACE, REPAIR, SCRATCH}
 
 
 def promise_of(reason: Breach) -> str:
-    """The promise that it breaks. Alerts know a backup that has shrunk or is incomplete as `backup`."""
+    """Return the name of the promise that the reason breaks, as alerts know it.
+
+    A backup that has shrunk or is incomplete is reported under ``backup``, not under ``gap``.
+    """
     return TaskKind.BACKUP.value if reason.code in SAVED_WITH_GAP else reason.about
 
 
-def _is_outdated(reason: Reason, facts: Sequence[Fact]) -> bool:
-    """A backup that ended with 5 is saved. Its gaps say more, and may have been accepted since."""
-    saved = reason.about == TaskKind.BACKUP and reason.code in SAVED_WITH_GAP
-    return saved and any(isinstance(fact, Gaps) and fact.repository == reason.repository for fact in facts)
+def _is_superseded_by_gaps(reason: Reason, facts: Sequence[Fact]) -> bool:
+    """Return whether the reason is about a backup that exited with status 5, and its gaps are known.
+
+    Such a backup was saved. Its gaps say more than the exit status, and may have been accepted since.
+    """
+    if reason.about != TaskKind.BACKUP or reason.code not in SAVED_WITH_GAP:
+        return False
+    return any(isinstance(fact, Gaps) and fact.repository == reason.repository for fact in facts)
 
 
 def _repeats_job(fact: Fact, facts: Sequence[Fact]) -> bool:
-    """A failed test of an archive is remembered for its cluster, and also for the job that ran it, if any."""
+    """Return whether the fact is a failed native verify that the failure of a job already reports.
+
+    Such a failure is remembered twice: for the cluster (without a repository), and for the job that ran it.
+    """
     if not isinstance(fact, FailedRun) or fact.command != TaskKind.NATIVE_VERIFY or fact.repository:
         return False
-    of_jobs = [other for other in facts if isinstance(other, FailedRun) and other.repository]
-    return any((other.command, other.code) == (fact.command, fact.code) for other in of_jobs)
+    job_failures = [other for other in facts if isinstance(other, FailedRun) and other.repository]
+    return any((other.command, other.code) == (fact.command, fact.code) for other in job_failures)
 
 
-def _follows(fact: Fact, found: Sequence[tuple[Fact, Reason]]) -> bool:
-    """Whether it is only late because its runs fail, or because there is no backup to work on."""
+def _is_consequence(fact: Fact, candidates: Sequence[tuple[Fact, Reason]]) -> bool:
+    """Return whether a scheduled command is late only as a consequence of another reported reason.
+
+    That is so if its runs fail, or if it has never run because there is no backup to work on.
+    """
     if not isinstance(fact, Scheduled):
         return False
-    for other, reason in found:
-        failed = isinstance(other, FailedRun) and other.code not in SAVED_WITH_GAP
-        if failed and (reason.about, reason.repository) == (fact.command, fact.repository):
+    for other, reason in candidates:
+        has_failed = isinstance(other, FailedRun) and other.code not in SAVED_WITH_GAP
+        if has_failed and (reason.about, reason.repository) == (fact.command, fact.repository):
             return True
         if reason.code == "backup.missing" and fact.command != TaskKind.BACKUP and fact.last is None:
             return True
@@ -118,80 +157,184 @@ def _follows(fact: Fact, found: Sequence[tuple[Fact, Reason]]) -> bool:
 
 
 def _reasons(fact: Fact, now: datetime) -> Iterator[Reason]:  # noqa: C901  a case for each fact
+    """Yield the reasons for attention that follow from one fact, if any."""
     match fact:
-        case Triaged(state, text, flags) if state not in {"healthy", "untriaged"}:
-            summary = "health is unknown" if state in {"unknown", "unread"} else state
-            command = f"hasteward triage {flags}"
-            yield Reason(HEALTH, "", now, f"health.{state}", text, summary, command, unread=state == "unread")
+        case Triaged() if fact.state not in {"healthy", "untriaged"}:
+            yield _health_reason(fact, now)
         case Promised():
-            yield from _unkept(fact, now)
-        case FailedRun(command, repository, code, cause, again, since, succeeded, hint):
-            yield Reason(
-                command, repository, since, code, cause, _failed(command, code), again, hint, succeeded
-            )
+            yield from _promise_reasons(fact, now)
+        case FailedRun():
+            yield _failed_run_reason(fact)
         case Scheduled():
-            yield from _late(fact, now)
+            yield from _schedule_reasons(fact, now)
         case Gaps():
-            yield from _open(fact)
-        case Damaged(repository, text, flags, differs):
-            about, code = ("verify", DIFFERS) if differs else ("check", DAMAGED)
-            yield Reason(about, repository, now, code, text, _SUMMARIES[code], _command(about, flags))
-        case NearlyFull(repository, text, flags):
-            command, hint = _command("prune --dry-run", flags), "enlarge it, or see what a prune would remove"
-            yield Reason(SPACE, repository, now, FULL, text, "repository is nearly full", command, hint)
-        case Obstacle(about, code, summary, text, command, repository, since, unread):
-            yield Reason(
-                about, repository, since or now, code, text, summary, command, item=text, unread=unread
-            )
+            yield from _gap_reasons(fact)
+        case Damaged():
+            yield _damage_reason(fact, now)
+        case NearlyFull():
+            yield _space_reason(fact, now)
+        case Obstacle():
+            yield _obstacle_reason(fact, now)
         case InterruptedRepair():
-            yield _interrupted(fact, now)
-        case AbandonedScratch(name, flags):
-            text = f"an interrupted recovery has left the scratch cluster {name} with its volumes"
-            command = _command(f"discard {name}", flags)
-            yield Reason(SCRATCH, "", now, ABANDONED, text, "scratch cluster was left", command, item=name)
+            yield _repair_reason(fact, now)
+        case AbandonedScratch():
+            yield _scratch_reason(fact, now)
         case Triaged() | Uncovered():
             pass
 
 
-def _interrupted(fact: InterruptedRepair, now: datetime) -> Reason:
-    code, summary = INTERRUPTED, "repair is unfinished"
+def _health_reason(fact: Triaged, now: datetime) -> Reason:
+    """Return the reason for a cluster that triage has not found healthy."""
+    summary = "health is unknown" if fact.state in {"unknown", "unread"} else fact.state
+    return Reason(
+        about=HEALTH,
+        repository="",
+        since=now,
+        code=f"health.{fact.state}",
+        text=fact.reason,
+        summary=summary,
+        next=f"hasteward triage {fact.flags}",
+        unread=fact.state == "unread",
+    )
+
+
+def _failed_run_reason(fact: FailedRun) -> Reason:
+    return Reason(
+        about=fact.command,
+        repository=fact.repository,
+        since=fact.since,
+        code=fact.code,
+        text=fact.cause,
+        summary=_failure_summary(fact.command, fact.code),
+        next=fact.next,
+        hint=fact.hint,
+        last_good=fact.succeeded,
+    )
+
+
+def _damage_reason(fact: Damaged, now: datetime) -> Reason:
+    """Return the reason for damaged backups. It suggests repeating the command that found the damage."""
+    command = "verify" if fact.differs else "check"
+    code = DIFFERS if fact.differs else DAMAGED
+    return Reason(
+        about=command,
+        repository=fact.repository,
+        since=now,
+        code=code,
+        text=fact.text,
+        summary=_SUMMARIES[code],
+        next=_command_line(command, fact.flags),
+    )
+
+
+def _space_reason(fact: NearlyFull, now: datetime) -> Reason:
+    return Reason(
+        about=SPACE,
+        repository=fact.repository,
+        since=now,
+        code=FULL,
+        text=fact.text,
+        summary="repository is nearly full",
+        next=_command_line("prune --dry-run", fact.flags),
+        hint="enlarge it, or see what a prune would remove",
+    )
+
+
+def _obstacle_reason(fact: Obstacle, now: datetime) -> Reason:
+    """Return the obstacle as a reason. Obstacles with different texts count as different reasons."""
+    return Reason(
+        about=fact.about,
+        repository=fact.repository,
+        since=fact.since or now,
+        code=fact.code,
+        text=fact.text,
+        summary=fact.summary,
+        next=fact.next,
+        item=fact.text,
+        unread=fact.unread,
+    )
+
+
+def _scratch_reason(fact: AbandonedScratch, now: datetime) -> Reason:
+    return Reason(
+        about=SCRATCH,
+        repository="",
+        since=now,
+        code=ABANDONED,
+        text=f"an interrupted recovery has left the scratch cluster {fact.name} with its volumes",
+        summary="scratch cluster was left",
+        next=_command_line(f"discard {fact.name}", fact.flags),
+        item=fact.name,
+    )
+
+
+def _repair_reason(fact: InterruptedRepair, now: datetime) -> Reason:
+    """Return the reason for an interrupted repair, with a code of its own if it has left failover off."""
+    code = INTERRUPTED
+    summary = "repair is unfinished"
     text = f"the repair of run {fact.run} was interrupted"
     if fact.failover_off:
-        code, summary = FAILOVER_OFF, "failover is off"
+        code = FAILOVER_OFF
+        summary = "failover is off"
         text += " and has left the database's operator paused, so failover is off"
     if fact.held:
         text += f"; {fact.held}"
-    return Reason(REPAIR, "", now, code, text, summary, _command("repair", fact.flags))
+    command = _command_line("repair", fact.flags)
+    return Reason(about=REPAIR, repository="", since=now, code=code, text=text, summary=summary, next=command)
 
 
-def _failed(command: str, code: str) -> str:
-    return _SUMMARIES.get(code, "backup has a gap" if code in SAVED_WITH_GAP else f"{command} failed")
+def _failure_summary(command: str, code: str) -> str:
+    """Return the summary for a run of `command` that has failed with this error code."""
+    default = "backup has a gap" if code in SAVED_WITH_GAP else f"{command} failed"
+    return _SUMMARIES.get(code, default)
 
 
-def _command(words: str, flags: str) -> str:
+def _command_line(words: str, flags: str) -> str:
     return f"hasteward {words} {flags}".rstrip()
 
 
-def _unkept(fact: Promised, now: datetime) -> Iterator[Reason]:
-    promise, record = fact.promise, fact.record
-    broken = judge(promise, record, now)
-    breach = judge(promise, record, record.due + GRACE) if record.error and record.due else broken
+def _promise_reasons(fact: Promised, now: datetime) -> Iterator[Reason]:
+    """Yield a reason if a task of the operator has failed or is late, or if its backup does not exist.
+
+    A failure is shown at once, but is marked as `retrying` until the grace period has passed.
+    """
+    promise = fact.promise
+    record = fact.record
+    breach = judge(promise, record, now)
+    has_time_left = breach is None
+    if record.error and record.due:
+        breach = judge(promise, record, record.due + GRACE)
     if breach:
-        what = "native backup" if promise.kind is TaskKind.NATIVE else promise.kind.value
-        summary = _failed(what, record.error) if record.error else f"{what} is late"
-        said = breach.about, breach.repository, breach.since, breach.code, breach.text
-        yield Reason(*said, summary, fact.next, record.hint, record.succeeded, retrying=broken is None)
+        task = "native backup" if promise.kind is TaskKind.NATIVE else promise.kind.value
+        summary = _failure_summary(task, record.error) if record.error else f"{task} is late"
+        yield Reason(
+            about=breach.about,
+            repository=breach.repository,
+            since=breach.since,
+            code=breach.code,
+            text=breach.text,
+            summary=summary,
+            next=fact.next,
+            hint=record.hint,
+            last_good=record.succeeded,
+            retrying=has_time_left,
+        )
     elif fact.missing:
-        yield _missing(fact, now)
+        yield _missing_backup_reason(fact, now)
 
 
-def _missing(fact: Promised, now: datetime) -> Reason:
-    """Status shows it at once. Nobody is notified unless the operator's run fails or is late."""
+def _missing_backup_reason(fact: Promised, now: datetime) -> Reason:
+    """Return the reason for a backup or copy that does not exist, and that the operator is about to make.
+
+    ``get status`` shows it at once. Nobody is notified unless the operator's run fails or is late.
+    """
     promise = fact.promise
     if fact.record.missing:
-        summary, text = f"last {promise.kind} is gone", f"the last {promise} is not there any more"
+        summary = f"last {promise.kind} is gone"
+        text = f"the last {promise} is not there any more"
     else:
-        summary, text = f"no {promise} yet", f"no {promise} is known yet"
+        summary = f"no {promise} yet"
+        text = f"no {promise} is known yet"
     return Reason(
         about=promise.kind.value,
         repository=promise.target or promise.repository,
@@ -204,40 +347,63 @@ def _missing(fact: Promised, now: datetime) -> Reason:
     )
 
 
-def _late(fact: Scheduled, now: datetime) -> Iterator[Reason]:
-    what, due = fact.command, fact.due
-    if due is not None and Deadline(due, fact.patience).has_passed(now):
-        state, summary = "late", f"{what} is late"
-        text = f"a {what} was due at {utc_minute(due)}"
-    elif due is None and fact.last is None:
-        state, summary = "missing", f"no {what} yet"
-        text = f"a {what} is scheduled, but none was found"
+def _schedule_reasons(fact: Scheduled, now: datetime) -> Iterator[Reason]:
+    """Yield a reason if a scheduled command has missed its deadline, or has neither a last nor a next run."""
+    command = fact.command
+    if fact.due is not None and Deadline(fact.due, fact.patience).has_passed(now):
+        state = "late"
+        summary = f"{command} is late"
+        default_text = f"a {command} was due at {utc_minute(fact.due)}"
+    elif fact.due is None and fact.last is None:
+        state = "missing"
+        summary = f"no {command} yet"
+        default_text = f"a {command} is scheduled, but none was found"
     else:
         return
-    text = (fact.why or text) + (f" ({fact.series})" if fact.series else "")
-    reason = Reason(what, fact.repository, due or now, f"{what}.{state}", text, summary, fact.next)
-    yield replace(reason, hint=fact.hint, last_good=fact.last, item=fact.series)
+    text = fact.why or default_text
+    if fact.series:
+        text += f" ({fact.series})"
+    yield Reason(
+        about=command,
+        repository=fact.repository,
+        since=fact.due or now,
+        code=f"{command}.{state}",
+        text=text,
+        summary=summary,
+        next=fact.next,
+        hint=fact.hint,
+        last_good=fact.last,
+        item=fact.series,
+    )
 
 
-def _open(fact: Gaps) -> Iterator[Reason]:
-    accept = f"if this is meant to be: {fact.accept or _command('accept', fact.flags)}"
+def _gap_reasons(fact: Gaps) -> Iterator[Reason]:
+    """Yield a reason for each gap that nobody has accepted, with a hint on how to accept it."""
+    accept_command = fact.accept or _command_line("accept", fact.flags)
+    accept_hint = f"if this is meant to be: {accept_command}"
     for gap in fact.gaps:
         if gap.accepted:
             continue
-        summary = f"backup lacks {gap.subject}" if gap.lost and gap.subject else "backup has a gap"
-        if gap.code == SHRUNK:
-            summary = f"backup of {gap.subject} has shrunk" if gap.subject else _SUMMARIES[SHRUNK]
-        elif gap.code == VANISHED:
-            summary = "backups have vanished"
+        hint = f"{gap.hint}\n{accept_hint}" if gap.hint else accept_hint
         yield Reason(
-            GAP,
-            fact.repository,
-            gap.since,
-            gap.code,
-            gap.text,
-            summary,
-            _command("get backups", fact.flags),
-            hint="\n".join(filter(None, (gap.hint, accept))),
+            about=GAP,
+            repository=fact.repository,
+            since=gap.since,
+            code=gap.code,
+            text=gap.text,
+            summary=_gap_summary(gap),
+            next=_command_line("get backups", fact.flags),
+            hint=hint,
             last_good=gap.last_without_time,
             item=gap.id,
         )
+
+
+def _gap_summary(gap: BackupGap) -> str:
+    if gap.code == SHRUNK:
+        return f"backup of {gap.subject} has shrunk" if gap.subject else _SUMMARIES[SHRUNK]
+    if gap.code == VANISHED:
+        return "backups have vanished"
+    if gap.lost and gap.subject:
+        return f"backup lacks {gap.subject}"
+    return "backup has a gap"

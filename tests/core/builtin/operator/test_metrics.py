@@ -7,7 +7,8 @@ from datetime import timedelta
 from prometheus_client import generate_latest
 
 from hasteward.domain.cluster import ClusterRef
-from hasteward.scheduling.metrics import FAMILIES, PREFIX, Metrics
+from hasteward.scheduling.metric_families import FAMILIES, PREFIX
+from hasteward.scheduling.metrics import Metrics
 from hasteward.scheduling.promise import Breach
 from hasteward.scheduling.tasks import TaskKind
 from hasteward.testing import VirtualClock
