@@ -22,8 +22,8 @@ from hasteward.builtin.operator.clusters import Clusters
 from hasteward.builtin.operator.controller import Controller
 from hasteward.builtin.operator.events import Events
 from hasteward.builtin.operator.objects.keeper import Objects
+from hasteward.builtin.operator.policies.effective_policy import policy_in_effect
 from hasteward.builtin.operator.policies.kinds import POLICIES, REPOSITORIES
-from hasteward.builtin.operator.policies.promises import policy_in_effect
 from hasteward.builtin.operator.policies.rules import PREFIX, ClusterPolicy, Mode, PolicySpec
 from hasteward.builtin.operator.repositories import Repositories
 from hasteward.builtin.operator.requests import Requests

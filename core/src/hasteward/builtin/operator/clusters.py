@@ -8,9 +8,9 @@ from datetime import datetime
 
 from hasteward.app.clusters import Search, discovering
 from hasteward.app.execution import Execution
+from hasteward.builtin.operator.policies.effective_policy import policy_in_effect
 from hasteward.builtin.operator.policies.kinds import POLICIES
 from hasteward.builtin.operator.policies.objects import not_installed, policy_spec
-from hasteward.builtin.operator.policies.promises import policy_in_effect
 from hasteward.builtin.operator.policies.rules import (
     PREFIX,
     ClusterPolicy,

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 @hookimpl
 def commands() -> tuple[CommandSpec, ...]:
-    """Its command."""
+    """Register ``get policies``."""
     return (
         CommandSpec(
             "get policies",
@@ -35,10 +35,11 @@ def commands() -> tuple[CommandSpec, ...]:
 # under another name, because importing the module `repository` would replace the function
 @hookimpl(specname="repository")
 def declared_repository(location: str) -> Lookup | None:
-    """``kubernetes:NAME`` is a BackupRepository."""
+    """Return a function that reads the BackupRepository ``kubernetes:NAME``; None for other locations."""
     from hasteward.builtin.operator.policies.kinds import name_in
 
-    if (name := name_in(location)) is None:
+    name = name_in(location)
+    if name is None:
         return None
 
     def lookup(kubernetes: Kubernetes, access: Access) -> RepositoryRequest:
@@ -51,7 +52,7 @@ def declared_repository(location: str) -> Lookup | None:
 
 @hookimpl
 def cluster_repositories(run: Execution, access: Access, cluster: FoundCluster) -> tuple[str, ...]:
-    """The repositories of the cluster's BackupPolicy, then those with its copies."""
+    """Return the locations of the repositories in the cluster's BackupPolicy, with the copy targets last."""
     if not cluster.annotation("policy"):
         return ()
     from hasteward.builtin.operator.policies.kinds import location_of

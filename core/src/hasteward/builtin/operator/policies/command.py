@@ -15,6 +15,7 @@ if TYPE_CHECKING:
 
 
 def _work(inputs: Inputs) -> Work:
+    """Build the request of ``get policies``. With ``--watch``, it is repeated every five seconds."""
     from hasteward.builtin.operator.policies.request import PoliciesRequest
     from hasteward.builtin.operator.policies.text import policies
 

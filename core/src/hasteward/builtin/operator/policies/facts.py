@@ -29,87 +29,129 @@ SHOW_RIGHTS = "kubectl describe clusterrole hasteward-operator"
 def policy_facts(
     policy: ClusterPolicy, repositories: Collection[str] | None, now: datetime
 ) -> Iterator[Fact]:
-    """Why runs are not even attempted. `repositories` are those that exist, None if they are not known."""
+    """Yield the problems of a policy that keep its runs from being attempted at all.
+
+    `repositories` are the names of the existing BackupRepositories, or None if they are not known.
+    """
     for gap in gaps(policy, repositories, now):
         command = "kubectl get backuprepositories" if gap.code == "repository.gone" else SHOW_POLICIES
         yield not_carried_out(gap.code, gap.text, command)
 
 
 def not_carried_out(code: str, text: str, command: str) -> Obstacle:
-    """Something keeps a policy from being carried out."""
+    """Return the fact that something keeps a policy from being carried out."""
     return Obstacle(POLICY, code, "policy is not carried out", text, command)
 
 
-def cluster_facts(found: FoundCluster, policy: ClusterPolicy, records: Records) -> Iterator[Fact]:
-    """What the records of a cluster say: its runs, and the gaps of its backups."""
-    if not policy.active or (about := found.declared_by) is None:
+def cluster_facts(cluster: FoundCluster, policy: ClusterPolicy, records: Records) -> Iterator[Fact]:
+    """Yield the facts in a cluster's records: the state of its tasks, and the open gaps of its backups."""
+    owner = cluster.declared_by
+    if not policy.active or owner is None:
         return
-    target = shlex.join([about.resource.title, about.name, "-n", about.namespace])
-    every = [gap for _, record in sorted(records.items()) for gap in record.gaps]
-    accept = f"kubectl annotate --overwrite {target} {PREFIX}accept-gaps="
+    kubectl_target = shlex.join([owner.resource.title, owner.name, "-n", owner.namespace])
     for promise, record in records.items():
         repository = promise.target or promise.repository
-        flags = f"{found.cluster.flags} {_flags(repository)}"
+        flags = f"{cluster.cluster.flags} {_repository_flags(repository)}"
         missing = record.due is not None and is_missing(promise, records)
-        yield replace(_promised(promise, record, target, flags), missing=missing)
+        yield replace(_promise_fact(promise, record, kubectl_target, flags), missing=missing)
         for gap in open_gaps(record.gaps, policy):
-            # with those that are accepted already, because no backup has taken that to the repository yet
-            ids = (other.id for other in every if _is_alike(gap, other) or not open_gaps([other], policy))
-            yield Gaps(repository, (_with_annotation(gap),), flags, accept + shlex.quote(",".join(ids)))
+            ids = shlex.quote(",".join(_ids_to_accept(gap, records, policy)))
+            accept = f"kubectl annotate --overwrite {kubectl_target} {PREFIX}accept-gaps={ids}"
+            yield Gaps(repository, (_with_annotation_hint(gap),), flags, accept)
 
 
-def _with_annotation(gap: BackupGap) -> BackupGap:
-    """Return the gap with a hint that can be followed: nobody can add a flag to the operator's Jobs."""
+def _ids_to_accept(gap: BackupGap, records: Records, policy: ClusterPolicy) -> Iterator[str]:
+    """Yield the ids for the annotation ``accept-gaps`` that accepts `gap` and the gaps like it.
+
+    The ids that the annotation already accepts are repeated. It is overwritten, and no backup has stored
+    those acceptances in the repository yet.
+    """
+    for _, record in sorted(records.items()):
+        for other in record.gaps:
+            if _is_alike(gap, other) or _is_accepted(other, policy):
+                yield other.id
+
+
+def _with_annotation_hint(gap: BackupGap) -> BackupGap:
+    """Make the gap's hint name the annotation instead of ``--may-shrink``.
+
+    Users cannot add a flag to the operator's Jobs.
+    """
     hint = re.sub("add --may-shrink (.+)", rf"add \1 to the annotation {PREFIX}may-shrink", gap.hint)
     return replace(gap, hint=hint)
 
 
 def _is_alike(gap: BackupGap, other: BackupGap) -> bool:
-    """Whether one command accepts both. A message may show only one, so no other loss may go with it."""
-    return gap.code == other.code and (gap.subject == other.subject or not (gap.lost or other.lost))
+    """Return whether the command that accepts `gap` should also accept `other`.
+
+    A notification may show only one gap, so its command must not silently accept the loss of other data.
+    """
+    if gap.code != other.code:
+        return False
+    is_data_lost = gap.lost or other.lost
+    return gap.subject == other.subject or not is_data_lost
 
 
-def open_gaps(found: Iterable[BackupGap], policy: ClusterPolicy) -> tuple[BackupGap, ...]:
-    """Those that the cluster's annotation does not accept. One may stand for several."""
-    return tuple(gap for gap in found if not set(gap.id.split("+")).issubset(policy.accepted))
+def open_gaps(backup_gaps: Iterable[BackupGap], policy: ClusterPolicy) -> tuple[BackupGap, ...]:
+    """Return the gaps that the cluster's annotation ``accept-gaps`` does not accept."""
+    return tuple(gap for gap in backup_gaps if not _is_accepted(gap, policy))
+
+
+def _is_accepted(gap: BackupGap, policy: ClusterPolicy) -> bool:
+    """Return whether the gap is accepted. A gap that stands for several has their ids joined by ``+``."""
+    return set(gap.id.split("+")).issubset(policy.accepted)
 
 
 def repository_facts(name: str, status: Json, records: Records) -> Iterator[Fact]:
-    """What the status of a BackupRepository says, and the records of its prunes and checks."""
-    target, flags, error = f"backuprepository {shlex.quote(name)}", _flags(name), status.get("lastError")
+    """Yield the facts in the status of a BackupRepository, and in the records of its prunes and checks."""
+    flags = _repository_flags(name)
+    error = status.get("lastError")
     if damage := status.get("damage"):
         yield Damaged(name, f"it is damaged: {damage}", flags)
-    if shortage := status.get("shortage") or (status.get("lastFull") and error):
+    shortage = status.get("shortage")
+    if not shortage and status.get("lastFull"):
+        shortage = error
+    if shortage:
         yield NearlyFull(name, shortage, f"--by-policy {flags}")
     elif error:
-        said = "repository.unread", "repository cannot be read", error
-        yield Obstacle("repository", *said, f"hasteward doctor {flags}", name, unread=True)
+        yield Obstacle(
+            about="repository",
+            code="repository.unread",
+            summary="repository cannot be read",
+            text=error,
+            next=f"hasteward doctor {flags}",
+            repository=name,
+            unread=True,
+        )
+    kubectl_target = f"backuprepository {shlex.quote(name)}"
     for promise, record in records.items():
-        yield _promised(promise, record, target, flags)
+        yield _promise_fact(promise, record, kubectl_target, flags)
 
 
 def unwritten(text: str, repository: str = "", since: datetime | None = None) -> Obstacle:
-    """The operator cannot write to the object of a cluster, or of `repository`."""
-    # as a rule, the pod behind a webhook is down
+    """Return the fact that the operator cannot write to the object of a cluster, or of `repository`."""
+    # The usual cause is that the pod behind an admission webhook is down.
     command = "kubectl get deployments -A"
     return Obstacle(STATUS, "status.unwritten", "status is outdated", text, command, repository, since)
 
 
 def unlisted(engine: str, why: str) -> Obstacle:
-    """The operator does not see the objects of an engine."""
+    """Return the fact that the operator cannot list the clusters of an engine."""
     summary = f"operator cannot list the clusters of {engine}"
     return Obstacle(HEALTH, UNLISTED, summary, why, SHOW_RIGHTS, unread=True)
 
 
-def _promised(promise: Promise, record: PromiseRecord, target: str, flags: str) -> Promised:
-    if record.error.partition(".")[0] in {"", "job", "operator"}:
+def _promise_fact(promise: Promise, record: PromiseRecord, kubectl_target: str, flags: str) -> Promised:
+    """Return a record as a fact, with the command that best helps to investigate its last error."""
+    error_source = record.error.partition(".")[0]
+    if error_source in {"", "job", "operator"}:
         command = SHOW_PODS
     elif promise.kind in {TaskKind.BACKUP, TaskKind.COPY}:
         command = f"hasteward doctor {flags}"
     else:
-        command = f"kubectl describe {target}"
+        command = f"kubectl describe {kubectl_target}"
     return Promised(promise, record, command)
 
 
-def _flags(repository: str) -> str:
+def _repository_flags(repository: str) -> str:
     return f"--backups-path {shlex.quote(location_of(repository))}"

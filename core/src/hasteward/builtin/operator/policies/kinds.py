@@ -17,15 +17,15 @@ _PREFIX = "kubernetes:"
 
 
 def status_of(resource: Resource) -> Resource:
-    """The subresource through which the status is written."""
+    """Return the subresource through which the status of `resource` is written."""
     return Resource(resource.group, resource.version, f"{resource.plural}/status")
 
 
 def location_of(name: str) -> str:
-    """The value of ``--backups-path`` for the BackupRepository `name`."""
+    """Return the value of ``--backups-path`` for the BackupRepository `name`."""
     return f"{_PREFIX}{name}"
 
 
 def name_in(location: str) -> str | None:
-    """The name of the BackupRepository; None if `location` is a path or a URL."""
+    """Return the name in ``kubernetes:NAME``, or None if `location` is a path or a URL."""
     return location.removeprefix(_PREFIX) if location.startswith(_PREFIX) else None

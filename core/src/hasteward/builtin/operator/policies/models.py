@@ -21,12 +21,13 @@ from hasteward.domain.retention_policy import Policy as RetentionPolicy
 
 
 def _rule(rule: str, message: str) -> dict[str, Any]:
-    """A validation rule in CEL, which only the API server evaluates."""
+    """Return the schema extension for a validation rule in CEL, which only the API server evaluates."""
     return {"x-kubernetes-validations": [{"rule": rule, "message": message}]}
 
 
-#: lengths are limited because the API server rejects definitions whose rules could take too long
-_KEPT = RetentionPolicy()
+_DEFAULT_RETENTION = RetentionPolicy()
+
+# Lengths are limited because the API server rejects definitions whose rules could take too long.
 Name = Annotated[str, Field(min_length=1, max_length=253, pattern=r"^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$")]
 Key = Annotated[str, Field(min_length=1, max_length=253, pattern=r"^[A-Za-z0-9._-]+$")]
 Names = Annotated[tuple[Name, ...], Field(max_length=20, json_schema_extra={"x-kubernetes-list-type": "set"})]
@@ -47,18 +48,22 @@ Seconds = Annotated[int, Field(ge=1)]
 
 
 _BACKENDS = "s3|sftp|rest|b2|azure|gs|swift|rclone"
-_PLACE = f"^(/|local:/|({_BACKENDS}):)"
+_LOCATION = f"^(/|local:/|({_BACKENDS}):)"
 #: ssh and rclone would interpret a host that begins with a dash as an option
-_OPTION = "^(sftp|rclone):(//)?([^/]*@)?-"
+_HOST_WITH_DASH = "^(sftp|rclone):(//)?([^/]*@)?-"
 #: the options with which rclone runs a program on our side
 RCLONE_PROGRAMS = "bearer_token_command|password_command|metadata_mapper|ssh"
-_NO_PLACE = f"is neither an absolute path nor a URL for restic ({_BACKENDS.replace('|', ', ')})"
+_NOT_A_LOCATION = f"is neither an absolute path nor a URL for restic ({_BACKENDS.replace('|', ', ')})"
 
 
-def _place(text: str) -> str:
-    """Also check it when reading, because restic passes parts of it to other programs."""
-    if not re.search(_PLACE, text) or re.search(_OPTION, text) or not text.isprintable():
-        raise ValueError(_NO_PLACE)
+def _validate_location(text: str) -> str:
+    """Return a repository location, or raise ValueError if it is invalid or could make restic run a program.
+
+    The API server has a rule for locations too. They are checked again on reading, because restic passes
+    parts of them to ssh and rclone.
+    """
+    if not re.search(_LOCATION, text) or re.search(_HOST_WITH_DASH, text) or not text.isprintable():
+        raise ValueError(_NOT_A_LOCATION)
     if text.startswith("rclone:") and re.search(rf",\s*({RCLONE_PROGRAMS})\s*=", text, re.IGNORECASE):
         raise ValueError("rclone would run a program")
     return text
@@ -69,9 +74,11 @@ Place = Annotated[
     Field(
         min_length=1,
         max_length=1000,
-        json_schema_extra=_rule(f"self.matches('{_PLACE}') && !self.matches('{_OPTION}')", _NO_PLACE),
+        json_schema_extra=_rule(
+            f"self.matches('{_LOCATION}') && !self.matches('{_HOST_WITH_DASH}')", _NOT_A_LOCATION
+        ),
     ),
-    AfterValidator(_place),
+    AfterValidator(_validate_location),
 ]
 
 
@@ -94,13 +101,14 @@ class Retention(Part):
         )
     )
 
-    keep_last: Count = Field(_KEPT.last, description="Keep the last N backups.")
+    keep_last: Count = Field(_DEFAULT_RETENTION.last, description="Keep the last N backups.")
     keep_daily: Count = Field(
-        _KEPT.daily, description="Keep the newest backup of each of the last N days that have one."
+        _DEFAULT_RETENTION.daily,
+        description="Keep the newest backup of each of the last N days that have one.",
     )
-    keep_weekly: Count = Field(_KEPT.weekly, description="The same for weeks.")
-    keep_monthly: Count = Field(_KEPT.monthly, description="The same for months.")
-    keep_yearly: Count = Field(_KEPT.yearly, description="The same for years.")
+    keep_weekly: Count = Field(_DEFAULT_RETENTION.weekly, description="The same for weeks.")
+    keep_monthly: Count = Field(_DEFAULT_RETENTION.monthly, description="The same for months.")
+    keep_yearly: Count = Field(_DEFAULT_RETENTION.yearly, description="The same for years.")
     keep_within: str = Field(
         "",
         max_length=30,
@@ -108,7 +116,7 @@ class Retention(Part):
         description="Keep all backups of this period before the newest one, for example 14d or 1y5m7d2h.",
     )
     keep_after_loss: Count = Field(
-        _KEPT.after_loss,
+        _DEFAULT_RETENTION.after_loss,
         description="When a database, a path or a top-level file or folder has gone or halved, keep the last"
         " backup before that for N days; 0 turns this off.",
     )
@@ -237,8 +245,12 @@ class Restic(Part):
     @field_validator("options")
     @classmethod
     def _runs_no_program(cls, options: tuple[str, ...]) -> tuple[str, ...]:
-        """The right to edit this object is not the right to run programs as the operator."""
-        for name in (option.partition("=")[0] for option in options):
+        """Reject restic options that name a program or its arguments.
+
+        The privilege to edit a BackupRepository must not allow running programs as the operator.
+        """
+        for option in options:
+            name = option.partition("=")[0]
             if name.endswith((".command", ".program", ".args")):
                 raise ValueError(f"{name} would run a program")
         return options

@@ -21,7 +21,7 @@ P = TypeVar("P", bound=Part)
 
 
 def not_installed(kinds: str) -> InvalidInput:
-    """The error if the CustomResourceDefinition is missing."""
+    """Return the error for a CustomResourceDefinition that is not installed."""
     return InvalidInput(
         f"the API server does not know {kinds}: the CustomResourceDefinition is not installed",
         hint="kubectl apply --server-side -k deploy/crds",
@@ -30,35 +30,38 @@ def not_installed(kinds: str) -> InvalidInput:
 
 
 def policy(body: Json) -> BackupPolicySpec:
-    """The spec of a BackupPolicy. Raises InvalidInput with all invalid fields."""
+    """Parse the spec of a BackupPolicy, or raise InvalidInput with all invalid fields."""
     return read(BackupPolicySpec, "BackupPolicy", body, "spec")
 
 
 def policy_spec(body: Json) -> PolicySpec:
-    """The same for `hasteward.builtin.operator.policies.rules`, which does not depend on pydantic."""
+    """Parse a BackupPolicy into the flat dataclass of `rules`, which does not depend on pydantic."""
     spec = policy(body)
     values = {name: getattr(spec, name) for name in BackupPolicySpec.model_fields if name != "retention"}
-    return PolicySpec(**values, **{name: getattr(spec.retention, name) for name in Retention.model_fields})
+    retention_values = {name: getattr(spec.retention, name) for name in Retention.model_fields}
+    return PolicySpec(**values, **retention_values)
 
 
 def repository(body: Json) -> BackupRepositorySpec:
-    """The spec of a BackupRepository. Raises InvalidInput with all invalid fields."""
+    """Parse the spec of a BackupRepository, or raise InvalidInput with all invalid fields."""
     return read(BackupRepositorySpec, "BackupRepository", body, "spec")
 
 
 def repository_status(body: Json) -> BackupRepositoryStatus:
-    """The status of a BackupRepository. Raises InvalidInput."""
+    """Parse the status of a BackupRepository, or raise InvalidInput."""
     return read(BackupRepositoryStatus, "BackupRepository", body, "status")
 
 
 def read(model: type[P], kind: str, body: Json, part: str) -> P:
-    """The spec or the status of an object. Raises InvalidInput with all invalid fields."""
+    """Parse a `part` of an object (``spec`` or ``status``), or raise InvalidInput with all invalid fields."""
     try:
         return model.model_validate(body.get(part) or {})
     except ValidationError as error:
-        fields = "; ".join(
-            f"{'.'.join(map(str, (part, *one['loc'])))}: {one['msg']}" for one in error.errors()
-        )
+        problems = []
+        for problem in error.errors():
+            path = ".".join(str(step) for step in (part, *problem["loc"]))
+            problems.append(f"{path}: {problem['msg']}")
+        fields = "; ".join(problems)
         name = (body.get("metadata") or {}).get("name", "")
         hint = f"kubectl edit {kind.lower()} {name}"
         raise InvalidInput(

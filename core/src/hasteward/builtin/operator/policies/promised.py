@@ -11,36 +11,49 @@ from hasteward.scheduling.schedule import Schedule
 
 
 def promises(policy: ClusterPolicy) -> Iterator[tuple[Promise, Schedule | None]]:
-    """All that a policy promises, with the schedules. Copies have none: they follow the backups."""
+    """Yield each recurring task of a policy with its schedule. Copies have none: they follow the backups."""
     if not policy.active:
         return
-    repositories, dumps = policy.repositories, policy.method is not Method.NATIVE
     if policy.backup and policy.method is not Method.DUMP:
         yield Promise(TaskKind.NATIVE), policy.backup
-    if policy.backup and dumps and repositories:
-        yield from ((Promise(TaskKind.BACKUP, one), policy.backup) for one in repositories)
-        yield from ((Promise(TaskKind.COPY, repositories[0], one), None) for one in policy.copy_to)
-    if policy.verify and dumps and repositories:
-        yield Promise(TaskKind.VERIFY, repositories[0]), policy.verify
+    if policy.repositories and policy.method is not Method.NATIVE:
+        yield from _dump_promises(policy)
     if policy.native_verify:
         yield Promise(TaskKind.NATIVE_VERIFY), policy.native_verify
-    for one in policy.upkeep:
-        if one.check:
-            yield Promise(TaskKind.CHECK, one.repository), one.check
-        if one.prune:
-            yield Promise(TaskKind.PRUNE, one.repository), one.prune
+    for maintenance in policy.upkeep:
+        if maintenance.check:
+            yield Promise(TaskKind.CHECK, maintenance.repository), maintenance.check
+        if maintenance.prune:
+            yield Promise(TaskKind.PRUNE, maintenance.repository), maintenance.prune
+
+
+def _dump_promises(policy: ClusterPolicy) -> Iterator[tuple[Promise, Schedule | None]]:
+    """Yield a backup to each repository, and the copies and the verify, which read the first repository."""
+    first_repository = policy.repositories[0]
+    if policy.backup:
+        for repository in policy.repositories:
+            yield Promise(TaskKind.BACKUP, repository), policy.backup
+        for target in policy.copy_to:
+            yield Promise(TaskKind.COPY, first_repository, target), None
+    if policy.verify:
+        yield Promise(TaskKind.VERIFY, first_repository), policy.verify
 
 
 def gaps(policy: ClusterPolicy, repositories: Collection[str] | None, since: datetime) -> Iterator[Breach]:
-    """Why runs that were asked for are not even attempted. `repositories` are the names of those that exist,
-    None if they are not known.
+    """Yield the reasons why runs of a policy are not even attempted: invalid values or missing repositories.
+
+    `repositories` are the names of the existing BackupRepositories, or None if they are not known.
     """
     if not policy.active:
         return
-    used = {name for promise, _ in promises(policy) for name in (promise.repository, promise.target) if name}
-    missing = sorted(used.difference(repositories)) if repositories is not None else []
-    for gap in (
-        *policy.gaps,
-        *(PolicyGap("repository.gone", f"there is no BackupRepository {one}") for one in missing),
-    ):
+    for gap in policy.gaps:
+        yield Breach(POLICY, "", since, gap.code, gap.text)
+    if repositories is None:
+        return
+    used = set()
+    for promise, _ in promises(policy):
+        used |= {promise.repository, promise.target}
+    used.discard("")
+    for name in sorted(used.difference(repositories)):
+        gap = PolicyGap("repository.gone", f"there is no BackupRepository {name}")
         yield Breach(POLICY, "", since, gap.code, gap.text)

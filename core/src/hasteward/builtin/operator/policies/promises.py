@@ -1,4 +1,4 @@
-"""Read and write the records of promises, and determine the policy that is in effect for a cluster.
+"""Read, write and query the records of promises.
 
 The records of a cluster are in an annotation of its object, those of a repository in its status. So whoever
 may see an object can judge its promises, also while the operator is down.
@@ -19,18 +19,12 @@ from hasteward.builtin.operator.policies.rules import (
     PREFIX,
     ClusterPolicy,
     Method,
-    Mode,
-    PolicySpec,
-    cluster_policy,
-    lost_policy,
 )
-from hasteward.domain.capability import Capability, Unsupported
 from hasteward.domain.gaps import BackupGap
 from hasteward.ports.discovery import FoundCluster, annotated_time
 from hasteward.scheduling.promise import WRITES, Promise, PromiseRecord, TaskKind
 
 if TYPE_CHECKING:
-    from hasteward.plugins import Engine
     from hasteward.ports.kubernetes import Json
 
 Records = Mapping[Promise, PromiseRecord]
@@ -46,70 +40,37 @@ LAST = {
     TaskKind.REPAIR: "last-repair",
 }
 #: the kind of backup that each kind of verify tests
-_TESTED = {TaskKind.VERIFY: TaskKind.BACKUP, TaskKind.NATIVE_VERIFY: TaskKind.NATIVE}
+_TESTED_BACKUP_KIND = {TaskKind.VERIFY: TaskKind.BACKUP, TaskKind.NATIVE_VERIFY: TaskKind.NATIVE}
 #: A native verify is stored as a verify without a repository. An older release that met an unknown kind would
 #: drop all records of the cluster, with its open gaps.
-_NATIVE_VERIFY, _STORED_AS = Promise(TaskKind.NATIVE_VERIFY), Promise(TaskKind.VERIFY)
-_TIMES = ("due", "succeeded", "queued", "begun", "retry")
+_STORED_NATIVE_VERIFY = Promise(TaskKind.VERIFY)
+_NATIVE_VERIFY = Promise(TaskKind.NATIVE_VERIFY)
+_TIME_FIELDS = ("due", "succeeded", "queued", "begun", "retry")
 #: anybody may edit an annotation; with values beyond these, times could not be computed
-_YEARS, _MAX_SECONDS = range(1970, 9000), 10**8
+_YEARS = range(1970, 9000)
+_MAX_SECONDS = 10**8
 
 
-def policy_in_effect(
-    engine: Engine, found: FoundCluster, specs: Mapping[str, PolicySpec], *, was_managed: bool = False
-) -> ClusterPolicy | None:
-    """What the operator does for a cluster; None if it has nothing to do with it.
-
-    `was_managed` says that it has managed this cluster, even if no annotation shows that any more.
-    """
-    annotations = found.annotations
-    policy = cluster_policy(specs, annotations, str(found.cluster))
-    if policy is not None:
-        policy = _invalid(policy, found.problem) if found.problem else _supported(policy, engine, found)
-    elif annotations.get(f"{PREFIX}managed", str(was_managed).lower()) == "true":
-        policy = lost_policy(annotations)
-    return replace(policy, suspended=True) if policy and found.paused else policy
-
-
-def _invalid(policy: ClusterPolicy, problem: str) -> ClusterPolicy:
-    """The policy of a cluster whose object is invalid. Its backups stay due and fail, so that alerts fire."""
-    mode = Mode.TRIAGE if policy.mode is Mode.REPAIR else policy.mode
-    problems = (*policy.problems, problem)
-    return replace(policy, mode=mode, triage=None, verify=None, native_verify=None, problems=problems)
-
-
-def _supported(policy: ClusterPolicy, engine: Engine, found: FoundCluster) -> ClusterPolicy:
-    """The part of a policy that the engine supports for this cluster."""
-    triage, drill, heal = map(engine.info.capability, (Capability.TRIAGE, Capability.DRILL, Capability.HEAL))
-    if found.untriaged:
-        triage = heal = Unsupported(found.untriaged)
-    if isinstance(triage, Unsupported):
-        policy = replace(policy, triage=None)
-    if isinstance(drill, Unsupported):
-        policy = replace(policy, verify=None)
-    if isinstance(engine.info.capability(Capability.RECOVER), Unsupported):
-        policy = replace(policy, native_verify=None)
-    if isinstance(heal, Unsupported) and policy.mode is Mode.REPAIR:
-        problem = f"mode: {engine.info.name} clusters are only triaged: {heal.reason}"
-        problems = (*policy.problems, problem) if policy.triage else policy.problems
-        policy = replace(policy, mode=Mode.TRIAGE, problems=problems)
-    return policy
-
-
-def awaits_first_backup(promise: Promise, found: FoundCluster, policy: ClusterPolicy, known: Records) -> bool:
-    """Whether it is a verify that has nothing to restore yet. It is not due before the first backup."""
-    backup = Promise(_TESTED[promise.kind], promise.repository) if promise.kind in _TESTED else None
-    if backup is None or backup not in dict(promises(policy)):
+def awaits_first_backup(
+    promise: Promise, cluster: FoundCluster, policy: ClusterPolicy, records: Records
+) -> bool:
+    """Return whether the promise is a verify that has no backup to restore yet, and so is not due."""
+    if promise.kind not in _TESTED_BACKUP_KIND:
         return False
-    if known:
-        record = known.get(backup, PromiseRecord())
+    backup = Promise(_TESTED_BACKUP_KIND[promise.kind], promise.repository)
+    if backup not in dict(promises(policy)):
+        return False
+    if records:
+        record = records.get(backup, PromiseRecord())
         return record.succeeded is None or record.missing
-    # earlier releases wrote no records
-    return annotated_time(found, LAST[backup.kind]) is None
+    # Earlier releases wrote no records.
+    return annotated_time(cluster, LAST[backup.kind]) is None
 
 
 def is_missing(promise: Promise, records: Records) -> bool:
-    """Whether it is a backup that is not there, or a copy that is not there although its backup is."""
+    """Return whether a promised backup does not exist, or a promised copy does not although its source
+    does.
+    """
     if records.get(promise, PromiseRecord()).last_stored:
         return False
     if promise.kind is TaskKind.COPY:
@@ -118,36 +79,41 @@ def is_missing(promise: Promise, records: Records) -> bool:
 
 
 def paused(records: Records, policy: ClusterPolicy | None) -> dict[Promise, PromiseRecord]:
-    """The records that stay even if nothing is due. `policy` is None for those of a repository.
+    """Return the records to keep even if their tasks are not scheduled, with nothing due or running in them.
 
-    While a policy is interrupted, that is all: the usual time and the last failure count again afterwards.
-    Otherwise it is what a backup on request must compare with.
+    While a policy is suspended or broken, all records are kept, because the usual duration and the last
+    failure count again afterwards. The same goes for the records of a repository, for which `policy` is None.
+    Otherwise only the gaps and baselines are needed, which a backup on request compares itself with.
     """
-    interrupted = policy is None or policy.gaps or not policy.active
+    keeps_all = policy is None or bool(policy.gaps) or not policy.active
     dumped_to = policy.repositories if policy and policy.method is not Method.NATIVE else ()
     on_request = {Promise(TaskKind.BACKUP, repository) for repository in dumped_to}
-    return {
-        promise: replace(record, due=None, queued=None, begun=None, retry=None)
-        for promise, record in records.items()
-        if interrupted or (promise in on_request and (record.gaps or record.baseline))
-    }
+    kept = {}
+    for promise, record in records.items():
+        is_needed_on_request = promise in on_request and (record.gaps or record.baseline)
+        if keeps_all or is_needed_on_request:
+            kept[promise] = replace(record, due=None, queued=None, begun=None, retry=None)
+    return kept
 
 
-def triage_due(found: FoundCluster, policy: ClusterPolicy, now: datetime) -> datetime | None:
-    """The first time for which no triage is published; None if none is scheduled."""
-    created = found.declared_by.created if found.declared_by else None
-    last = annotated_time(found, "last-triage") or annotated_time(found, "managed-since") or created or now
-    return policy.triage.next(min(last, now)) if policy.active and policy.triage else None
+def triage_due(cluster: FoundCluster, policy: ClusterPolicy, now: datetime) -> datetime | None:
+    """Return the first scheduled time for which no triage is published, or None if none is scheduled."""
+    if not policy.active or not policy.triage:
+        return None
+    created = cluster.declared_by.created if cluster.declared_by else None
+    last = annotated_time(cluster, "last-triage") or annotated_time(cluster, "managed-since") or created
+    return policy.triage.next(min(last or now, now))
 
 
-def cluster_records(found: FoundCluster) -> dict[Promise, PromiseRecord]:
-    """The records in the annotation of a cluster; none if it is missing or invalid.
+def cluster_records(cluster: FoundCluster) -> dict[Promise, PromiseRecord]:
+    """Return the records in the cluster's annotation, or {} if the annotation is missing or invalid.
 
-    An object that was made from the manifest of another cluster has that cluster's records, but no backups.
+    Records that name another cluster are ignored. An object that was created from another cluster's manifest
+    has that cluster's records, but not its backups.
     """
-    name = str(found.cluster)
+    name = str(cluster.cluster)
     try:
-        rows = json.loads(found.annotations.get(PREFIX + ANNOTATION, "[]"))
+        rows = json.loads(cluster.annotations.get(PREFIX + ANNOTATION, "[]"))
         # Earlier releases did not record the name.
         return records_of([row for row in rows if row.get("cluster", name) == name])
     except (ValueError, TypeError, AttributeError, RecursionError):
@@ -155,74 +121,99 @@ def cluster_records(found: FoundCluster) -> dict[Promise, PromiseRecord]:
 
 
 def records_of(rows: Any) -> dict[Promise, PromiseRecord]:
-    """The opposite of `rows_of`; none if the rows are invalid."""
+    """Parse the output of `rows_of`. Return {} if any row is invalid.
+
+    A row looks like ``{"kind": "backup", "repository": "s3", "due": "2026-03-01T02:00:00Z", "seconds": 40}``.
+    """
     try:
-        return {
-            _promise(row): PromiseRecord(
-                **{name: _time(row[name]) for name in _TIMES if name in row},
-                seconds=min(abs(int(row["seconds"])), _MAX_SECONDS) if "seconds" in row else None,
-                error=str(row.get("error", "")),
-                obstacle=str(row.get("obstacle", "")),
-                hint=str(row.get("hint", "")),
-                gaps=_gaps(row),
-                baseline=str(row.get("baseline", "")),
-                stored_since=_stored_since(row),
-                missing=bool(row.get("missing")),
-            )
-            for row in rows or ()
-        }
+        return {_parse_promise(row): _parse_record(row) for row in rows or ()}
     except (ValueError, KeyError, TypeError, OverflowError):
         return {}
 
 
+def _parse_record(row: Json) -> PromiseRecord:
+    """Parse the record in a stored row. Its duration is capped, because anybody may edit an annotation."""
+    times: dict[str, Any] = {name: _parse_time(row[name]) for name in _TIME_FIELDS if name in row}
+    seconds = min(abs(int(row["seconds"])), _MAX_SECONDS) if "seconds" in row else None
+    return PromiseRecord(
+        **times,
+        seconds=seconds,
+        error=str(row.get("error", "")),
+        obstacle=str(row.get("obstacle", "")),
+        hint=str(row.get("hint", "")),
+        gaps=_parse_gaps(row),
+        baseline=str(row.get("baseline", "")),
+        stored_since=_stored_since(row),
+        missing=bool(row.get("missing")),
+    )
+
+
 def rows_of(records: Records) -> list[Json]:
-    """The records as JSON, without empty values."""
-    rows = []
-    for promise, record in sorted(records.items()):
-        stored = _STORED_AS if promise == _NATIVE_VERIFY else promise
-        row: Json = {"kind": stored.kind.value, "repository": stored.repository, "target": stored.target}
-        row |= {name: stamp(at.replace(microsecond=0)) for name in _TIMES if (at := getattr(record, name))}
-        row |= {"seconds": record.seconds, "error": record.error, "obstacle": record.obstacle}
-        row |= {"hint": record.hint, "baseline": record.baseline}
-        if record.stored_since:
-            row["storedSince"] = stamp(record.stored_since)
-        if record.missing:
-            row["missing"] = True
-        gaps = {"gaps": json.loads(dumps(record.gaps))} if record.gaps else {}
-        rows.append({name: value for name, value in row.items() if value not in {None, ""}} | gaps)
-    return rows
+    """Return the records as JSON rows for an annotation or a status, in a stable order."""
+    return [_row_of(promise, record) for promise, record in sorted(records.items())]
+
+
+def _row_of(promise: Promise, record: PromiseRecord) -> Json:
+    """Return a record as JSON, without empty values.
+
+    A native verify is stored as a verify without a repository, which older releases can read.
+    """
+    stored = _STORED_NATIVE_VERIFY if promise == _NATIVE_VERIFY else promise
+    row: Json = {"kind": stored.kind.value, "repository": stored.repository, "target": stored.target}
+    for name in _TIME_FIELDS:
+        if time := getattr(record, name):
+            row[name] = stamp(time.replace(microsecond=0))
+    row |= {
+        "seconds": record.seconds,
+        "error": record.error,
+        "obstacle": record.obstacle,
+        "hint": record.hint,
+        "baseline": record.baseline,
+    }
+    if record.stored_since:
+        row["storedSince"] = stamp(record.stored_since)
+    if record.missing:
+        row["missing"] = True
+    row = {name: value for name, value in row.items() if value not in {None, ""}}
+    if record.gaps:
+        row["gaps"] = json.loads(dumps(record.gaps))
+    return row
 
 
 def annotation_of(records: Records, cluster: str) -> str:
-    """The value of `ANNOTATION` for the cluster with this full name."""
+    """Return the value of `ANNOTATION` that stores the records of the cluster with this full name."""
     rows = [row | {"cluster": cluster} for row in rows_of(records)]
     return json.dumps(rows, separators=(",", ":"))
 
 
-def _promise(row: Json) -> Promise:
+def _parse_promise(row: Json) -> Promise:
+    """Parse the promise of a stored row. A verify without a repository stands for a native verify."""
     stored = Promise(TaskKind(row["kind"]), str(row.get("repository", "")), str(row.get("target", "")))
-    return _NATIVE_VERIFY if stored == _STORED_AS else stored
+    return _NATIVE_VERIFY if stored == _STORED_NATIVE_VERIFY else stored
 
 
-def _stored_since(row: Json) -> Any:
+def _stored_since(row: Json) -> datetime | None:
+    """Return since when the repository has had backups according to a stored row, or None if it has none."""
     if "storedSince" in row:
-        return _time(row["storedSince"])
+        return _parse_time(row["storedSince"])
     # Earlier releases recorded only the last success.
     if row["kind"] in WRITES and "succeeded" in row and not row.get("missing"):
-        return _time(row["succeeded"])
+        return _parse_time(row["succeeded"])
     return None
 
 
-def _gaps(row: Json) -> tuple[BackupGap, ...]:
+def _parse_gaps(row: Json) -> tuple[BackupGap, ...]:
+    """Parse the gaps of a stored row. Raise ValueError if one of their times cannot be calculated with."""
     gaps = gaps_of(row)
     for gap in gaps:
         for time in filter(None, (gap.since, gap.last_without_time)):
-            _time(time.isoformat())
+            _parse_time(time.isoformat())
     return gaps
 
 
-def _time(text: Any) -> Any:
-    found = datetime.fromisoformat(text)
-    if found.tzinfo is None or found.year not in _YEARS:
+def _parse_time(text: str) -> datetime:
+    """Parse an ISO time. Raise ValueError if it has no zone, or a year at which arithmetic could overflow."""
+    time = datetime.fromisoformat(text)
+    if time.tzinfo is None or time.year not in _YEARS:
         raise ValueError(text)
-    return found
+    return time

@@ -1,4 +1,4 @@
-"""Read all BackupPolicies, and find that of a cluster."""
+"""Read all BackupPolicies, and find the policy of a cluster."""
 
 from __future__ import annotations
 
@@ -16,40 +16,46 @@ from hasteward.ports.kubernetes import ApiNotFound, Kubernetes
 
 @dataclass(frozen=True, slots=True)
 class Policies:
-    """The valid BackupPolicies by name, and the errors of the others. `unwritten` says why the operator
-    cannot write to the objects of clusters and repositories, by their names. `unlisted` says why it cannot
-    list clusters, by policy and engine.
-    """
+    """All BackupPolicies, with what the operator reports in their status."""
 
+    #: the valid policies by name
     specs: Mapping[str, PolicySpec] = field(default_factory=dict)
+    #: the error messages of the invalid policies
     broken: tuple[str, ...] = ()
+    #: why the operator cannot write to the object of a cluster or repository, by its name
     unwritten: Mapping[str, str] = field(default_factory=dict)
+    #: when each policy was created
     created: Mapping[str, datetime] = field(default_factory=dict)
+    #: why the operator cannot list clusters, by policy and engine
     unlisted: Mapping[tuple[str, str], str] = field(default_factory=dict)
 
-    def of(self, found: FoundCluster) -> ClusterPolicy | None:
-        """The policy of a cluster, including its annotations; None if it has none."""
-        return cluster_policy(self.specs, found.annotations, str(found.cluster))
+    def of(self, cluster: FoundCluster) -> ClusterPolicy | None:
+        """Return the cluster's policy with its annotations applied, or None if it has no policy."""
+        return cluster_policy(self.specs, cluster.annotations, str(cluster.cluster))
 
 
 def read_policies(kubernetes: Kubernetes) -> Policies:
-    """Read all BackupPolicies. Raises InvalidInput if the definition is missing, and the Api* errors."""
+    """Read all BackupPolicies. Raise InvalidInput if their CRD is missing, or an Api* error."""
     try:
         bodies = kubernetes.list(POLICIES, "")
     except ApiNotFound as error:
         raise not_installed("BackupPolicies") from error
-    specs, broken = {}, []
+    specs = {}
+    broken = []
+    unwritten = {}
+    created = {}
+    unlisted = {}
     for body in bodies:
+        name = str(body["metadata"]["name"])
         try:
-            specs[str(body["metadata"]["name"])] = policy_spec(body)
+            specs[name] = policy_spec(body)
         except HastewardError as error:
             broken.append(error.message)
-    rows = (row for body in bodies for row in (body.get("status") or {}).get("unwritten") or ())
-    metas = (body["metadata"] for body in bodies if body["metadata"].get("creationTimestamp"))
-    created = {one["name"]: datetime.fromisoformat(one["creationTimestamp"]) for one in metas}
-    unlisted = {
-        (body["metadata"]["name"], row["engine"]): row["message"]
-        for body in bodies
-        for row in (body.get("status") or {}).get("unlisted") or ()
-    }
-    return Policies(specs, tuple(broken), {row["name"]: row["message"] for row in rows}, created, unlisted)
+        if timestamp := body["metadata"].get("creationTimestamp"):
+            created[name] = datetime.fromisoformat(timestamp)
+        status = body.get("status") or {}
+        for row in status.get("unwritten") or ():
+            unwritten[row["name"]] = row["message"]
+        for row in status.get("unlisted") or ():
+            unlisted[name, row["engine"]] = row["message"]
+    return Policies(specs, tuple(broken), unwritten, created, unlisted)

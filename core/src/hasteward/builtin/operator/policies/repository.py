@@ -36,28 +36,35 @@ def repository_request(kubernetes: Kubernetes, name: str, access: Access | None 
     The Secret with the password is read when the repository is opened, through `access`. Raises InvalidInput
     and the Api* errors.
     """
-    return request_of(_get(kubernetes, name), kubernetes, access)
+    return request_of(_read_object(kubernetes, name), kubernetes, access)
 
 
 def request_of(body: Json, kubernetes: Kubernetes, access: Access | None = None) -> RepositoryRequest:
-    """The same for a BackupRepository that was read before."""
-    name, restic = str(body["metadata"]["name"]), objects.repository(body).restic
+    """Return the request for opening a BackupRepository, with the credentials and files from its Secrets.
+
+    The Secret with the password is read later through `access`, when the repository is opened.
+    """
+    name = str(body["metadata"]["name"])
+    restic = objects.repository(body).restic
     credentials = restic.env_secret_ref
     return RepositoryRequest(
         restic.repository,
         PasswordSecret(_password_secret(restic), f"passwordSecretRef of BackupRepository {name}"),
-        credentials=_credentials(kubernetes, credentials, name, backend_of(restic.repository)),
+        credentials=_read_credentials(kubernetes, credentials, name, backend_of(restic.repository)),
         access=access or Access(),
         name=location_of(name),
         claim=restic.volume_claim or "",
         options=ResticOptions(restic.options, restic.limit_upload, restic.limit_download),
-        files=_files(kubernetes, restic.files_secret_ref, name, backend_of(restic.repository)),
+        files=_read_files(kubernetes, restic.files_secret_ref, name, backend_of(restic.repository)),
         expected_ids=_expected_ids(body, restic.repository),
     )
 
 
 def _expected_ids(body: Json, location: str) -> tuple[str, ...]:
-    """The id that the operator has read at this location, and the id that a person has accepted instead."""
+    """Return the repository ids that are allowed at this location, or () if no id is recorded for it.
+
+    These are the id that the operator has read there, and the id that a person has accepted in its place.
+    """
     status = body.get("status") or {}
     if not status.get("repositoryId") or status.get("locationDigest") != digest(redact_location(location)):
         return ()
@@ -66,24 +73,29 @@ def _expected_ids(body: Json, location: str) -> tuple[str, ...]:
 
 
 def named_repository(body: Json, kubernetes: Kubernetes, access: Access) -> NamedRepository:
-    """A BackupRepository for the hook `repositories`. No Secret is read yet."""
-    name, location, secret = location_of(body["metadata"]["name"]), "", ""
+    """Describe a BackupRepository for the hook `repositories`, without reading any Secret yet."""
+    name = location_of(body["metadata"]["name"])
+    location = ""
+    secret = ""
     try:
         restic = objects.repository(body).restic
-        location, secret = restic.repository, _password_secret(restic)
-        state = _state(name, location, objects.repository_status(body))
+        location = restic.repository
+        secret = _password_secret(restic)
+        state = _published_state(name, location, objects.repository_status(body))
     except HastewardError as error:
         state = RepositoryData(name, "", "", State.FAILED, error.message)
     return NamedRepository(name, location, lambda: request_of(body, kubernetes, access), secret, state)
 
 
-def _state(name: str, location: str, status: BackupRepositoryStatus) -> RepositoryData | None:
-    """What the operator has written; None if the repository must be opened to tell."""
+def _published_state(name: str, location: str, status: BackupRepositoryStatus) -> RepositoryData | None:
+    """Return the state that the operator has published, or None if the repository must be opened to tell."""
     if status.ready is None:
-        path, why = local_path(location), "it is a path in the cluster, and no operator reports its state"
-        # unlike `Path.exists`, this does not raise for a folder that we may not enter
-        is_here = path is None or os.access(path, os.F_OK)
-        return None if is_here else RepositoryData(name, location, "", State.KNOWN, why)
+        path = local_path(location)
+        # Unlike `Path.exists`, `os.access` does not raise for a folder that we may not enter.
+        if path is None or os.access(path, os.F_OK):
+            return None
+        why = "it is a path in the cluster, and no operator reports its state"
+        return RepositoryData(name, location, "", State.KNOWN, why)
     return RepositoryData(
         name=name,
         location=redact_location(location),
@@ -98,11 +110,13 @@ def _state(name: str, location: str, status: BackupRepositoryStatus) -> Reposito
 
 
 def _password_secret(restic: Restic) -> str:
+    """Return where the repository's password is kept, as ``NAMESPACE/SECRET/KEY``."""
     secret = restic.password_secret_ref
     return f"{secret.namespace}/{secret.name}/{secret.key}"
 
 
-def _get(kubernetes: Kubernetes, name: str) -> Json:
+def _read_object(kubernetes: Kubernetes, name: str) -> Json:
+    """Read the BackupRepository `name`. If there is none, raise InvalidInput with the existing names."""
     if not _NAME.fullmatch(name):
         raise InvalidInput(
             f"{name!r} cannot be the name of a BackupRepository",
@@ -114,78 +128,97 @@ def _get(kubernetes: Kubernetes, name: str) -> Json:
     except ApiNotFound as error:
         if error.code == "kubernetes.kind_unknown":
             raise objects.not_installed("BackupRepositories") from error
-        there = _others(kubernetes)
+        existing = _existing_names(kubernetes)
         raise InvalidInput(
             f"there is no BackupRepository {name}",
-            hint=f"there are: {', '.join(there)}" if there else "hasteward get repositories",
+            hint=f"there are: {', '.join(existing)}" if existing else "hasteward get repositories",
             code="resource.missing",
         ) from error
 
 
-def _others(kubernetes: Kubernetes) -> list[str]:
-    """The names of all BackupRepositories, for a hint; none if they cannot be listed."""
+def _existing_names(kubernetes: Kubernetes) -> list[str]:
+    """Return the names of all BackupRepositories for a hint, or [] if they cannot be listed."""
     try:
-        return [str(one["metadata"]["name"]) for one in kubernetes.list(REPOSITORIES, "")]
+        return [str(body["metadata"]["name"]) for body in kubernetes.list(REPOSITORIES, "")]
     except HastewardError:
         return []
 
 
-def _credentials(
+def _read_credentials(
     kubernetes: Kubernetes, secret: SecretRef | None, name: str, backend: str
 ) -> dict[str, str] | None:
-    """The environment variables for the backend; None to use those of this process, which a cloud may set."""
+    """Read the backend's environment variables from the Secret of the BackupRepository `name`.
+
+    Return None to use the variables of this process, which a cloud may have set. Raise InvalidInput if the
+    Secret has no variable for the backend, or one that would make rclone run a program.
+    """
     if secret is None or not backend:
         return None
-    place, where = f"{secret.namespace}/{secret.name}", f"see envSecretRef of BackupRepository {name}"
-    data = _data(kubernetes, secret, where)
-    found = credentials_for(backend, data)
-    for key in found:
+    place = f"{secret.namespace}/{secret.name}"
+    hint = f"see envSecretRef of BackupRepository {name}"
+    data = _read_secret(kubernetes, secret, hint)
+    variables = credentials_for(backend, data)
+    for key in variables:
         if re.fullmatch(f"RCLONE_(.*_)?({RCLONE_PROGRAMS})", key, re.IGNORECASE):
             text = f"key {key} of the Secret {place} would make rclone run a program"
-            raise InvalidInput(text, hint=where, code="resource.invalid")
-    if not found:
+            raise InvalidInput(text, hint=hint, code="resource.invalid")
+    if not variables:
         keys = ", ".join(sorted(data)) or "none"
         raise InvalidInput(
             f"the Secret {place} has no variable that restic uses for {backend}; its keys are {keys}",
-            hint=where,
+            hint=hint,
             code="repository.no_credentials",
         )
-    return {key: _text(value, f"key {key} of the Secret {place}", where) for key, value in found.items()}
+    return {
+        key: _decode_text(value, f"key {key} of the Secret {place}", hint) for key, value in variables.items()
+    }
 
 
-def _files(kubernetes: Kubernetes, secret: SecretRef | None, name: str, backend: str) -> dict[str, str]:
-    """The files for the backend. Other keys are ignored, so that one Secret can serve several."""
+def _read_files(kubernetes: Kubernetes, secret: SecretRef | None, name: str, backend: str) -> dict[str, str]:
+    """Read the backend's files from the Secret of the BackupRepository `name`.
+
+    Files come in groups, such as a certificate and its key. Raise InvalidInput if the Secret has no group, or
+    only a part of one. Other keys are ignored, so that one Secret can serve several backends.
+    """
     if secret is None or not backend:
         return {}
-    place, where = f"{secret.namespace}/{secret.name}", f"see filesSecretRef of BackupRepository {name}"
-    data = {key: value for key, value in _data(kubernetes, secret, where).items() if value}
+    place = f"{secret.namespace}/{secret.name}"
+    hint = f"see filesSecretRef of BackupRepository {name}"
+    data = {key: value for key, value in _read_secret(kubernetes, secret, hint).items() if value}
     groups = groups_for(backend)
-    used = [key for group in groups if data.keys() & group for key in group]
-    missing = " and ".join(key for key in used if key not in data)
-    if missing or not used:
-        wanted = missing or ", or ".join(map(" and ".join, groups))
+    required: list[str] = []
+    for group in groups:
+        if any(key in data for key in group):
+            required += group
+    missing = " and ".join(key for key in required if key not in data)
+    if missing or not required:
+        wanted = missing or ", or ".join(" and ".join(group) for group in groups)
         raise InvalidInput(
             f"the Secret {place} lacks {wanted}; its keys are {', '.join(sorted(data)) or 'none'}",
-            hint=where,
+            hint=hint,
             code="repository.no_credentials",
         )
-    return {key: _text(data[key], f"key {key} of the Secret {place}", where) for key in used}
+    return {key: _decode_text(data[key], f"key {key} of the Secret {place}", hint) for key in required}
 
 
-def _data(kubernetes: Kubernetes, secret: SecretRef, where: str) -> dict[str, str]:
+def _read_secret(kubernetes: Kubernetes, secret: SecretRef, hint: str) -> dict[str, str]:
+    """Return the values of a Secret, still in base64. `hint` is for the error if the Secret does not
+    exist.
+    """
     try:
         data = kubernetes.get(SECRETS, secret.namespace, secret.name).get("data") or {}
     except ApiNotFound:
-        raise ApiNotFound(f"the Secret {secret.namespace}/{secret.name} does not exist", hint=where) from None
+        raise ApiNotFound(f"the Secret {secret.namespace}/{secret.name} does not exist", hint=hint) from None
     return {key: str(value or "") for key, value in data.items()}
 
 
-def _text(value: str, what: str, where: str) -> str:
+def _decode_text(value: str, what: str, hint: str) -> str:
+    """Decode a base64 value of a Secret. Raise InvalidInput, naming the value as `what`, if it is binary."""
     try:
         text = text_of(base64.b64decode(value, validate=True)).strip("\r\n")
     except (binascii.Error, NotText):
-        text = "\0"
-    if "\0" in text:
-        # raised outside of `except`, because the cause would quote the secret
-        raise InvalidInput(f"{what} is not text", hint=where, code="repository.no_credentials")
+        text = None
+    if text is None or "\0" in text:
+        # This is raised outside of `except`, because the cause would quote the secret.
+        raise InvalidInput(f"{what} is not text", hint=hint, code="repository.no_credentials")
     return text

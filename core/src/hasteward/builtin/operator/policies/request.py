@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Mapping
 from dataclasses import dataclass, field, fields
 from typing import TYPE_CHECKING, ClassVar
@@ -63,33 +64,32 @@ class PoliciesRequest:
     options: Mapping[str, Mapping[str, Value]] = field(default_factory=dict)
 
     def perform(self, run: Execution) -> PoliciesData:
-        """List them. Only reads objects of the API server, and contacts no database."""
+        """List the policies with their clusters and problems. No database is contacted."""
         from hasteward.builtin.operator.policies.reading import read_policies
 
         policies = read_policies(run.kubernetes(self.access))
-        found, problems = self._clusters(run)
-        under: dict[str, list[ClusterData]] = {name: [] for name in policies.specs}
-        for one in found:
-            policy = policies.of(one)
+        clusters, problems = self._clusters(run)
+        by_policy: dict[str, list[ClusterData]] = defaultdict(list)
+        for cluster in clusters:
+            policy = policies.of(cluster)
             if policy is None:
                 continue
-            under.setdefault(policy.policy, []).append(ClusterData.of(one.cluster))
-            problems += [f"{one.cluster}: {text}" for text in policy.problems]
-        taken = {one.name for one in fields(PolicyData)} - {"name", "clusters"}
-        return PoliciesData(
-            tuple(
-                PolicyData(
-                    name=name,
-                    clusters=tuple(under[name]),
-                    **{each: getattr(spec, each) for each in taken},
-                )
-                for name, spec in sorted(policies.specs.items())
-            ),
-            (*policies.broken, *problems),
-        )
+            by_policy[policy.policy].append(ClusterData.of(cluster.cluster))
+            problems += [f"{cluster.cluster}: {text}" for text in policy.problems]
+        spec_fields = {column.name for column in fields(PolicyData)} - {"name", "clusters"}
+        rows = []
+        for name, spec in sorted(policies.specs.items()):
+            values = {field_name: getattr(spec, field_name) for field_name in spec_fields}
+            rows.append(PolicyData(name=name, clusters=tuple(by_policy[name]), **values))
+        return PoliciesData(tuple(rows), problems=(*policies.broken, *problems))
 
     def _clusters(self, run: Execution) -> tuple[list[FoundCluster], list[str]]:
-        """The clusters of all engines, and the errors of those that could not list them."""
-        found, unread = Search(self.access, self.namespace, self.options).all(run, discovering(run))
-        why = [f"the clusters of {engine.info.name} are not known: {one.reason}" for engine, one in unread]
-        return [cluster for _, cluster in found], why
+        """Return the clusters of all engines, and a message for each engine that could not list its
+        clusters.
+        """
+        listed, unread = Search(self.access, self.namespace, self.options).all(run, discovering(run))
+        problems = [
+            f"the clusters of {engine.info.name} are not known: {failure.reason}"
+            for engine, failure in unread
+        ]
+        return [cluster for _, cluster in listed], problems

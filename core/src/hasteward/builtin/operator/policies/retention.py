@@ -1,4 +1,4 @@
-"""What the BackupPolicies keep."""
+"""The retentions of the BackupPolicies, for ``prune``."""
 
 from __future__ import annotations
 
@@ -15,17 +15,25 @@ from hasteward.ports.request import Access
 def retentions(
     run: Execution, access: Access, clusters: Callable[[], Sequence[FoundCluster]], *, by_policy: bool
 ) -> Iterator[ConfiguredRetention]:
-    """That of each cluster. A suspended policy removes nothing, but says what its owner wants to keep."""
+    """Yield the retention of each cluster that has a BackupPolicy, and warn of invalid policies.
+
+    With `by_policy`, the retentions decide what is removed, so suspended and invalid clusters are left out.
+    Otherwise they only make a manual prune keep more, and a suspended policy still says what its owner wants
+    to keep.
+    """
     policies = read_policies(run.kubernetes(access))
     for text in policies.broken:
         run.warn("policy.invalid", text)
-    for found in clusters():
-        policy = policies.of(found)
-        if policy is None or (by_policy and (found.problem or not policy.active)):
+    for cluster in clusters():
+        policy = policies.of(cluster)
+        if policy is None:
             continue
-        for problem in policy.problems if by_policy else ():
-            run.warn("policy.invalid", f"{found.cluster}: {problem}")
+        if by_policy:
+            if cluster.problem or not policy.active:
+                continue
+            for problem in policy.problems:
+                run.warn("policy.invalid", f"{cluster.cluster}: {problem}")
         if policy.retention:
-            yield ConfiguredRetention(f"BackupPolicy {policy.policy}", policy.retention, (found.cluster,))
+            yield ConfiguredRetention(f"BackupPolicy {policy.policy}", policy.retention, (cluster.cluster,))
         elif not by_policy:
-            run.warn("policy.unread", f"the retention of {found.cluster} is not known, {UNREAD}")
+            run.warn("policy.unread", f"the retention of {cluster.cluster} is not known, {UNREAD}")

@@ -20,15 +20,14 @@ from hasteward.domain.selection import WHOLE, Selection
 from hasteward.scheduling.schedule import UTC_ZONE, Schedule, time_zone
 
 #: clusters with the same policy share the schedules of their repositories
-_parse = lru_cache(maxsize=4096)(Schedule.parse)
+_parse_schedule = lru_cache(maxsize=4096)(Schedule.parse)
 
 #: the prefix of all annotations
 PREFIX = LABEL_PREFIX
-#: disables a schedule, also that of the BackupPolicy
+#: disables a schedule; in an annotation, it also overrides the schedule of the BackupPolicy
 NEVER = "never"
-_KEPT = Retention()
+_DEFAULT_RETENTION = Retention()
 _COUNTS = ("last", "daily", "weekly", "monthly", "yearly")
-_SELECTION = ("databases", "exclude-databases", "exclude-table-data")
 #: the annotations that users set; the operator writes the others with this prefix
 SETTINGS = (
     "policy",
@@ -40,7 +39,9 @@ SETTINGS = (
     "verify-schedule",
     "native-verify-schedule",
     "repositories",
-    *_SELECTION,
+    "databases",
+    "exclude-databases",
+    "exclude-table-data",
     *(f"retention-keep-{count}" for count in _COUNTS),
     "retention-keep-after-loss",
     "heal-timeout",
@@ -50,12 +51,13 @@ SETTINGS = (
     "may-shrink",
 )
 #: used if a schedule is invalid
-_FALLBACKS = {"backup": "H H * * *", "triage": "H/15 * * * *"}
+_FALLBACK_SCHEDULES = {"backup": "H H * * *", "triage": "H/15 * * * *"}
 #: how similar an unknown annotation must be to a known one to count as misspelt, from 0 to 1
 _SIMILARITY = 0.8
 #: the maximum length of a value in a message
-_QUOTED = 60
-_TRUE, _FALSE = frozenset({"true", "yes", "on", "1"}), frozenset({"false", "no", "off", "0", ""})
+_MAX_QUOTED = 60
+_TRUE = frozenset({"true", "yes", "on", "1"})
+_FALSE = frozenset({"false", "no", "off", "0", ""})
 
 
 class Mode(StrEnum):
@@ -89,22 +91,22 @@ class PolicySpec:
     method: Method = Method.DUMP
     repositories: tuple[str, ...] = ()
     copy_to: tuple[str, ...] = ()
-    keep_last: int = _KEPT.last
-    keep_daily: int = _KEPT.daily
-    keep_weekly: int = _KEPT.weekly
-    keep_monthly: int = _KEPT.monthly
-    keep_yearly: int = _KEPT.yearly
+    keep_last: int = _DEFAULT_RETENTION.last
+    keep_daily: int = _DEFAULT_RETENTION.daily
+    keep_weekly: int = _DEFAULT_RETENTION.weekly
+    keep_monthly: int = _DEFAULT_RETENTION.monthly
+    keep_yearly: int = _DEFAULT_RETENTION.yearly
     keep_within: str = ""
     verify_namespace: str = "hasteward-drills"
     heal_timeout: int = 600
     delete_timeout: int = 300
     verify_pull_secrets: tuple[str, ...] = ()
     native_verify_schedule: str = ""
-    keep_after_loss: int = _KEPT.after_loss
+    keep_after_loss: int = _DEFAULT_RETENTION.after_loss
 
 
 #: used if the BackupPolicy does not exist
-_MISSING = PolicySpec(prune_schedule="")
+_MISSING_SPEC = PolicySpec(prune_schedule="")
 
 
 @dataclass(frozen=True, slots=True)
@@ -166,76 +168,88 @@ class ClusterPolicy:
 def cluster_policy(
     policies: Mapping[str, PolicySpec], annotations: Mapping[str, str], cluster: str
 ) -> ClusterPolicy | None:
-    """The policy of a cluster whose object has these annotations; None if it names no policy or is excluded.
+    """Combine a cluster's BackupPolicy with the annotations on its object, which override the policy.
 
-    `policies` are all BackupPolicies by name. The values of ``H`` in schedules are derived from the name
-    `cluster`.
+    Return None if the cluster names no policy or is excluded. `policies` are all BackupPolicies by name. The
+    values of ``H`` in schedules are derived from the name `cluster`.
     """
-    given = _Annotations(annotations)
+    reader = _AnnotationReader(annotations)
     name = policy_name(annotations)
-    if not name or given.flag("exclude"):
+    if not name or reader.flag("exclude"):
         return None
     spec = policies.get(name)
     if spec is None:
-        given.invalid("policy", "is not an existing BackupPolicy; only the other annotations apply")
-        given.gaps.append(PolicyGap("policy.gone", f"there is no valid BackupPolicy {name[:_QUOTED]}"))
-        given.ambiguous = True
-        spec = _MISSING
-    zone = _zone(given, spec)
-    repositories = _repositories(given, spec)
-    copy_to = tuple(one for one in dict.fromkeys(spec.copy_to) if one not in repositories)
-    backup = _schedule(given, "backup", spec.backup_schedule, zone, cluster)
+        reader.report_invalid("policy", "is not an existing BackupPolicy; only the other annotations apply")
+        reader.gaps.append(PolicyGap("policy.gone", f"there is no valid BackupPolicy {name[:_MAX_QUOTED]}"))
+        reader.ambiguous = True
+        spec = _MISSING_SPEC
+    zone = _zone(reader, spec)
+    repositories = _repositories(reader, spec)
+    copy_to = tuple(
+        repository for repository in dict.fromkeys(spec.copy_to) if repository not in repositories
+    )
+    backup = _schedule(reader, "backup", spec.backup_schedule, zone, cluster)
     if backup and not repositories and spec.method is not Method.NATIVE:
-        given.problems.append(f"BackupPolicy {name}: no repository is set, so no backups are made")
-        given.gap("policy.no_repository")
-    selection = _selection(given)
-    given.find_misspelt()
+        reader.problems.append(f"BackupPolicy {name}: no repository is set, so no backups are made")
+        reader.mark_last_as_gap("policy.no_repository")
+    selection = _selection(reader)
+    reader.find_misspelt()
     return ClusterPolicy(
         policy=name,
-        suspended=given.flag("suspend") or spec.suspend,
+        suspended=reader.flag("suspend") or spec.suspend,
         method=spec.method,
         backup=backup,
-        triage=_schedule(given, "triage", spec.triage_schedule, zone, cluster),
-        verify=_schedule(given, "verify", spec.verify_schedule, zone, cluster),
-        native_verify=_schedule(given, "native-verify", spec.native_verify_schedule, zone, cluster),
+        triage=_schedule(reader, "triage", spec.triage_schedule, zone, cluster),
+        verify=_schedule(reader, "verify", spec.verify_schedule, zone, cluster),
+        native_verify=_schedule(reader, "native-verify", spec.native_verify_schedule, zone, cluster),
         verify_namespace=spec.verify_namespace,
         verify_pull_secrets=spec.verify_pull_secrets,
         repositories=repositories,
         copy_to=copy_to,
-        upkeep=tuple(_upkeep(given, spec, zone, one) for one in (*repositories, *copy_to)),
-        retention=None if spec is _MISSING else _retention(given, spec),
-        heal_seconds=given.seconds("heal-timeout", spec.heal_timeout),
-        delete_seconds=given.seconds("delete-timeout", spec.delete_timeout),
-        accepted=_accepted(given),
-        mode=_mode(given, spec.mode),  # last, because any ambiguous annotation disables repairs
-        problems=tuple(dict.fromkeys(given.problems)),
-        gaps=tuple(dict.fromkeys(given.gaps)),
+        upkeep=tuple(
+            _maintenance(reader, spec, zone, repository) for repository in (*repositories, *copy_to)
+        ),
+        retention=None if spec is _MISSING_SPEC else _retention(reader, spec),
+        heal_seconds=reader.seconds("heal-timeout", spec.heal_timeout),
+        delete_seconds=reader.seconds("delete-timeout", spec.delete_timeout),
+        accepted=_accepted_gap_ids(reader),
+        mode=_mode(reader, spec.mode),  # last, because any ambiguous annotation disables repairs
+        problems=tuple(dict.fromkeys(reader.problems)),
+        gaps=tuple(dict.fromkeys(reader.gaps)),
         time_zone=zone,
         selection=selection,
-        may_shrink=_names(given, "may-shrink"),
+        may_shrink=_names(reader, "may-shrink"),
     )
 
 
 def belongs_to(operator: str, labels: Mapping[str, str]) -> bool:
-    """Whether a BackupPolicy or BackupRepository with these labels is for the operator in this namespace."""
+    """Return whether a BackupPolicy or BackupRepository with these labels is meant for an operator.
+
+    `operator` is the operator's namespace; "" matches everything. An object without the label is for all
+    operators.
+    """
     return not operator or labels.get(f"{PREFIX}operator", operator) == operator
 
 
 def policy_name(annotations: Mapping[str, str]) -> str:
-    """The BackupPolicy that a cluster's object names; "" if it names none."""
-    return _Annotations(annotations).text("policy").lower()
+    """Return the name of the BackupPolicy in a cluster's annotations, or "" if they name none."""
+    return _AnnotationReader(annotations).text("policy").lower()
 
 
 def is_uncovered(annotations: Mapping[str, str]) -> bool:
-    """Whether a cluster's object names no policy, never did, and is not excluded."""
-    given = _Annotations(annotations)
-    return not (given.text("policy") or given.text("managed") or given.flag("exclude"))
+    """Return whether a cluster names no policy, was never managed, and is not excluded on purpose."""
+    reader = _AnnotationReader(annotations)
+    return not (reader.text("policy") or reader.text("managed") or reader.flag("exclude"))
 
 
 def lost_policy(annotations: Mapping[str, str]) -> ClusterPolicy | None:
-    """What is left for a cluster that had a policy and names none any more; None if it is excluded."""
-    given = _Annotations(annotations)
-    if given.flag("exclude"):
+    """Return the placeholder policy of a managed cluster whose annotation ``policy`` has disappeared.
+
+    It schedules nothing, and has a gap which reports that the backups have stopped. Return None if the
+    cluster is excluded on purpose.
+    """
+    reader = _AnnotationReader(annotations)
+    if reader.flag("exclude"):
         return None
     text = (
         f"the annotation {PREFIX}policy is gone, so nothing is backed up. Set it again where the object is"
@@ -243,16 +257,16 @@ def lost_policy(annotations: Mapping[str, str]) -> ClusterPolicy | None:
     )
     return ClusterPolicy(
         "",
-        mode=_mode(given, Mode.TRIAGE),
-        suspended=given.flag("suspend"),
+        mode=_mode(reader, Mode.TRIAGE),
+        suspended=reader.flag("suspend"),
         retention=None,
-        accepted=_accepted(given),
+        accepted=_accepted_gap_ids(reader),
         gaps=(PolicyGap("policy.annotation_gone", text),),
     )
 
 
 @dataclass(slots=True)
-class _Annotations:
+class _AnnotationReader:
     """The annotations of a cluster's object. Reading an invalid one adds to `problems`.
 
     `ambiguous` is set if an invalid annotation may have been meant to stop the operator.
@@ -263,49 +277,53 @@ class _Annotations:
     gaps: list[PolicyGap] = field(default_factory=list)
     ambiguous: bool = False
 
-    def gap(self, code: str) -> None:
-        """The last problem has the effect that something is not done at all."""
+    def mark_last_as_gap(self, code: str) -> None:
+        """Also record the most recent problem as a gap: because of it, some task is not done at all."""
         self.gaps.append(PolicyGap(code, self.problems[-1]))
 
     def text(self, name: str) -> str:
-        """The value without surrounding whitespace; "" if it is missing."""
+        """Return the annotation's value without surrounding whitespace, or "" if it is missing."""
         return self.values.get(PREFIX + name, "").strip()
 
-    def invalid(self, name: str, why: str) -> None:
+    def report_invalid(self, name: str, why: str) -> None:
         """Add a problem with the value of an annotation."""
-        self.problems.append(f"annotation {PREFIX}{name}: {self.text(name)[:_QUOTED]!r} {why}")
+        self.problems.append(f"annotation {PREFIX}{name}: {self.text(name)[:_MAX_QUOTED]!r} {why}")
 
     def flag(self, name: str) -> bool:
-        """Whether the annotation is true."""
+        """Return whether the annotation is true.
+
+        An invalid value counts as false, but disables automatic repairs: it may have been meant to stop the
+        operator.
+        """
         value = self.text(name).lower()
         if value not in _TRUE | _FALSE:
             self.ambiguous = True
-            self.invalid(
+            self.report_invalid(
                 name, "is neither true nor false; automatic repairs are disabled until it is corrected"
             )
         return value in _TRUE
 
     def count(self, name: str, default: int) -> int:
-        """The number, or `default` if it is missing or invalid."""
+        """Return the annotation as a number, or `default` if it is missing or invalid."""
         value = self.text(name)
         if re.fullmatch("[0-9]{1,9}", value):
             return int(value)
         if value:
-            self.invalid(name, "is not a number")
+            self.report_invalid(name, "is not a number")
         return default
 
     def seconds(self, name: str, default: int) -> int:
-        """The number of seconds, or `default` if it is missing or invalid."""
+        """Return the annotation as a timeout in seconds, or `default` if it is missing, invalid or 0."""
         value = self.count(name, default)
         if value == 0:
-            self.invalid(name, "is too short")
+            self.report_invalid(name, "is too short")
             return default
         return value
 
     def schedule(self, place: str, text: str, zone: str, name: str) -> Schedule | None:
-        """Parse a schedule that was found at `place`; None if it is invalid."""
+        """Parse a schedule. If it is invalid, add a problem that names its `place`, and return None."""
         try:
-            return _parse(text, zone, name)
+            return _parse_schedule(text, zone, name)
         except InvalidInput as error:
             self.problems.append(f"{place}: {error.message}; {error.hint}")
             return None
@@ -313,116 +331,154 @@ class _Annotations:
     def find_misspelt(self) -> None:
         """Add a problem for each unknown annotation that is similar to a known one."""
         for key in self.values:
-            meant = _meant(key.removeprefix(PREFIX)) if key.startswith(PREFIX) else ""
+            meant = _intended_setting(key.removeprefix(PREFIX)) if key.startswith(PREFIX) else ""
             if meant:
                 self.ambiguous = True
                 self.problems.append(f"unknown annotation {key}; did you mean {meant}?")
 
 
 @lru_cache(maxsize=1024)
-def _meant(name: str) -> str:
-    """The setting that a misspelt name is similar to; "" if the name is correct or similar to none."""
-    return "" if name in SETTINGS else next(iter(get_close_matches(name, SETTINGS, 1, _SIMILARITY)), "")
+def _intended_setting(name: str) -> str:
+    """Return the setting that a misspelt name resembles; "" if the name is correct or resembles none."""
+    if name in SETTINGS:
+        return ""
+    matches = get_close_matches(name, SETTINGS, n=1, cutoff=_SIMILARITY)
+    return matches[0] if matches else ""
 
 
-def _mode(given: _Annotations, default: Mode) -> Mode:
-    value, mode = given.text("mode").lower(), default
+def _mode(reader: _AnnotationReader, default: Mode) -> Mode:
+    """Return the mode from the annotation, or else `default`.
+
+    If any annotation is ambiguous, ``repair`` is lowered to ``triage``, because the user may have meant to
+    stop the operator.
+    """
+    value = reader.text("mode").lower()
+    mode = default
     if value in tuple(Mode):
         mode = Mode(value)
     elif value:
-        given.ambiguous = True
+        reader.ambiguous = True
         why = f"is not one of {', '.join(Mode)}; automatic repairs are disabled until it is corrected"
-        given.invalid("mode", why)
-    return Mode.TRIAGE if given.ambiguous and mode is Mode.REPAIR else mode
+        reader.report_invalid("mode", why)
+    return Mode.TRIAGE if reader.ambiguous and mode is Mode.REPAIR else mode
 
 
-def _zone(given: _Annotations, spec: PolicySpec) -> str:
+def _zone(reader: _AnnotationReader, spec: PolicySpec) -> str:
+    """Return the policy's time zone. If it is invalid, add a problem and return UTC."""
     try:
         return time_zone(spec.time_zone)
     except InvalidInput as error:
-        given.problems.append(f"{_field(given, 'timeZone')}: {error.message}; {UTC_ZONE} is used")
+        reader.problems.append(f"{_field_label(reader, 'timeZone')}: {error.message}; {UTC_ZONE} is used")
         return UTC_ZONE
 
 
-def _field(given: _Annotations, name: str) -> str:
-    return f"BackupPolicy {given.text('policy').lower()}: spec.{name}"
+def _field_label(reader: _AnnotationReader, name: str) -> str:
+    """Return how a message refers to a field of the cluster's BackupPolicy."""
+    return f"BackupPolicy {reader.text('policy').lower()}: spec.{name}"
 
 
-def _schedule(given: _Annotations, kind: str, default: str, zone: str, cluster: str) -> Schedule | None:
-    """The schedule of the annotation, or else `default`, that of the BackupPolicy. If what is set is invalid,
-    `_FALLBACKS`.
+def _schedule(reader: _AnnotationReader, kind: str, default: str, zone: str, cluster: str) -> Schedule | None:
+    """Return the schedule for a kind of task: from the annotation, or else the BackupPolicy's `default`.
+
+    Return None if the task is disabled. If only invalid schedules are set, backups and triages get a fallback
+    schedule, so that a typo does not stop them. Other tasks are then reported as a gap.
     """
+    field_name = f"{kind}Schedule".replace("-verify", "Verify")
     places = {
-        f"annotation {PREFIX}{kind}-schedule": given.text(f"{kind}-schedule"),
-        _field(given, f"{kind}Schedule".replace("-verify", "Verify")): default.strip(),
+        f"annotation {PREFIX}{kind}-schedule": reader.text(f"{kind}-schedule"),
+        _field_label(reader, field_name): default.strip(),
     }
-    written = {place: text for place, text in places.items() if text}
-    for place, text in written.items():
+    configured = {place: text for place, text in places.items() if text}
+    for place, text in configured.items():
         if text.lower() == NEVER:
             return None
-        found = given.schedule(place, text, zone, f"{cluster} {kind}")
-        if found:
-            return found
-    if not written:
+        schedule = reader.schedule(place, text, zone, f"{cluster} {kind}")
+        if schedule:
+            return schedule
+    if not configured:
         return None
-    if kind not in _FALLBACKS:
-        given.gap("policy.schedule")
+    if kind not in _FALLBACK_SCHEDULES:
+        reader.mark_last_as_gap("policy.schedule")
         return None
-    return Schedule.parse(_FALLBACKS[kind], zone, f"{cluster} {kind}")
+    return Schedule.parse(_FALLBACK_SCHEDULES[kind], zone, f"{cluster} {kind}")
 
 
-def _repositories(given: _Annotations, spec: PolicySpec) -> tuple[str, ...]:
-    """The repositories of the annotation, or else of the BackupPolicy; both if the annotation is invalid."""
-    names = list(filter(None, re.split(r"[\s,]+", given.text("repositories").lower())))
-    valid = [one for one in names if re.fullmatch("[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?", one)]
-    if valid != names:
-        given.invalid(
+def _repositories(reader: _AnnotationReader, spec: PolicySpec) -> tuple[str, ...]:
+    """Return the repositories from the annotation, or else from the BackupPolicy.
+
+    If the annotation is partly invalid, both are used, so that a typo does not lead to fewer backups.
+    """
+    names = re.findall(r"[^\s,]+", reader.text("repositories").lower())
+    repositories = [name for name in names if re.fullmatch("[a-z0-9]([a-z0-9.-]{0,251}[a-z0-9])?", name)]
+    is_invalid = repositories != names
+    if is_invalid:
+        reader.report_invalid(
             "repositories", "is not a list of BackupRepositories; those of the policy are also used"
         )
-    return tuple(dict.fromkeys(valid if valid and valid == names else (*valid, *spec.repositories)))
+    if is_invalid or not names:
+        repositories += spec.repositories
+    return tuple(dict.fromkeys(repositories))
 
 
-def _names(given: _Annotations, annotation: str) -> tuple[str, ...]:
-    """Names and patterns may contain spaces, so only commas and line breaks separate them."""
-    words = map(str.strip, re.split(r"[,\n]", given.text(annotation)))
-    return tuple(dict.fromkeys(filter(None, words)))
+def _names(reader: _AnnotationReader, annotation: str) -> tuple[str, ...]:
+    """Return the distinct names or patterns that an annotation lists.
+
+    They may contain spaces, so only commas and line breaks separate them.
+    """
+    names = [name.strip() for name in re.split(r"[,\n]", reader.text(annotation))]
+    return tuple(dict.fromkeys(name for name in names if name))
 
 
-def _selection(given: _Annotations) -> Selection:
-    selection = Selection(*(_names(given, annotation) for annotation in _SELECTION))
-    if not all(map(selection.holds, selection.databases)):
-        given.invalid("exclude-databases", "names a selected database; everything is backed up")
+def _selection(reader: _AnnotationReader) -> Selection:
+    """Return what the annotations select for backups. If they contradict each other, select everything."""
+    selection = Selection(
+        databases=_names(reader, "databases"),
+        exclude_databases=_names(reader, "exclude-databases"),
+        exclude_table_data=_names(reader, "exclude-table-data"),
+    )
+    if not all(selection.holds(database) for database in selection.databases):
+        reader.report_invalid("exclude-databases", "names a selected database; everything is backed up")
         return WHOLE
     return selection
 
 
-def _accepted(given: _Annotations) -> tuple[str, ...]:
-    words = list(filter(None, re.split(r"[\s,+]+", given.text("accept-gaps"))))
+def _accepted_gap_ids(reader: _AnnotationReader) -> tuple[str, ...]:
+    """Return the gap ids in the annotation ``accept-gaps``, such as ``1a2b3c4d,5e6f7a8b``."""
+    words = re.findall(r"[^\s,+]+", reader.text("accept-gaps"))
     ids = [word for word in words if re.fullmatch("[0-9a-f]{8}", word)]
     if ids != words:
-        given.invalid("accept-gaps", "is not a list of the ids of gaps; `hasteward get status` prints them")
+        reader.report_invalid(
+            "accept-gaps", "is not a list of the ids of gaps; `hasteward get status` prints them"
+        )
     return tuple(ids)
 
 
-def _upkeep(given: _Annotations, spec: PolicySpec, zone: str, repository: str) -> Maintenance:
+def _maintenance(reader: _AnnotationReader, spec: PolicySpec, zone: str, repository: str) -> Maintenance:
+    """Return when a repository is checked and pruned. An invalid schedule is disabled and reported as a gap.
+
+    ``H`` is derived from the repository's name, so all clusters of the policy get the same times.
+    """
+
     def schedule(kind: str, text: str) -> Schedule | None:
         if text.strip().lower() in {"", NEVER}:
             return None
-        found = given.schedule(_field(given, f"{kind}Schedule"), text, zone, f"{repository} {kind}")
-        if found is None:
-            given.gap("policy.schedule")
-        return found
+        parsed = reader.schedule(_field_label(reader, f"{kind}Schedule"), text, zone, f"{repository} {kind}")
+        if parsed is None:
+            reader.mark_last_as_gap("policy.schedule")
+        return parsed
 
     return Maintenance(
         repository, check=schedule("check", spec.check_schedule), prune=schedule("prune", spec.prune_schedule)
     )
 
 
-def _retention(given: _Annotations, spec: PolicySpec) -> Retention | None:
-    """The retention of the BackupPolicy, with the numbers of the annotations. If one of them is invalid, the
-    others can only increase the values of the policy.
+def _retention(reader: _AnnotationReader, spec: PolicySpec) -> Retention | None:
+    """Return the retention of the BackupPolicy, with the counts that annotations override.
+
+    If one of these annotations is invalid, the others can only raise the counts, so that a typo removes no
+    backup. Return None, which prevents pruning, if even the policy's own retention is invalid.
     """
-    default = {
+    policy_counts = {
         "last": spec.keep_last,
         "daily": spec.keep_daily,
         "weekly": spec.keep_weekly,
@@ -430,17 +486,17 @@ def _retention(given: _Annotations, spec: PolicySpec) -> Retention | None:
         "yearly": spec.keep_yearly,
         "after_loss": spec.keep_after_loss,
     }
-    known = len(given.problems)
+    earlier_problems = len(reader.problems)
     wanted = {
-        name: given.count(f"retention-keep-{name.replace('_', '-')}", count)
-        for name, count in default.items()
+        name: reader.count(f"retention-keep-{name.replace('_', '-')}", count)
+        for name, count in policy_counts.items()
     }
-    if len(given.problems) > known:
-        wanted = {name: max(count, default[name]) for name, count in wanted.items()}
-    for counts in (wanted, default):
+    if len(reader.problems) > earlier_problems:
+        wanted = {name: max(count, policy_counts[name]) for name, count in wanted.items()}
+    for counts in (wanted, policy_counts):
         try:
             return Retention(**counts, within=spec.keep_within)
         except InvalidInput as error:
-            given.problems.append(f"retention: {error.message}")
-    given.gap("policy.retention")
+            reader.problems.append(f"retention: {error.message}")
+    reader.mark_last_as_gap("policy.retention")
     return None

@@ -12,48 +12,61 @@ if TYPE_CHECKING:
     from hasteward.cli.paint import Paint
 
 
+_HEADER = ("NAME", "BACKUP", "TRIAGE", "MODE", "REPOSITORIES", "CLUSTERS")
+_WIDE_HEADER = (*_HEADER, "VERIFY", "CHECK", "PRUNE", "ZONE", "METHOD", "COPY TO", "KEEP")
+
+
 def policies(data: PoliciesData, paint: Paint, *, wide: bool = False) -> Iterable[str]:
-    """One line per policy, then the problems."""
-    if data.policies:
-        header = ("NAME", "BACKUP", "TRIAGE", "MODE", "REPOSITORIES", "CLUSTERS")
-        rows = [(*_told(one, paint), *(_more(one) if wide else ())) for one in data.policies]
-        yield from table((*header, *(_WIDE if wide else ())), rows, right=("CLUSTERS",))
+    """Yield a table with a line for each policy, and then the problems."""
+    rows = []
+    for policy in data.policies:
+        cells = _cells(policy, paint)
+        if wide:
+            cells += _wide_cells(policy)
+        rows.append(cells)
+    if rows:
+        yield from table(_WIDE_HEADER if wide else _HEADER, rows, right=("CLUSTERS",))
     else:
         yield "No BackupPolicy was found."
     for text in data.problems:
         yield f"{paint.warn('problem')} {text}"
 
 
-_WIDE = ("VERIFY", "CHECK", "PRUNE", "ZONE", "METHOD", "COPY TO", "KEEP")
-
-
-def _told(one: PolicyData, paint: Paint) -> tuple[str, ...]:
+def _cells(policy: PolicyData, paint: Paint) -> tuple[str, ...]:
+    """Return the table cells that are always shown for a policy."""
     return (
-        one.name,
-        one.backup_schedule or "-",
-        one.triage_schedule or "-",
-        paint.warn("suspended") if one.suspend else one.mode,
-        ",".join(one.repositories) or "-",
-        str(len(one.clusters)),
+        policy.name,
+        policy.backup_schedule or "-",
+        policy.triage_schedule or "-",
+        paint.warn("suspended") if policy.suspend else policy.mode,
+        ",".join(policy.repositories) or "-",
+        str(len(policy.clusters)),
     )
 
 
-def _more(one: PolicyData) -> tuple[str, ...]:
+def _wide_cells(policy: PolicyData) -> tuple[str, ...]:
+    """Return the table cells that ``--output wide`` adds for a policy."""
     counts = {
-        "last": one.keep_last,
-        "daily": one.keep_daily,
-        "weekly": one.keep_weekly,
-        "monthly": one.keep_monthly,
-        "yearly": one.keep_yearly,
+        "last": policy.keep_last,
+        "daily": policy.keep_daily,
+        "weekly": policy.keep_weekly,
+        "monthly": policy.keep_monthly,
+        "yearly": policy.keep_yearly,
     }
     keep = [f"{count} {name}" for name, count in counts.items() if count]
-    native = one.native_verify_schedule and f"{one.native_verify_schedule} (native)"
+    if policy.keep_within:
+        keep.append(f"within {policy.keep_within}")
+    verify_schedules = []
+    if policy.verify_schedule:
+        verify_schedules.append(policy.verify_schedule)
+    if policy.native_verify_schedule:
+        verify_schedules.append(f"{policy.native_verify_schedule} (native)")
     return (
-        ", ".join(filter(None, (one.verify_schedule, native))) or "-",
-        one.check_schedule or "-",
-        one.prune_schedule or "-",
-        one.time_zone,
-        one.method,
-        ",".join(one.copy_to) or "-",
-        ", ".join([*keep, *([f"within {one.keep_within}"] if one.keep_within else [])]),
+        ", ".join(verify_schedules) or "-",
+        policy.check_schedule or "-",
+        policy.prune_schedule or "-",
+        policy.time_zone,
+        policy.method,
+        ",".join(policy.copy_to) or "-",
+        ", ".join(keep),
     )
