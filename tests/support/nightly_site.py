@@ -7,7 +7,8 @@ from dataclasses import replace
 from typing import Any
 
 from hasteward import Algorithm, DumpProof, Gap, SectionWriter, hookimpl
-from hasteward.builtin.prune.rules import decide, leftovers, spent_pins
+from hasteward.builtin.prune.leftovers import leftovers, spent_pins
+from hasteward.builtin.prune.rules import decide
 from hasteward.domain.errors import DependencyError, SourceLost
 from hasteward.domain.history import open_gaps
 from hasteward.domain.retention_policy import Policy

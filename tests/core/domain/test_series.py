@@ -10,7 +10,8 @@ from zoneinfo import ZoneInfo
 
 import pytest
 
-from hasteward.builtin.prune.rules import decide, leftovers
+from hasteward.builtin.prune.leftovers import leftovers
+from hasteward.builtin.prune.rules import decide
 from hasteward.domain import records, zone
 from hasteward.domain.retention_policy import Policy
 from hasteward.domain.series import lineages

@@ -11,7 +11,7 @@ from nightly_site import LIVE, Site, unreadable, without
 from hasteward import Gap
 from hasteward.app.gaps import gap_facts, gaps_of
 from hasteward.builtin.copy.rules import lacking
-from hasteward.builtin.prune.rules import leftovers
+from hasteward.builtin.prune.leftovers import leftovers
 from hasteward.domain.gaps import MORE, NOT_COMPARED, SHRUNK, split_ids
 from hasteward.domain.history import open_gaps
 from hasteward.domain.selection import Selection

@@ -17,7 +17,7 @@ from test_files import fill, picture, spoil
 
 from hasteward.adapters.restic.tree import unread
 from hasteward.builtin.check.damage import by_cluster, damaged
-from hasteward.builtin.prune.rules import leftovers
+from hasteward.builtin.prune.leftovers import leftovers
 from hasteward.domain.errors import InvalidInput, Refused, RunFailed, Unproven
 from hasteward.domain.snapshot import entries
 from hasteward.domain.verdict import VerdictResult

@@ -15,7 +15,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 import sweeps
 
-from hasteward.builtin.prune.rules import decide, leftovers
+from hasteward.builtin.prune.leftovers import leftovers
+from hasteward.builtin.prune.rules import decide
 from hasteward.domain.identity import to_tag
 from hasteward.domain.retention_policy import Policy
 from hasteward.domain.snapshot import (

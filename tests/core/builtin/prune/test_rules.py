@@ -7,7 +7,8 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from hasteward.builtin.prune.rules import decide, leftovers
+from hasteward.builtin.prune.leftovers import leftovers
+from hasteward.builtin.prune.rules import decide
 from hasteward.domain.errors import InvalidInput
 from hasteward.domain.identity import to_tag
 from hasteward.domain.retention_policy import Policy

@@ -8,7 +8,8 @@ from datetime import timedelta
 import pytest
 from made_snapshots import acceptance, at, backup, data, gap, pin_record, with_manifest
 
-from hasteward.builtin.prune.rules import decide, leftovers, spent_pins
+from hasteward.builtin.prune.leftovers import leftovers, spent_pins
+from hasteward.builtin.prune.rules import decide
 from hasteward.domain.order import SKEW
 from hasteward.domain.retention_policy import Policy
 from hasteward.domain.snapshot import Snapshot, entries

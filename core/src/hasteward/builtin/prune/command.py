@@ -25,33 +25,37 @@ if TYPE_CHECKING:
 
 #: how long a prune by hand waits for the BackupPolicies
 _POLICY_SECONDS = 15.0
+#: the origins of a value that was not given for this particular prune
 _UNSET = frozenset({Origin.FILE, Origin.DEFAULT})
 
 
-def _count(name: str, text: str) -> Setting:
+def _count_setting(name: str, text: str) -> Setting:
+    """Declare an integer retention option, with the default that `Policy` has for it."""
     default = getattr(Policy(), name.removeprefix("keep_"))
     return lasting(name, Kind.INTEGER, text, default=default, metavar="N")
 
 
 KEEP = (
-    _count("keep_last", "Keep the last N backups."),
-    _count("keep_daily", "Keep the newest backup of each of the last N days that have one."),
-    _count("keep_weekly", "The same for weeks."),
-    _count("keep_monthly", "The same for months."),
-    _count("keep_yearly", "The same for years."),
+    _count_setting("keep_last", "Keep the last N backups."),
+    _count_setting("keep_daily", "Keep the newest backup of each of the last N days that have one."),
+    _count_setting("keep_weekly", "The same for weeks."),
+    _count_setting("keep_monthly", "The same for months."),
+    _count_setting("keep_yearly", "The same for years."),
     lasting(
         "keep_within",
         Kind.TEXT,
         "Keep all backups of this period before the newest one, for example 14d or 1y5m7d2h.",
         metavar="TIME",
     ),
-    _count("min_backups", "Keep N proven backups of a cluster, whatever the other options say."),
-    _count(
+    _count_setting("min_backups", "Keep N proven backups of a cluster, whatever the other options say."),
+    _count_setting(
         "keep_after_loss",
         "When a database, a path or a top-level file or folder has gone or halved, keep the last backup"
         " before that for N days.",
     ),
 )
+_KEEP_NAMES = tuple(setting.name for setting in KEEP)
+_COUNT_NAMES = tuple(setting.name for setting in KEEP if setting.kind is Kind.INTEGER)
 _TYPE = replace(TYPE, default="backup")
 BY_POLICY = Setting(
     "by_policy",
@@ -69,92 +73,106 @@ _REBUILD_INDEX = Setting(
 )
 
 
-def _by_policy(inputs: Inputs) -> Search | None:
-    """Where to look for clusters and their policies, with ``--by-policy``."""
+def _policy_search(inputs: Inputs) -> Search | None:
+    """Return where ``--by-policy`` looks for clusters and their policies, or None without that flag.
+
+    Raise InvalidInput if a ``--keep`` option is given as well.
+    """
     from hasteward.app.clusters import Search
 
-    chosen = inputs.settings
-    if not chosen.flag("by_policy"):
+    settings = inputs.settings
+    if not settings.flag("by_policy"):
         return None
-    if given := [one.setting.flag for one in map(chosen.resolved, _KEEPING) if one.origin.is_particular]:
+    options = [settings.resolved(name) for name in _KEEP_NAMES]
+    given = [option.setting.flag for option in options if option.origin.is_particular]
+    if given:
         raise InvalidInput(
             f"--by-policy and {given[0]} exclude each other",
             hint="leave one of them out, or change the policy",
             code="setting.conflict",
         )
-    return Search(inputs.access, chosen.text("namespace"), inputs.engine_options())
+    return Search(inputs.access, settings.text("namespace"), inputs.engine_options())
 
 
-def policy_of(chosen: Settings) -> Policy:
-    """What the ``--keep`` options keep."""
-    counts = {name.removeprefix("keep_"): chosen.integer(name) or 0 for name in _COUNTS}
-    return Policy(**counts, within=chosen.text("keep_within"))
+def policy_of(settings: Settings) -> Policy:
+    """Return the retention policy that the ``--keep`` options describe."""
+    counts = {name.removeprefix("keep_"): settings.integer(name) or 0 for name in _COUNT_NAMES}
+    return Policy(**counts, within=settings.text("keep_within"))
 
 
-def _by_hand(inputs: Inputs) -> ByHand | None:
-    """Where the rules come from that were not given; None if all were."""
+def _retention_sources(inputs: Inputs) -> ByHand | None:
+    """Return where a manual prune finds values for the omitted ``--keep`` options; None if all are given.
+
+    They come from the prune jobs and BackupPolicies, so that a default removes nothing that these keep.
+    """
     from hasteward.app.clusters import Search
     from hasteward.builtin.prune.configured import ByHand
 
-    chosen = inputs.settings
-    unset = [name for name in _KEEPING if chosen.resolved(name).origin in _UNSET]
-    if not (rules := tuple(name.removeprefix("keep_") for name in unset if name != "keep_after_loss")):
+    settings = inputs.settings
+    unset = [name for name in _KEEP_NAMES if settings.resolved(name).origin in _UNSET]
+    rules = tuple(name.removeprefix("keep_") for name in unset if name != "keep_after_loss")
+    if not rules:
         return None
     plugins = inputs.execution.plugins
-    # only that plugin can tell which repositories a job prunes
-    if (jobs := prune_jobs(chosen)) and not chosen.flag("rebuild_index"):
+    jobs = prune_jobs(settings)
+    if jobs and not settings.flag("rebuild_index"):
+        # Only this plugin can tell which repositories a job prunes.
         plugins.require("jobs", f"keeping what {jobs[0].origin} keeps")
     configured = tuple(chain.from_iterable(plugins.collect("configured_retention", inputs=inputs)))
-    search = Search(inputs.access, chosen.text("namespace"), inputs.engine_options())
+    search = Search(inputs.access, settings.text("namespace"), inputs.engine_options())
     return ByHand(
-        rules,
-        configured,
-        search,
-        min(_POLICY_SECONDS, chosen.seconds("stall_timeout")),
+        rules=rules,
+        jobs=configured,
+        search=search,
+        seconds=min(_POLICY_SECONDS, settings.seconds("stall_timeout")),
         after_loss_given="keep_after_loss" not in unset,
     )
 
 
-def prune_jobs(chosen: Settings) -> list[Table]:
-    """The jobs of the configuration file that prune."""
+def prune_jobs(settings: Settings) -> list[Table]:
+    """Return the tables of the prune jobs in the configuration file."""
     from hasteward.config.tables import tables
 
-    jobs = tables(chosen.file, "jobs").values()
+    jobs = tables(settings.file, "jobs").values()
     return [job for job in jobs if job.values.get("command", job.name) == "prune"]
 
 
 def _work(inputs: Inputs) -> Work:
+    """Build the request of ``prune``. For a manual prune, also build the command that confirms a dry run."""
     from hasteward.adapters.restic.location import command_for
     from hasteward.builtin.prune.request import PruneRequest
     from hasteward.builtin.prune.text import prune
     from hasteward.cli.policy_repository import FROM_POLICY
     from hasteward.cli.repositories import RESTIC_VARIABLES
 
-    chosen, kind = inputs.settings, inputs.settings.text("type")
-    repository, by_policy = inputs.repository(), _by_policy(inputs)
+    settings = inputs.settings
+    snapshot_type = settings.text("type")
+    repository = inputs.repository()
+    by_policy = _policy_search(inputs)
     request = PruneRequest(
         repository,
-        policy_of(chosen),
-        engine=chosen.text("engine"),
-        namespace=chosen.text("namespace"),
-        cluster=chosen.text("cluster"),
-        type="" if kind == "all" else kind,
+        policy_of(settings),
+        engine=settings.text("engine"),
+        namespace=settings.text("namespace"),
+        cluster=settings.text("cluster"),
+        type="" if snapshot_type == "all" else snapshot_type,
         clusters=inputs.limits,
         by_policy=by_policy,
-        by_hand=None if by_policy or inputs.job else _by_hand(inputs),
-        rebuild_index=chosen.flag("rebuild_index"),
-        is_assumed=chosen.resolved("backups_path").place in {*RESTIC_VARIABLES, FROM_POLICY},
+        by_hand=None if by_policy or inputs.job else _retention_sources(inputs),
+        rebuild_index=settings.flag("rebuild_index"),
+        is_assumed=settings.resolved("backups_path").place in {*RESTIC_VARIABLES, FROM_POLICY},
     )
     if inputs.job:
         return Work(request, prune)
-    rules = map(chosen.resolved, (*_KEEPING, "by_policy", "type"))
-    given = (word for rule in rules if rule.origin not in _UNSET for word in flags(rule))
-    command = command_for(repository.location, repository.words, "prune", *given)
+    given_flags: list[str] = []
+    for name in (*_KEEP_NAMES, "by_policy", "type"):
+        option = settings.resolved(name)
+        if option.origin not in _UNSET:
+            given_flags += flags(option)
+    command = command_for(repository.location, repository.words, "prune", *given_flags)
     return Work(request, partial(prune, command=command))
 
 
-_KEEPING = tuple(one.name for one in KEEP)
-_COUNTS = tuple(one.name for one in KEEP if one.kind is Kind.INTEGER)
 COMMAND = Command(
     _work,
     "Removes the snapshots that no --keep option keeps, and deletes their data. The snapshots of one run"

@@ -1,4 +1,4 @@
-"""For a prune by hand: what the jobs and BackupPolicies keep, so that a default removes none of it."""
+"""Find what jobs and BackupPolicies keep, so that the defaults of a manual prune remove none of it."""
 
 from __future__ import annotations
 
@@ -28,14 +28,17 @@ if TYPE_CHECKING:
     from hasteward.ports.discovery import FoundCluster
 
 T = TypeVar("T")
+#: part of the warning about a policy that could not be read
 UNREAD = "so this prune does not keep more than its own options and the jobs say"
 
 
 @dataclass(frozen=True, slots=True)
 class ByHand:
-    """`rules` are the fields of `Policy` that were not given, and `jobs` the answers to the hook
+    """Where a manual prune finds values for the ``--keep`` options that were not given.
+
+    `rules` are the fields of `Policy` that were not given, and `jobs` the answers to the hook
     `configured_retention`. Kubernetes has `seconds` to answer. `after_loss` is never among the `rules`,
-    because a claim's Job of 0.2.0 would fail on that name.
+    because a PVC's Job of release 0.2.0 would fail on that name.
     """
 
     rules: tuple[str, ...]
@@ -45,7 +48,11 @@ class ByHand:
     after_loss_given: bool = False
 
     def retentions(self, run: Execution, given: Policy, backups: Sequence[Snapshot]) -> Retentions:
-        """The policy for each cluster of `backups`."""
+        """Return the policy for each cluster of `backups`: `given`, raised to what is configured for it.
+
+        Raise if a cluster has a BackupPolicy but a plugin that reads it is missing, because the prune could
+        then remove backups that the policy keeps.
+        """
         missing = [name for name in POLICY_PLUGINS if run.plugins.is_missing(name)]
         if missing and self._has_policy(run, backups):
             run.plugins.require(missing[0], "keeping what the BackupPolicy of these backups keeps")
@@ -54,34 +61,50 @@ class ByHand:
         return widened_by(policies, self.configured(run, backups), rules, run.begun)
 
     def configured(self, run: Execution, backups: Sequence[Snapshot]) -> Iterator[ConfiguredRetention]:
-        """The retentions that the plugins know of. One that cannot answer does not silence the others."""
+        """Yield the retentions of the jobs, and those that plugins know for the clusters of `backups`.
+
+        Each plugin is asked separately, so that a plugin that fails does not hide the others' answers.
+        """
         yield from self.jobs
-        hook, clusters = "cluster_retention", cache(partial(self._clusters, run, backups))
+        hook = "cluster_retention"
+        list_clusters = cache(partial(self._clusters, run, backups))
         for plugin in run.plugins.loaded:
-            if hook in plugin.hooks:
-                ask = partial(
-                    plugin.call, hook, run=run, access=self.search.access, clusters=clusters, by_policy=False
-                )
-                what = "BackupPolicies" if plugin.is_built_in else f"policies of plugin {plugin.name}"
-                yield from self._read(run, backups, what, ask) or ()
+            if hook not in plugin.hooks:
+                continue
+            ask = partial(
+                plugin.call, hook, run=run, access=self.search.access, clusters=list_clusters, by_policy=False
+            )
+            what = "BackupPolicies" if plugin.is_built_in else f"policies of plugin {plugin.name}"
+            yield from self._ask_or_warn(run, backups, what, ask) or ()
 
     def _clusters(self, run: Execution, backups: Sequence[Snapshot]) -> list[FoundCluster]:
+        """Return the clusters in Kubernetes to which any of the backups belongs."""
         keys = set(map(key_of, backups))
         listed = find_clusters(run, self.search, "and their policies are not applied")
-        return [found for found in listed if cluster_key(found.cluster) in keys]
+        return [cluster for cluster in listed if cluster_key(cluster.cluster) in keys]
 
     def _has_policy(self, run: Execution, backups: Sequence[Snapshot]) -> bool:
-        """Whether a cluster of `backups` names a policy; if that is unknown, whether a policy made one."""
+        """Return whether a cluster of `backups` names a BackupPolicy.
+
+        If Kubernetes cannot tell, return whether the operator has made one of the backups.
+        """
 
         def is_named() -> bool:
             connect(run.kubernetes(self.search.access), self.search.namespace)
-            return any(found.annotation("policy") for found in self._clusters(run, backups))
+            return any(cluster.annotation("policy") for cluster in self._clusters(run, backups))
 
-        named = self._read(run, backups, "BackupPolicies", is_named)
+        named = self._ask_or_warn(run, backups, "BackupPolicies", is_named)
         return _may_have_policy(run, backups, asked=True) if named is None else named
 
-    def _read(self, run: Execution, backups: Sequence[Snapshot], what: str, ask: Callable[[], T]) -> T | None:
-        """In a daemon thread: the client retries for minutes, and a credential plugin may wait for ever."""
+    def _ask_or_warn(
+        self, run: Execution, backups: Sequence[Snapshot], what: str, ask: Callable[[], T]
+    ) -> T | None:
+        """Call `ask` with a time limit. If it fails, warn that `what` could not be read, and return None.
+
+        There is no warning if Kubernetes or the CRD is absent and the backups cannot have a policy. The call
+        runs in a daemon thread, because the client retries for minutes and a credential plugin may wait for
+        ever.
+        """
         answer: Future[T] = Future()
 
         def read() -> None:
@@ -96,8 +119,9 @@ class ByHand:
         except TimeoutError:
             why = f"Kubernetes did not answer within {self.seconds:g} s"
         except HastewardError as error:
-            absent = error.code in {"kubeconfig.missing", "resource.not_installed"}
-            if absent and not _may_have_policy(run, backups, asked=error.code != "kubeconfig.missing"):
+            is_absent = error.code in {"kubeconfig.missing", "resource.not_installed"}
+            has_kubeconfig = error.code != "kubeconfig.missing"
+            if is_absent and not _may_have_policy(run, backups, asked=has_kubeconfig):
                 return None
             why = error.message
         run.warn("policy.unread", f"the {what} could not be read, {UNREAD}: {why}")
@@ -105,10 +129,14 @@ class ByHand:
 
 
 def _may_have_policy(run: Execution, backups: Sequence[Snapshot], *, asked: bool) -> bool:
-    """Whether the operator has made one of them; or, if no API server was `asked`, could have. A host
-    without Kubernetes needs no warning.
+    """Return whether the backups' tags suggest that a BackupPolicy applies to them.
+
+    That is so if the operator has made one of them. If no API server was `asked`, it is enough that their
+    engine only runs in Kubernetes. This spares a host without Kubernetes a needless warning.
     """
-    in_kubernetes = {name for name, engine in run.plugins.engines.items() if not (asked or engine.info.via)}
-    return any(
-        backup.tags.schedule_name == "policy" or backup.tags.engine in in_kubernetes for backup in backups
-    )
+    if any(backup.tags.schedule_name == "policy" for backup in backups):
+        return True
+    if asked:
+        return False
+    kubernetes_engines = {name for name, engine in run.plugins.engines.items() if not engine.info.via}
+    return any(backup.tags.engine in kubernetes_engines for backup in backups)

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections import Counter, defaultdict
+from collections import Counter
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import asdict, dataclass, field, replace
@@ -19,8 +19,9 @@ from hasteward.app.results import ErrorData
 from hasteward.builtin.prune import restic
 from hasteward.builtin.prune.choices import choices
 from hasteward.builtin.prune.configured import ByHand
+from hasteward.builtin.prune.leftovers import leftovers, spent_pins
 from hasteward.builtin.prune.retentions import Key, Retentions, key_of, read_retentions
-from hasteward.builtin.prune.rules import PruneDecision, decide, leftovers, spent_pins
+from hasteward.builtin.prune.rules import PruneDecision, decide, snapshots_of
 from hasteward.domain.cluster import ClusterRef
 from hasteward.domain.errors import (
     ExitCode,
@@ -45,7 +46,7 @@ if TYPE_CHECKING:
 
 #: errors of restic if it was not allowed to remove a snapshot; it may also report success
 _REFUSED = frozenset({"restic.denied", "restic.failed"})
-#: each restic process uses a CPU core
+#: how many old backups are inspected in parallel; each restic process uses a CPU core
 _AT_ONCE = 4
 
 
@@ -71,7 +72,7 @@ class PrunedData(Result):
 class RetentionInEffectData(Result):
     """The values of the ``--keep`` options that were applied. `cluster` is ``ENGINE/NAMESPACE/NAME`` if each
     cluster has its own policy, else empty. `takenFrom` are the jobs and BackupPolicies that keep more than
-    the defaults, and have given the values that were not.
+    the defaults, and have supplied the values of omitted options.
     """
 
     cluster: str
@@ -109,16 +110,16 @@ class PruneData(Result):
 
     @property
     def status(self) -> ExitCode:
-        """PARTIAL if object locks were not extended."""
+        """The exit status: PARTIAL if the object locks were not extended."""
         return ExitCode.PARTIAL if self.lock_error else ExitCode.OK
 
     @property
     def errors_within(self) -> tuple[ErrorData, ...]:
-        """Why object locks were not extended."""
+        """The error that kept the object locks from being extended, if any."""
         return (self.lock_error,) if self.lock_error else ()
 
     def summarize(self) -> dict[str, Any]:
-        """The facts for the operator."""
+        """Return the counts that a Job reports to the operator."""
         return {"removed": len(self.removed), "kept": len(self.kept)}
 
 
@@ -159,12 +160,14 @@ class PruneRequest:
         repository.prefetch("snapshots")
         info = repository.open()
         disk: Disk | None = getattr(repository, "disk", None)
-        snapshots, was_tight = repository.snapshots(), bool(disk and disk.is_tight())
+        snapshots = repository.snapshots()
+        was_tight = bool(disk and disk.is_tight())
         try:
             if self.rebuild_index:
                 data = _rebuild_index(run, repository, disk, snapshots)
             else:
                 if disk and disk.may_lack_index() and not run.dry_run:
+                    # Finish an interrupted --rebuild-index first.
                     restic.rebuild_index(launcher_of(repository), disk, info.id)
                     snapshots = repository.snapshots()
                 data = self._prune(
@@ -172,123 +175,172 @@ class PruneRequest:
                 )
         except RunFailed as error:
             if error.code == restic.FULL:
-                left = repository.snapshots()
-                # if removing some has failed or not helped, removing more may be a loss for nothing
-                tried = len(left) < len(snapshots) or error.message.startswith(restic.FORGETTING)
-                ways = self._choices(run, [] if tried else left)
-                error.hint = "\n".join((error.hint, *ways))
+                self._add_space_hints(run, error, before=snapshots, remaining=repository.snapshots())
             raise
-        # what a removal would free is not known
-        if not disk or not (space := disk.space()) or (data.dry_run and data.removed):
+        return self._with_space_warning(run, data, disk, snapshots)
+
+    def _add_space_hints(
+        self, run: Execution, error: RunFailed, *, before: Sequence[Snapshot], remaining: Sequence[Snapshot]
+    ) -> None:
+        """Add ways to free space to the error of a prune that has failed on a full disk.
+
+        If removing snapshots has failed or has not helped, no further removal is suggested, because it could
+        lose backups for nothing.
+        """
+        has_tried_removal = len(remaining) < len(before) or error.message.startswith(restic.FORGETTING)
+        removable = [] if has_tried_removal else remaining
+        error.hint = "\n".join((error.hint, *self._space_hints(run, removable)))
+
+    def _with_space_warning(
+        self, run: Execution, data: PruneData, disk: Disk | None, snapshots: Sequence[Snapshot]
+    ) -> PruneData:
+        """If the disk is still nearly full after the prune, warn and add ways to free space to the result."""
+        space = disk.space() if disk else None
+        if not space:
             return data
-        if not (reason := shortage(space, expected_growth(snapshots, run.clock.now()))):
+        if data.dry_run and data.removed:
+            # It is not known how much the removal would free.
+            return data
+        reason = shortage(space, expected_growth(snapshots, run.clock.now()))
+        if not reason:
             return data
         state = "is full" if space.is_full else "will soon be full"
         run.warn("repository.space", f"the file system of the repository {state}: {reason}")
         removed = {snapshot.id for snapshot in data.removed}
-        left = [snapshot for snapshot in snapshots if snapshot.id not in removed]
-        retry = ("if a backup has failed, try it again before you give up more",) if removed else ()
-        return replace(data, choices=(*retry, *self._choices(run, left)))
+        hints = self._space_hints(run, [snapshot for snapshot in snapshots if snapshot.id not in removed])
+        if removed:
+            hints = ("if a backup has failed, try it again before you give up more", *hints)
+        return replace(data, choices=hints)
 
-    def _choices(self, run: Execution, left: Sequence[Snapshot]) -> tuple[str, ...]:
-        configured = tuple(self.by_hand.configured(run, left)) if self.by_hand and left else ()
-        backups = entries(left)
+    def _space_hints(self, run: Execution, remaining: Sequence[Snapshot]) -> tuple[str, ...]:
+        """Return the hints on how to free space, including stricter prunes of the `remaining` snapshots."""
+        configured = tuple(self.by_hand.configured(run, remaining)) if self.by_hand and remaining else ()
+        backups = entries(remaining)
         applied = self._policies_of_pinned(run, backups)
         return tuple(choices(self.repository, configured, backups, run.clock.now(), applied))
 
     def _policies_of_pinned(self, run: Execution, backups: Sequence[SnapshotEntry]) -> dict[Key, Policy]:
-        """The policy of this prune for each of its clusters that has pinned backups."""
+        """Return the policy that this prune applies to each of its clusters that has pinned backups."""
         pinned = [entry for entry in backups if entry.pins and self._matching([entry.snapshot])]
         if not pinned:
             return {}
-        rules = read_retentions(run, self.by_policy) if self.by_policy else self._widened(run, pinned)
-        return dict(rules.policies) if rules else {key_of(entry.snapshot): self.policy for entry in pinned}
+        retentions = (
+            read_retentions(run, self.by_policy) if self.by_policy else self._raised_retentions(run, pinned)
+        )
+        if retentions:
+            return dict(retentions.policies)
+        return {key_of(entry.snapshot): self.policy for entry in pinned}
 
     def _prune(
         self,
         run: Execution,
         repository: Repository,
-        everything: list[Snapshot],
+        matching: list[Snapshot],
         protections: Sequence[StoreProtection],
         *,
         is_tight: bool,
     ) -> PruneData:
-        rules = read_retentions(run, self.by_policy) if self.by_policy else None
-        found = _covered(everything, rules)
-        there = entries(found)
-        left_alone = tuple(sorted(_names(everything) - _names(found))) if rules else ()
-        # only its engine finds the policy of a cluster, and the series of an old backup
-        for engine in sorted({entry.snapshot.tags.engine.lower() for entry in there}):
-            run.plugins.require(engine, f"pruning the backups of {engine}")
-        # the first backup of a cluster may have filled the disk, and left no snapshot
-        if there or left_alone or not is_tight:
-            self._require_meant(run, sorted({one.snapshot.cluster for one in there}), left_alone)
-        applied = rules or self._widened(run, there)
-        decisions = self._decide(run, repository, applied, there)
-        gone = [entry.snapshot.id for one in decisions if not one.kept for entry in one.entries]
+        """Decide which matching snapshots to keep and, if the plan is approved, remove the others.
+
+        Object locks are extended afterwards. `is_tight` says that the repository's disk is nearly full.
+        """
+        from_policies = read_retentions(run, self.by_policy) if self.by_policy else None
+        snapshots = _with_retention(matching, from_policies)
+        backups = entries(snapshots)
+        left_alone = (
+            tuple(sorted(_cluster_names(matching) - _cluster_names(snapshots))) if from_policies else ()
+        )
+        _require_engines(run, backups)
+        # The first backup of a cluster may have filled the disk and left no snapshot to match.
+        if backups or left_alone or not is_tight:
+            self._require_intended(run, sorted({entry.snapshot.cluster for entry in backups}), left_alone)
+        retentions = from_policies or self._raised_retentions(run, backups)
+        decisions = self._decide(run, repository, retentions, backups)
+        ids_to_remove = [snapshot.id for snapshot in snapshots_of(decisions, kept=False)]
 
         def recheck() -> None:
-            listed = entries(_covered(self._matching(repository.snapshots()), applied))
-            _require_unkept(gone, self._decide(run, repository, applied, listed))
+            current = entries(_with_retention(self._matching(repository.snapshots()), retentions))
+            _require_still_removable(ids_to_remove, self._decide(run, repository, retentions, current))
 
-        locked, lock_error = 0, None
-        plan = _plan(decisions, by_cluster=applied is not None)
-        plan = replace(plan, about=(self.command, repository.open().id, *sorted(gone)))
-        if _approved(run, plan, gone):
-            self._remove(run, repository, applied, found, gone, recheck=recheck)
-            locked, lock_error = _renew(protections)
+        plan = _plan(decisions, by_cluster=retentions is not None)
+        # This ties the token of a dry run to the repository and to exactly these snapshots.
+        plan = replace(plan, about=(self.command, repository.open().id, *sorted(ids_to_remove)))
+        locked = 0
+        lock_error = None
+        if _approve(run, plan, ids_to_remove):
+            self._remove(run, repository, retentions, snapshots, ids_to_remove, recheck=recheck)
+            locked, lock_error = _extend_object_locks(protections)
         return PruneData(
             repository.open().id,
-            removed=tuple(_data(one for one in decisions if not one.kept)),
-            kept=tuple(_data(one for one in decisions if one.kept)),
+            removed=tuple(_snapshot_rows(decision for decision in decisions if not decision.kept)),
+            kept=tuple(_snapshot_rows(decision for decision in decisions if decision.kept)),
             locked=locked,
             dry_run=run.dry_run,
             left_alone=left_alone,
-            policies=self._in_effect(applied, there),
+            policies=self._describe_policies(retentions, backups),
             lock_error=lock_error,
             token=plan.token if run.dry_run else "",
         )
 
-    def _widened(self, run: Execution, there: Sequence[SnapshotEntry]) -> Retentions | None:
-        """The policy of each cluster; None if `policy` applies to all as it is."""
-        if self.by_hand is None or not there:
+    def _raised_retentions(self, run: Execution, backups: Sequence[SnapshotEntry]) -> Retentions | None:
+        """Return the policy of each cluster in a manual prune, raised to what its jobs and BackupPolicy keep.
+
+        Return None if `policy` applies to all clusters unchanged.
+        """
+        if self.by_hand is None or not backups:
             return None
-        retentions = self.by_hand.retentions(run, self.policy, [entry.snapshot for entry in there])
+        retentions = self.by_hand.retentions(run, self.policy, [entry.snapshot for entry in backups])
         return retentions if retentions.sources else None
 
     def _decide(
-        self, run: Execution, repository: Repository, rules: Retentions | None, there: Sequence[SnapshotEntry]
+        self,
+        run: Execution,
+        repository: Repository,
+        retentions: Retentions | None,
+        backups: Sequence[SnapshotEntry],
     ) -> list[PruneDecision]:
-        # or no scheduled prune would ever remove a recovered snapshot
-        types = {self.type, SnapshotType.RECOVERED} if self.type == SnapshotType.BACKUP else {self.type}
-        data = [entry for entry in there if not self.type or entry.snapshot.tags.type in types]
-        data, now = _with_selections(run, repository, data), run.clock.now()
-        return rules.decide(data, now) if rules else decide(data, self.policy, now)
+        """Decide on the snapshots of the requested type, by each cluster's retention or else by `policy`."""
+        types = {self.type}
+        if self.type == SnapshotType.BACKUP:
+            # Otherwise no scheduled prune would ever remove a recovered snapshot.
+            types.add(SnapshotType.RECOVERED)
+        candidates = [entry for entry in backups if not self.type or entry.snapshot.tags.type in types]
+        candidates = _with_selections(run, repository, candidates)
+        now = run.clock.now()
+        if retentions:
+            return retentions.decide(candidates, now)
+        return decide(candidates, self.policy, now)
 
-    def _in_effect(
-        self, rules: Retentions | None, there: Sequence[SnapshotEntry]
+    def _describe_policies(
+        self, retentions: Retentions | None, backups: Sequence[SnapshotEntry]
     ) -> tuple[RetentionInEffectData, ...]:
-        if rules is None:
+        """Describe the applied policies for the result: one for each cluster, or a single one for all."""
+        if retentions is None:
             return (RetentionInEffectData("", **asdict(self.policy)),)
-        clusters = sorted({key_of(one.snapshot) for one in there})
+        clusters = sorted({key_of(entry.snapshot) for entry in backups})
         return tuple(
             RetentionInEffectData(
-                "/".join(key), **asdict(rules.policies[key]), taken_from=rules.sources.get(key, ())
+                "/".join(key), **asdict(retentions.policies[key]), taken_from=retentions.sources.get(key, ())
             )
             for key in clusters
         )
 
     def _matching(self, snapshots: Iterable[Snapshot]) -> list[Snapshot]:
-        """All matching snapshots of every type, including manifests and records of checks."""
+        """Return the selected clusters' snapshots of every type, and all records, such as those of checks."""
         wanted = SnapshotFilter(namespace=self.namespace, cluster=self.cluster, clusters=self.clusters)
         engine = self.engine.lower()
-        return [
-            one
-            for one in snapshots
-            if one.tags.type in RECORDS or (wanted.matches(one) and engine in {"", one.tags.engine.lower()})
-        ]
 
-    def _require_meant(self, run: Execution, clusters: Sequence[str], left_alone: Sequence[str]) -> None:
+        def is_selected(snapshot: Snapshot) -> bool:
+            return wanted.matches(snapshot) and engine in {"", snapshot.tags.engine.lower()}
+
+        return [snapshot for snapshot in snapshots if snapshot.tags.type in RECORDS or is_selected(snapshot)]
+
+    def _require_intended(self, run: Execution, clusters: Sequence[str], left_alone: Sequence[str]) -> None:
+        """Raise if the prune may not be what the user intended.
+
+        A named cluster must be among the `clusters` to prune; `left_alone` are clusters without a policy.
+        Pruning several clusters, or a repository that the user has not named, needs a confirmation.
+        """
         if self.cluster and not clusters and left_alone:
             raise InvalidInput(
                 f"no policy applies to {', '.join(left_alone)}",
@@ -321,52 +373,72 @@ class PruneRequest:
         self,
         run: Execution,
         repository: Repository,
-        rules: Retentions | None,
-        found: Sequence[Snapshot],
-        gone: Sequence[str],
+        retentions: Retentions | None,
+        snapshots: Sequence[Snapshot],
+        ids_to_remove: Sequence[str],
         *,
         recheck: Callable[[], None],
     ) -> None:
-        """Remove the data before the manifests, so that an interruption leaves no backup without its
-        manifest.
+        """Remove the backups, then the manifests and records that are left over, then the unused data.
+
+        In this order, an interruption leaves no backup without its manifest.
 
         A manifest without data may belong to a backup that is about to finish. Restic waits for running
         backups before it removes anything, so a manifest that still has no data afterwards can be removed.
         """
         launcher = launcher_of(repository)
-        removed = set(gone)
-
-        def days(backup: Snapshot) -> int:
-            return _policy_of(backup, rules, self.policy).after_loss
-
-        def unneeded(snapshots: Sequence[Snapshot]) -> set[str]:
-            return leftovers(snapshots) | spent_pins(snapshots, days, run.clock.now())
-
-        alone = unneeded([one for one in found if one.id not in removed])
-        run.recorder.emit(PhaseStarted("prune", f"{counted(len(gone), 'snapshot')} to remove"))
+        removed = set(ids_to_remove)
+        staying = [snapshot for snapshot in snapshots if snapshot.id not in removed]
+        unneeded_before = self._unneeded_ids(run, retentions, staying)
+        run.recorder.emit(PhaseStarted("prune", f"{counted(len(ids_to_remove), 'snapshot')} to remove"))
         refusal: HastewardError | None = None
-        try:
-            if gone:
-                restic.forget(launcher, gone, recheck)
-            else:
-                restic.prune(launcher)
-        except HastewardError as error:
-            if not gone or error.code not in _REFUSED:
-                raise
-            refusal = error
-        if not gone and not alone:
-            return
-        left = _covered(self._matching(repository.snapshots()), rules if self.by_policy else None)
-        if still := removed & {one.id for one in left}:
-            raise _not_removed(repository.open().location, len(still), len(gone)) from refusal
-        if beside := alone & unneeded(left):
-            restic.forget(launcher, sorted(beside))
+        if ids_to_remove:
+            try:
+                restic.forget(launcher, ids_to_remove, recheck)
+            except HastewardError as error:
+                if error.code not in _REFUSED:
+                    raise
+                refusal = error
+        else:
+            restic.prune(launcher)
+            if not unneeded_before:
+                return
+        # Restic may report success although the server has refused, so look at what is left.
+        remaining = self._matching(repository.snapshots())
+        if self.by_policy:
+            remaining = _with_retention(remaining, retentions)
+        if survivors := removed & {snapshot.id for snapshot in remaining}:
+            raise _not_removed_error(
+                repository.open().location, len(survivors), len(ids_to_remove)
+            ) from refusal
+        if still_unneeded := unneeded_before & self._unneeded_ids(run, retentions, remaining):
+            restic.forget(launcher, sorted(still_unneeded))
         restic.prune(launcher)
+
+    def _unneeded_ids(
+        self, run: Execution, retentions: Retentions | None, snapshots: Sequence[Snapshot]
+    ) -> set[str]:
+        """Return the ids of the manifests, records and pins among `snapshots` that no backup needs."""
+
+        def pin_days(backup: Snapshot) -> int:
+            return _policy_of(backup, retentions, self.policy).after_loss
+
+        return leftovers(snapshots) | spent_pins(snapshots, pin_days, run.clock.now())
+
+
+def _require_engines(run: Execution, backups: Sequence[SnapshotEntry]) -> None:
+    """Require the engine plugins of the backups, so that nothing is removed for lack of information.
+
+    Only its engine can find the policy of a cluster, and the series of an old backup.
+    """
+    for engine in sorted({entry.snapshot.tags.engine.lower() for entry in backups}):
+        run.plugins.require(engine, f"pruning the backups of {engine}")
 
 
 def _rebuild_index(
     run: Execution, repository: Repository, disk: Disk | None, snapshots: Sequence[Snapshot]
 ) -> PruneData:
+    """Carry out ``--rebuild-index``: free space on a full local disk without removing any snapshot."""
     if disk is None:
         raise InvalidInput(
             "--rebuild-index is for a repository in a directory or on a claim",
@@ -375,17 +447,21 @@ def _rebuild_index(
         )
     step = Step("delete the index, then the unused data, and write a new index", Reversal.FORWARD_ONLY)
     note = "no backup can be restored meanwhile; if it is interrupted, run it again"
-    repository_id, launcher = repository.open().id, launcher_of(repository)
+    repository_id = repository.open().id
+    launcher = launcher_of(repository)
     if run.approve(Plan("prune a full repository", (step,), notes=(note,))):
         restic.rebuild_index(launcher, disk, repository_id)
         restic.prune(launcher)
     kept = PruneDecision(tuple(entries(snapshots)), kept=True, reasons=("--rebuild-index",))
-    return PruneData(repository_id, removed=(), kept=tuple(_data([kept])), locked=0, dry_run=run.dry_run)
+    return PruneData(
+        repository_id, removed=(), kept=tuple(_snapshot_rows([kept])), locked=0, dry_run=run.dry_run
+    )
 
 
-def _renew(protections: Iterable[StoreProtection]) -> tuple[int, ErrorData | None]:
-    """The number of locks that were extended, and the error if some were not."""
-    locked, failure = 0, None
+def _extend_object_locks(protections: Iterable[StoreProtection]) -> tuple[int, ErrorData | None]:
+    """Extend the object locks. Return how many were extended, and the error if some were not."""
+    locked = 0
+    failure = None
     for protection in protections:
         try:
             locked += protection.renew()
@@ -395,23 +471,29 @@ def _renew(protections: Iterable[StoreProtection]) -> tuple[int, ErrorData | Non
     return locked, failure
 
 
-def _approved(run: Execution, plan: Plan, gone: Sequence[str]) -> bool:
+def _approve(run: Execution, plan: Plan, ids_to_remove: Sequence[str]) -> bool:
+    """Return whether to carry out the plan. Raise Refused if ``--confirm`` was given for other snapshots."""
     if run.dry_run or run.confirmation.token in {"", plan.token}:
         return run.approve(plan)
-    if gone:
+    if ids_to_remove:
         raise Refused(
-            f"this would remove {some_of([snapshot[:8] for snapshot in gone])}, which is not the list of the"
+            f"this would remove {some_of([snapshot[:8] for snapshot in ids_to_remove])}, which is not the list of the"
             " dry run; nothing was removed",
             hint="replace --confirm and its token with --dry-run, and read the new list",
             code="gate.token",
         )
-    return True  # an interrupted run has removed them, but not their data
+    # The token differs because an interrupted run has removed the snapshots. Their data is still to delete.
+    return True
 
 
-def _require_unkept(gone: Sequence[str], decisions: Sequence[PruneDecision]) -> None:
-    """A drill, a check or another prune may have changed which backups are the good ones."""
-    kept = {entry.snapshot.id for decision in decisions if decision.kept for entry in decision.entries}
-    if needed := sorted(snapshot[:8] for snapshot in kept.intersection(gone)):
+def _require_still_removable(ids_to_remove: Sequence[str], decisions: Sequence[PruneDecision]) -> None:
+    """Raise Refused if the new `decisions` keep a snapshot that is about to be removed.
+
+    While this prune waited, a restore test, a check or another prune may have changed which backups are the
+    good ones.
+    """
+    kept = {snapshot.id for snapshot in snapshots_of(decisions, kept=True)}
+    if needed := sorted(snapshot[:8] for snapshot in kept.intersection(ids_to_remove)):
         raise Refused(
             f"the repository has changed while this prune waited: the policy now keeps {some_of(needed)}",
             hint="run the same command again",
@@ -420,27 +502,27 @@ def _require_unkept(gone: Sequence[str], decisions: Sequence[PruneDecision]) -> 
 
 
 def _with_selections(
-    run: Execution, repository: Repository, found: Sequence[SnapshotEntry]
+    run: Execution, repository: Repository, backups: Sequence[SnapshotEntry]
 ) -> list[SnapshotEntry]:
-    """Add the selections of backups that are older than that tag, so that each counts in its own series."""
+    """Fill in the selection of backups that predate the selection tag, so each counts in its own series."""
     selections = {name: engine.info.selections for name, engine in run.plugins.engines.items()}
 
-    def completed(entry: SnapshotEntry) -> SnapshotEntry:
+    def lacks_selection(entry: SnapshotEntry) -> bool:
+        tags = entry.snapshot.tags
+        return not tags.selection and tags.format in selections.get(tags.engine, ())
+
+    def add_selection(entry: SnapshotEntry) -> SnapshotEntry:
         return with_selection(repository, entry, selections[entry.snapshot.tags.engine])
 
-    old = [
-        one
-        for one in found
-        if not one.snapshot.tags.selection
-        and one.snapshot.tags.format in selections.get(one.snapshot.tags.engine, ())
-    ]
+    untagged = [entry for entry in backups if lacks_selection(entry)]
     with ThreadPoolExecutor(_AT_ONCE) as pool:
-        known = {one.snapshot.id: one for one in pool.map(completed, old)}
-    return [known.get(one.snapshot.id, one) for one in found]
+        completed = {entry.snapshot.id: entry for entry in pool.map(add_selection, untagged)}
+    return [completed.get(entry.snapshot.id, entry) for entry in backups]
 
 
-def _not_removed(location: str, still: int, asked: int) -> HastewardError:
-    if still == asked:
+def _not_removed_error(location: str, remaining: int, requested: int) -> HastewardError:
+    """Return the error for snapshots that have survived their removal. If all have, it was not permitted."""
+    if remaining == requested:
         return PermissionDenied(
             f"nothing can be removed from the repository at {location}: it is append-only, or these"
             " credentials are only for backups",
@@ -448,53 +530,60 @@ def _not_removed(location: str, still: int, asked: int) -> HastewardError:
             code="repository.append_only",
         )
     return RunFailed(
-        f"{still} of {counted(asked, 'snapshot')} could not be removed from {location}", hint="run it again"
+        f"{remaining} of {counted(requested, 'snapshot')} could not be removed from {location}",
+        hint="run it again",
     )
 
 
-def _covered(found: list[Snapshot], rules: Retentions | None) -> list[Snapshot]:
-    """Leave out snapshots of clusters without rules. Records of checks belong to no cluster and stay."""
-    if rules is None:
-        return found
-    return [one for one in found if one.tags.type in RECORDS or rules.covers(one)]
+def _with_retention(snapshots: list[Snapshot], retentions: Retentions | None) -> list[Snapshot]:
+    """Leave out the snapshots of clusters that have no retention. Without `retentions`, return all.
+
+    Records, such as those of checks, belong to no cluster and stay in the list.
+    """
+    if retentions is None:
+        return snapshots
+    return [
+        snapshot for snapshot in snapshots if snapshot.tags.type in RECORDS or retentions.covers(snapshot)
+    ]
 
 
-def _policy_of(backup: Snapshot, rules: Retentions | None, default: Policy) -> Policy:
-    return rules.policies.get(key_of(backup), default) if rules else default
+def _policy_of(backup: Snapshot, retentions: Retentions | None, default: Policy) -> Policy:
+    """Return the policy of the backup's cluster, or `default` if the cluster has none of its own."""
+    return retentions.policies.get(key_of(backup), default) if retentions else default
 
 
-def _names(found: Iterable[Snapshot]) -> set[str]:
-    """The clusters of these snapshots."""
-    return {"/".join(key_of(one.snapshot)) for one in entries(list(found))}
+def _cluster_names(snapshots: Iterable[Snapshot]) -> set[str]:
+    """Return ``ENGINE/NAMESPACE/NAME`` of each cluster that has data among the snapshots."""
+    return {"/".join(key_of(entry.snapshot)) for entry in entries(list(snapshots))}
 
 
 def _plan(decisions: Sequence[PruneDecision], *, by_cluster: bool) -> Plan:
-    """The plan. If each cluster has its own policy, it has a step for each."""
-    counts: dict[str, Counter[bool]] = defaultdict(Counter)
-    for one in decisions:
-        name = "/".join(key_of(one.entries[0].snapshot)) if by_cluster else ""
-        counts[name][one.kept] += len(one.entries)
-    steps = [
-        Step(
-            f"{name}{': ' if name else ''}remove {counted(count[False], 'snapshot')}, keep {count[True]}",
-            Reversal.FORWARD_ONLY,
-        )
-        for name, count in sorted(counts.items())
-        if count[False]
-    ]
-    free = Step("delete the data that no snapshot needs any more", Reversal.FORWARD_ONLY)
-    stay = (
-        f"{name}: keep all of {counted(count[True], 'snapshot')}"
-        for name, count in sorted(counts.items())
-        if not count[False]
-    )
-    return Plan("prune the repository", (*steps, free), notes=tuple(stay) if by_cluster else ())
+    """Return the plan that says how many snapshots are removed and kept: `by_cluster`, or in total."""
+    kept: Counter[str] = Counter()
+    removed: Counter[str] = Counter()
+    for decision in decisions:
+        name = "/".join(key_of(decision.entries[0].snapshot)) if by_cluster else ""
+        counts = kept if decision.kept else removed
+        counts[name] += len(decision.entries)
+    steps = []
+    notes = []
+    for name in sorted(kept.keys() | removed.keys()):
+        if removed[name]:
+            prefix = f"{name}: " if name else ""
+            text = f"{prefix}remove {counted(removed[name], 'snapshot')}, keep {kept[name]}"
+            steps.append(Step(text, Reversal.FORWARD_ONLY))
+        elif by_cluster:
+            notes.append(f"{name}: keep all of {counted(kept[name], 'snapshot')}")
+    steps.append(Step("delete the data that no snapshot needs any more", Reversal.FORWARD_ONLY))
+    return Plan("prune the repository", tuple(steps), notes=tuple(notes))
 
 
-def _data(decisions: Iterable[PruneDecision]) -> Iterator[PrunedData]:
+def _snapshot_rows(decisions: Iterable[PruneDecision]) -> Iterator[PrunedData]:
+    """Yield a row of the result for each snapshot of the decisions."""
     for decision in decisions:
         for entry in decision.entries:
-            snapshot, tags = entry.snapshot, entry.snapshot.tags
+            snapshot = entry.snapshot
+            tags = snapshot.tags
             yield PrunedData(
                 id=snapshot.id,
                 time=snapshot.time,

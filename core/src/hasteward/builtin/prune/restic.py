@@ -23,8 +23,8 @@ FULL = "restic.full"
 FORGETTING = "forgetting"
 _NO_LOCK = "unable to create lock"
 _DELETING = "deleting unused data"
-#: each round of repacking reads all trees; the next prune goes on
-_ROUNDS = 12
+#: The rounds of repacking are limited, because each reads all trees. The next prune continues the work.
+_MAX_REPACK_ROUNDS = 12
 #: XFS wants many free blocks to create even a small file
 _LOCK_BYTES = 512 * 1024
 _NO_REPACKING = ("prune", "--max-repack-size=0")
@@ -35,91 +35,118 @@ _Recheck = Callable[[], None] | None
 def forget(launcher: Launcher, ids: Sequence[str], recheck: _Recheck = None) -> None:
     """Remove snapshots by their full ids; restic would have to look up shorter ones.
 
-    An append-only server can refuse this although restic reports success, so check which snapshots are left.
-    `recheck` is as in `run_locking`.
+    If a local disk is too full for restic, the snapshot files are deleted directly. An append-only server can
+    refuse although restic reports success, so the caller must check which snapshots are left. `recheck`
+    raises if the snapshots must no longer be removed; see `run_locking`.
     """
     for start in range(0, len(ids), _IDS_AT_ONCE):
-        some = ids[start : start + _IDS_AT_ONCE]
-        doing = f"{FORGETTING} {counted(len(some), 'snapshot')}"
-        full = _making_room(launcher, ["forget", *some], doing, recheck)
-        if full and (disk := disk_of(launcher.location)):
+        batch = ids[start : start + _IDS_AT_ONCE]
+        doing = f"{FORGETTING} {counted(len(batch), 'snapshot')}"
+        space_error = _try_making_room(launcher, ["forget", *batch], doing, recheck)
+        if not space_error:
+            continue
+        if disk := disk_of(launcher.location):
             if recheck:
                 recheck()
-            left = disk.remove_snapshots(some)
-            full = _attempt(launcher, ["forget", *left], doing, recheck) if left else None
-        _require(launcher, full)
+            remaining = disk.remove_snapshots(batch)
+            if not remaining:
+                continue
+            space_error = _try_restic(launcher, ["forget", *remaining], doing, recheck)
+        _raise_if_full(launcher, space_error)
 
 
 def prune(launcher: Launcher) -> None:
-    """Delete unused data. With little space, first delete what needs no repacking."""
+    """Delete the data that no snapshot needs, in small steps if the disk has too little space."""
     disk = disk_of(launcher.location)
-    if (disk and disk.is_tight()) or _attempt(launcher, ["prune"]):
-        _require(launcher, _making_room(launcher, _NO_REPACKING))
-        if disk:
-            _repack(launcher, disk)
-            if (space := disk.space()) and shortage(space, 0):
-                disk.remove_empty_folders()
+    if disk and disk.is_tight():
+        _prune_in_steps(launcher, disk)
+    else:
+        space_error = _try_restic(launcher, ["prune"])
+        if space_error:
+            _prune_in_steps(launcher, disk)
     if disk:
         disk.keep_reserve()
 
 
+def _prune_in_steps(launcher: Launcher, disk: Disk | None) -> None:
+    """Prune with little space: delete the packs that are wholly unused, and then repack on a local disk."""
+    _raise_if_full(launcher, _try_making_room(launcher, _NO_REPACKING))
+    if not disk:
+        return
+    _repack(launcher, disk)
+    space = disk.space()
+    if space and shortage(space, 0):
+        disk.remove_empty_folders()
+
+
 def rebuild_index(launcher: Launcher, disk: Disk, repository_id: str) -> None:
-    """Delete unused data; if there is no room for two indexes, delete the old one first. Also finishes this
-    after an interruption: every pack lists its own content.
+    """Delete unused data. If there is no room for two indexes, delete the old index first.
+
+    A marker file says that the index may be missing. After an interruption, the next call sees the marker and
+    rebuilds the index, which is possible because every pack lists its own content.
     """
-    full = (
-        _making_room(launcher, ["repair", "index"], "rebuilding the index") if disk.may_lack_index() else None
-    )
+    space_error = None
+    if disk.may_lack_index():
+        space_error = _try_making_room(launcher, ["repair", "index"], "rebuilding the index")
     try:
-        # The repair may have run out of space after it added what was missing. If not, restic refuses.
-        full = _making_room(launcher, _NO_REPACKING)
+        # A repair that ran out of space may still have completed the index. If not, restic refuses to prune.
+        space_error = _try_making_room(launcher, _NO_REPACKING)
     except DependencyError as error:
         if error.code != "repository.index":
             raise
-        if not full:
+        if not space_error:
+            # The index is complete, so without the marker the same call raises the true cause.
             disk.index_mark.unlink(missing_ok=True)
-            _making_room(launcher, _NO_REPACKING)  # the index is whole, so this raises the true cause
+            _try_making_room(launcher, _NO_REPACKING)
     else:
-        if full and _NO_LOCK not in full.message:
+        if space_error and _NO_LOCK not in space_error.message:
             disk.release_reserve()
             with suppress(OSError):
                 disk.index_mark.touch(exist_ok=False)
+            # The index is only deleted if the marker could be written.
             if disk.may_lack_index():
-                full = _making_room(launcher, ["prune", f"--unsafe-recover-no-free-space={repository_id}"])
-    if full:
-        full.hint = _needs(disk)
-        raise full
+                arguments = ["prune", f"--unsafe-recover-no-free-space={repository_id}"]
+                space_error = _try_making_room(launcher, arguments)
+    if space_error:
+        space_error.hint = _space_hint(disk)
+        raise space_error
     disk.index_mark.unlink(missing_ok=True)
 
 
 def _repack(launcher: Launcher, disk: Disk) -> None:
-    """Rewrite partly used packs in rounds, each with the space that the one before has freed."""
-
-    def fits(*limit: str) -> bool:
-        if not _attempt(launcher, ["prune", *limit]):
-            return True
-        _require(launcher, _making_room(launcher, _NO_REPACKING))  # deletes the packs that it has written
-        disk.keep_least_reserve()
-        return False
-
+    """Rewrite partly used packs in rounds, each with the space that the previous round has freed."""
     disk.release_reserve()
     disk.keep_least_reserve()
-    share = 1
-    for _ in range(_ROUNDS):
-        if not (before := disk.space()):
+    divisor = 1
+    for _ in range(_MAX_REPACK_ROUNDS):
+        before = disk.space()
+        if not before:
             return
-        if not fits(f"--max-repack-size={max(0, before.free - disk.index_size()) // share}"):
-            share *= 2  # restic's temporary files may be on the same disk
-        elif not (after := disk.space()) or after.free <= before.free:
-            # the limit counts whole packs, but only their used parts are written
-            fits()
+        usable_bytes = max(0, before.free - disk.index_size())
+        if not _try_repack(launcher, disk, f"--max-repack-size={usable_bytes // divisor}"):
+            divisor *= 2  # restic's temporary files may be on the same disk
+            continue
+        after = disk.space()
+        if not after or after.free <= before.free:
+            # The limit counts whole packs, but only their used parts are written. So try once without it.
+            _try_repack(launcher, disk)
             return
 
 
-def _attempt(
+def _try_repack(launcher: Launcher, disk: Disk, *options: str) -> bool:
+    """Run ``restic prune``, and return whether it had enough space. If not, delete the packs it wrote."""
+    space_error = _try_restic(launcher, ["prune", *options])
+    if not space_error:
+        return True
+    _raise_if_full(launcher, _try_making_room(launcher, _NO_REPACKING))
+    disk.keep_least_reserve()
+    return False
+
+
+def _try_restic(
     launcher: Launcher, arguments: Sequence[str], doing: str = _DELETING, recheck: _Recheck = None
 ) -> RunFailed | None:
-    """Run restic. If it has no space, that error is returned."""
+    """Run restic. Return the error if it ran out of space, and None on success. Other errors are raised."""
     try:
         run_locking(launcher, arguments, doing=doing, recheck=recheck)
     except RunFailed as error:
@@ -129,38 +156,46 @@ def _attempt(
     return None
 
 
-def _making_room(
+def _try_making_room(
     launcher: Launcher, arguments: Sequence[str], doing: str = _DELETING, recheck: _Recheck = None
 ) -> RunFailed | None:
-    """`_attempt`, and again after deleting what holds no data."""
-    full = _attempt(launcher, arguments, doing, recheck)
+    """Run restic. If a local disk is full, delete the reserve and then the empty folders, and retry after
+    each.
+
+    Return the error if there is still no space, and None on success.
+    """
+    space_error = _try_restic(launcher, arguments, doing, recheck)
     if disk := disk_of(launcher.location):
         for make_room in (disk.release_reserve, disk.remove_empty_folders):
-            if full and make_room():
+            if space_error and make_room():
                 if recheck:
                     recheck()
-                full = _attempt(launcher, arguments, doing, recheck)
-        if full:
+                space_error = _try_restic(launcher, arguments, doing, recheck)
+        if space_error:
             disk.keep_least_reserve()
-    return full
+    return space_error
 
 
-def _require(launcher: Launcher, full: RunFailed | None) -> None:
-    """Raise the error of an attempt, with another hint than the prune that has just failed."""
-    if full is None:
+def _raise_if_full(launcher: Launcher, space_error: RunFailed | None) -> None:
+    """Raise the out-of-space error, if there is one, with a hint on how to make room.
+
+    Its usual hint is to prune, which is what has just failed.
+    """
+    if space_error is None:
         return
     disk = disk_of(launcher.location)
-    full.hint = _needs(disk)
-    if disk and _NO_LOCK not in full.message:
-        full.hint += (
+    space_error.hint = _space_hint(disk)
+    if disk and _NO_LOCK not in space_error.message:
+        space_error.hint += (
             "\nor delete the old index first, which loses no backup, but none can be restored until this has"
             f" finished: {command_for(launcher.location, launcher.named, 'prune', '--rebuild-index')}"
         )
-    raise full
+    raise space_error
 
 
-def _needs(disk: Disk | None) -> str:
+def _space_hint(disk: Disk | None) -> str:
+    """Return the hint that says how much space a prune needs. `disk` is None for a remote repository."""
     if disk is None:
         return "free a few MiB on the server for a lock and a new index, and prune again"
-    about = "" if disk.may_lack_index() else f" (about {size(disk.index_size() + _LOCK_BYTES)})"
-    return f"prune again when `df` and `df -i` show room at {disk.path} for a lock and a new index{about}"
+    estimate = "" if disk.may_lack_index() else f" (about {size(disk.index_size() + _LOCK_BYTES)})"
+    return f"prune again when `df` and `df -i` show room at {disk.path} for a lock and a new index{estimate}"

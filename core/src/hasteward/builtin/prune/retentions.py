@@ -28,13 +28,13 @@ POLICY_PLUGINS = ("policies", "operator")
 
 
 def key_of(snapshot: Snapshot) -> Key:
-    """The cluster of a snapshot."""
+    """Return the key of the cluster to which a snapshot belongs."""
     tags = snapshot.tags
     return tags.engine.lower(), tags.namespace, tags.cluster
 
 
 def cluster_key(cluster: ClusterRef) -> Key:
-    """The key that the snapshots of a cluster have."""
+    """Return the key that `key_of` gives for the snapshots of this cluster."""
     return cluster.engine.lower(), cluster.namespace, cluster.name
 
 
@@ -48,16 +48,18 @@ class Retentions:
     sources: Mapping[Key, tuple[str, ...]] = field(default_factory=dict)
 
     def covers(self, snapshot: Snapshot) -> bool:
-        """Whether there is a policy for the cluster of a snapshot."""
+        """Return whether there is a policy for the snapshot's cluster."""
         return key_of(snapshot) in self.policies
 
-    def decide(self, found: Sequence[SnapshotEntry], now: datetime) -> list[PruneDecision]:
-        """The decisions for all clusters, newest first."""
-        groups: dict[Key, list[SnapshotEntry]] = defaultdict(list)
-        for entry in found:
-            groups[key_of(entry.snapshot)].append(entry)
-        decisions = [one for key, own in groups.items() for one in decide(own, self.policies[key], now)]
-        return sorted(decisions, key=lambda one: one.entries[0].snapshot.time, reverse=True)
+    def decide(self, backups: Sequence[SnapshotEntry], now: datetime) -> list[PruneDecision]:
+        """Decide on the backups of each cluster by its own policy. Return the decisions newest first."""
+        by_cluster: dict[Key, list[SnapshotEntry]] = defaultdict(list)
+        for entry in backups:
+            by_cluster[key_of(entry.snapshot)].append(entry)
+        decisions = []
+        for key, cluster_backups in by_cluster.items():
+            decisions += decide(cluster_backups, self.policies[key], now)
+        return sorted(decisions, key=lambda decision: decision.entries[0].snapshot.time, reverse=True)
 
 
 def widened_by(
@@ -66,19 +68,29 @@ def widened_by(
     rules: Sequence[str],
     now: datetime,
 ) -> Retentions:
-    """`policies`, with those of `rules` (fields of `Policy`) from `configured` that keep more there."""
+    """Raise each cluster's policy to the `configured` retentions that keep more, and note their sources.
+
+    Only the fields of `Policy` that `rules` names are raised. A retention that names no cluster applies to
+    all.
+    """
     widest = dict(policies)
     sources: dict[Key, tuple[str, ...]] = {}
     for retention in configured:
-        for key in widest.keys() & (set(map(cluster_key, retention.clusters)) or widest.keys()):
+        named = {cluster_key(cluster) for cluster in retention.clusters}
+        keys = widest.keys() & named if named else set(widest)
+        for key in keys:
             wider = widened(widest[key], retention.policy, rules, now)
             if wider != widest[key]:
-                widest[key], sources[key] = wider, (*sources.get(key, ()), retention.source)
+                widest[key] = wider
+                sources[key] = (*sources.get(key, ()), retention.source)
     return Retentions(widest, sources)
 
 
 def read_retentions(run: Execution, search: Search) -> Retentions:
-    """The retentions that are in effect, for ``--by-policy``."""
+    """Ask the plugins for the retention of each cluster, for ``--by-policy``.
+
+    If several retentions apply to a cluster, each rule gets the value that keeps the most.
+    """
     for name in POLICY_PLUGINS:
         run.plugins.require(name, "--by-policy")
     clusters = cache(partial(find_clusters, run, search, "and are not pruned"))
@@ -86,23 +98,29 @@ def read_retentions(run: Execution, search: Search) -> Retentions:
         "cluster_retention", run=run, access=search.access, clusters=clusters, by_policy=True
     )
     declared = list(chain.from_iterable(answers))
-    named = {
-        cluster_key(cluster): retention.policy for retention in declared for cluster in retention.clusters
-    }
-    return widened_by(named, declared, [rule.name for rule in fields(Policy)], run.begun)
+    policies = {}
+    for retention in declared:
+        for cluster in retention.clusters:
+            policies[cluster_key(cluster)] = retention.policy
+    all_rules = [rule.name for rule in fields(Policy)]
+    return widened_by(policies, declared, all_rules, run.begun)
 
 
 def find_clusters(run: Execution, search: Search, consequence: str) -> list[FoundCluster]:
-    """The clusters of all engines; DependencyError if none lists its own. `consequence` ends the warning."""
+    """Return the clusters of all engines. Raise DependencyError if no engine can list its clusters.
+
+    If only some engines fail, warn of each. `consequence` says in that warning what follows for the prune.
+    """
     engines = discovering(run)
-    found, unread = search.all(run, engines)
+    listed, unread = search.all(run, engines)
     if unread and len(unread) == len(engines):
+        _, first_failure = unread[0]
         raise DependencyError(
-            f"no cluster and its policy could be read: {unread[0][1].reason}",
+            f"no cluster and its policy could be read: {first_failure.reason}",
             hint="" if search.namespace else "give --namespace",
             code="policy.unread",
         )
     for engine, why in unread:
         text = f"the clusters of {engine.info.name} cannot be listed {consequence}: {why.reason}"
         run.warn("policy.unread", text)
-    return [cluster for _, cluster in found]
+    return [cluster for _, cluster in listed]

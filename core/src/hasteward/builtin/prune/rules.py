@@ -11,9 +11,10 @@ have one. These rules are different:
   differ, those of an empty successor and those that may share known damage count as worse. Each is counted
   only with those that are at least as good.
 - A doubtful date and an incomplete database are flaws that cannot be ranked: the backup may still be the best
-  one of another database, and the clock that is wrong may be ours. It displaces only those with its flaws.
+  one of another database, and the clock that is wrong may be ours. Such a backup displaces only backups
+  that have the same flaws.
 - The newest proven and the newest verified backup of a series are always kept.
-- So is the last backup without a gap, while that is open.
+- So is the last backup without a gap, while the gap is open.
 - A pinned backup is kept until the period after the loss has passed.
 - A backup belongs to the day that it was made on in the time zone that it records.
 - A recovered snapshot is not counted. It is kept until it expires.
@@ -26,26 +27,25 @@ from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
 from enum import Enum, auto
+from typing import NamedTuple
 
 from hasteward.domain import zone
-from hasteward.domain.gaps import accepted_ids, stored_gaps
 from hasteward.domain.history import needed_for_gaps
 from hasteward.domain.order import SKEW
-from hasteward.domain.pins import Pin, in_force
-from hasteward.domain.records import open_records
+from hasteward.domain.pins import in_force
 from hasteward.domain.retention_policy import Policy, before
 from hasteward.domain.series import lineages, series_of
-from hasteward.domain.snapshot import BESIDE, Snapshot, SnapshotEntry, SnapshotType, manifest_path
+from hasteward.domain.snapshot import Snapshot, SnapshotEntry, SnapshotType
 from hasteward.domain.verdict import VerdictResult
 
-#: snapshots carry the start time of their run, which may wait for a confirmation or a member before it writes
-#: them
+#: How long after its date a snapshot may have been written. It is dated at the start of its run, which may
+#: then wait for a confirmation or a member.
 _LONGEST_WAIT = timedelta(days=1)
-#: a longer pause between backups may be a jump of the clock; it is believed after the same time again
-_PAUSE = timedelta(days=7)
+#: A longer pause between backups may be a jump of the clock. The new time is trusted after this long again.
+_SUSPICIOUS_PAUSE = timedelta(days=7)
 
 
-class _Doubt(Enum):
+class _DateDoubt(Enum):
     """Why the date of a backup may be wrong."""
 
     FUTURE = auto()
@@ -61,251 +61,310 @@ class PruneDecision:
     reasons: tuple[str, ...]
 
 
-#: (damaged, unproven, found to differ, of an empty successor, may share damage):
-#: the greater, the worse
-_Rank = tuple[bool, bool, bool, bool, bool]
+class _DefectRank(NamedTuple):
+    """The defects of a backup, the most serious first. A greater rank is a worse backup."""
+
+    is_damaged: bool
+    is_unproven: bool
+    differs: bool
+    is_of_empty_successor: bool
+    may_share_damage: bool
+
+
+class _CalendarRule(NamedTuple):
+    """A rule such as ``--keep-daily``: keep the newest backup in each of `limit` periods."""
+
+    limit: int
+    name: str
+    period: str
+    #: returns the same value for all times within one period
+    period_of: Callable[[datetime], Hashable]
 
 
 @dataclass(frozen=True, slots=True)
-class _Job:
-    """Snapshots that count as one. The job has the time and the cluster of `best`."""
+class _BackupJob:
+    """The snapshots of one job, which count as one backup, with the time and the cluster of `best`."""
 
     entries: tuple[SnapshotEntry, ...]
     best: Snapshot
-    rank: _Rank
-    #: texts are incomplete databases
-    flaws: frozenset[_Doubt | str]
+    rank: _DefectRank
+    #: the doubts about its date, and the names of its incomplete databases
+    flaws: frozenset[_DateDoubt | str]
     #: the time in the zone of the backup
     local: datetime
 
 
-def decide(found: Sequence[SnapshotEntry], policy: Policy, now: datetime) -> list[PruneDecision]:
-    """The decision for every job in `found`, newest first."""
-    expiring = [
-        PruneDecision((entry,), now < expiry, (f"expire{'s' if now < expiry else 'd'} {expiry:%Y-%m-%d}",))
-        for entry in found
-        if (expiry := entry.snapshot.expires)
-    ]
-    found = [entry for entry in found if not entry.snapshot.expires]
-    series: dict[Hashable, list[_Job]] = defaultdict(list)
-    for job in sorted(_jobs(found, now), key=lambda job: (job.best.time, job.best.id), reverse=True):
-        # each kind of backup has its own file and is counted separately; captures of a repair count together
-        diverged = job.best.tags.type == SnapshotType.DIVERGED
-        files = () if diverged else tuple(sorted({entry.snapshot.path for entry in job.entries}))
+@dataclass(slots=True)
+class _JobTally:
+    """The rules that keep a job and, if a newer job has taken its place in a period, a note on that."""
+
+    job: _BackupJob
+    kept_by: list[str]
+    displaced: str = ""
+
+
+def decide(entries: Sequence[SnapshotEntry], policy: Policy, now: datetime) -> list[PruneDecision]:
+    """Decide for the snapshots of each job whether `policy` keeps them. Return the decisions newest first."""
+    backups = []
+    expiring = []
+    for entry in entries:
+        if expiry := entry.snapshot.expires:
+            expiring.append(_decide_by_expiry(entry, expiry, now))
+        else:
+            backups.append(entry)
+    needed = _pin_reasons(backups, policy.after_loss, now) | needed_for_gaps(backups)
+    decisions = []
+    for jobs in _group_into_series(_group_into_jobs(backups, now)):
+        decisions += [_keep_if_needed(decision, needed) for decision in _decide_series(jobs, policy, now)]
+    return sorted(decisions + expiring, key=lambda decision: decision.entries[0].snapshot.time, reverse=True)
+
+
+def snapshots_of(decisions: Iterable[PruneDecision], *, kept: bool) -> list[Snapshot]:
+    """Return the snapshots that the decisions keep or, with ``kept=False``, remove."""
+    snapshots = []
+    for decision in decisions:
+        if decision.kept == kept:
+            snapshots += [entry.snapshot for entry in decision.entries]
+    return snapshots
+
+
+def _decide_by_expiry(entry: SnapshotEntry, expiry: datetime, now: datetime) -> PruneDecision:
+    """Keep a recovered snapshot until it expires, whatever the policy says."""
+    is_kept = now < expiry
+    verb = "expires" if is_kept else "expired"
+    return PruneDecision((entry,), kept=is_kept, reasons=(f"{verb} {expiry:%Y-%m-%d}",))
+
+
+def _group_into_series(jobs: Iterable[_BackupJob]) -> Iterable[list[_BackupJob]]:
+    """Group the jobs into the series that are counted separately, each newest first.
+
+    Each kind of backup has its own file name and its own series. The captures of repairs count together.
+    """
+    series: dict[Hashable, list[_BackupJob]] = defaultdict(list)
+    for job in sorted(jobs, key=lambda job: (job.best.time, job.best.id), reverse=True):
+        is_capture = job.best.tags.type == SnapshotType.DIVERGED
+        files = () if is_capture else tuple(sorted({entry.snapshot.path for entry in job.entries}))
         series[series_of(job.best), files].append(job)
-    needed = _pinned(found, policy.after_loss, now) | needed_for_gaps(found)
-    decisions = [_spared(one, needed) for jobs in series.values() for one in _judge_warily(jobs, policy, now)]
-    return sorted(decisions + expiring, key=lambda one: one.entries[0].snapshot.time, reverse=True)
+    return series.values()
 
 
-def _pinned(found: Sequence[SnapshotEntry], days: int, now: datetime) -> dict[str, str]:
-    """The ids of the backups that a pin keeps, each with the reason."""
+def _pin_reasons(backups: Sequence[SnapshotEntry], days: int, now: datetime) -> dict[str, str]:
+    """Return the reason to keep each backup that has a pin in force, by snapshot id. Pins last for `days`."""
     reasons = {}
-    for entry in found:
+    for entry in backups:
         if pins := in_force(entry.pins, days, now):
             pin = max(pins, key=lambda pin: pin.since)
             reasons[entry.snapshot.id] = f"pinned until {pin.until(days):%Y-%m-%d}: {pin.reason}"
     return reasons
 
 
-def _spared(decision: PruneDecision, needed: dict[str, str]) -> PruneDecision:
-    """`needed` are reasons to keep a snapshot, by its id."""
-    if reasons := [needed[entry.snapshot.id] for entry in decision.entries if entry.snapshot.id in needed]:
-        return replace(decision, kept=True, reasons=(*(decision.reasons if decision.kept else ()), *reasons))
-    return decision
+def _keep_if_needed(decision: PruneDecision, needed: dict[str, str]) -> PruneDecision:
+    """Keep a job, whatever was decided, if `needed` has a reason for the id of one of its snapshots."""
+    reasons = [needed[entry.snapshot.id] for entry in decision.entries if entry.snapshot.id in needed]
+    if not reasons:
+        return decision
+    earlier_reasons = decision.reasons if decision.kept else ()
+    return replace(decision, kept=True, reasons=(*earlier_reasons, *reasons))
 
 
-def _jobs(found: Sequence[SnapshotEntry], now: datetime) -> Iterator[_Job]:
-    doubts = _doubtful_dates(found, now)
-    groups: dict[Hashable, list[tuple[_Rank, SnapshotEntry]]] = defaultdict(list)
-    for entry in found:
+def _group_into_jobs(backups: Sequence[SnapshotEntry], now: datetime) -> Iterator[_BackupJob]:
+    """Group the snapshots by the job that made them. A job has the rank and flaws of its best snapshot."""
+    doubts = _doubtful_dates(backups, now)
+    groups: dict[Hashable, list[SnapshotEntry]] = defaultdict(list)
+    for entry in backups:
         snapshot = entry.snapshot
-        # include the cluster: two with the same name may have been backed up in the same second
-        groups[_cluster_key(snapshot), snapshot.tags.job or snapshot.id].append((_rank(entry), entry))
-    for ranked in groups.values():
-        rank, best = min(ranked, key=lambda pair: pair[0])
-        local = best.snapshot.time.astimezone(zone.from_tag(best.snapshot.tags.zone))
-        flaws = {*best.snapshot.incomplete, *doubts.get(best.snapshot.id, ())}
-        yield _Job(tuple(entry for _, entry in ranked), best.snapshot, rank, frozenset(flaws), local)
+        # The key includes the cluster, because two with the same name may be backed up in the same second.
+        groups[_cluster_key(snapshot), snapshot.tags.job or snapshot.id].append(entry)
+    for entries in groups.values():
+        best = min(entries, key=_rank)
+        snapshot = best.snapshot
+        yield _BackupJob(
+            entries=tuple(entries),
+            best=snapshot,
+            rank=_rank(best),
+            flaws=frozenset({*snapshot.incomplete, *doubts.get(snapshot.id, ())}),
+            local=snapshot.time.astimezone(zone.from_tag(snapshot.tags.zone)),
+        )
 
 
-def _rank(entry: SnapshotEntry) -> _Rank:
-    differs = entry.verdict is not None and entry.verdict.result is VerdictResult.DIFFERS
-    return entry.damaged, not entry.proven, differs, entry.predecessor is not None, entry.suspect
+def _rank(entry: SnapshotEntry) -> _DefectRank:
+    """Return the defects of a backup as a sort key, by which the best backup comes first."""
+    return _DefectRank(
+        is_damaged=entry.damaged,
+        is_unproven=not entry.proven,
+        differs=entry.verdict is not None and entry.verdict.result is VerdictResult.DIFFERS,
+        is_of_empty_successor=entry.predecessor is not None,
+        may_share_damage=entry.suspect,
+    )
 
 
-def _doubtful_dates(found: Sequence[SnapshotEntry], now: datetime) -> dict[str, list[_Doubt]]:
-    """The backups whose date may be wrong, by id."""
-    doubts: dict[str, list[_Doubt]] = defaultdict(list)
-    proven = [entry for entry in found if entry.proven]
-    misdated = _misdated([entry.snapshot for entry in proven])
+def _doubtful_dates(backups: Sequence[SnapshotEntry], now: datetime) -> dict[str, list[_DateDoubt]]:
+    """Return the reasons to doubt the dates of proven backups, by snapshot id."""
+    doubts: dict[str, list[_DateDoubt]] = defaultdict(list)
+    proven = [entry for entry in backups if entry.proven]
+    misdated = _misdated_ids([entry.snapshot for entry in proven])
     for entry in proven:
         if entry.snapshot.time > now:
-            doubts[entry.snapshot.id].append(_Doubt.FUTURE)
+            doubts[entry.snapshot.id].append(_DateDoubt.FUTURE)
         if entry.followers or entry.snapshot.id in misdated:
-            doubts[entry.snapshot.id].append(_Doubt.OUT_OF_ORDER)
+            doubts[entry.snapshot.id].append(_DateDoubt.OUT_OF_ORDER)
     return doubts
 
 
-def _misdated(found: Sequence[Snapshot]) -> set[str]:
-    """The ids of snapshots that are dated after they were written, or before one that existed already."""
-    wrong = {backup.id for backup in found if backup.made and backup.time > backup.made + SKEW}
-    latest: dict[Hashable, datetime] = {}
-    written = [(one.made, one.time, one) for one in found if one.made is not None and one.time <= one.made]
-    for made, time, one in sorted(written, key=lambda each: each[:2]):
-        before = latest.setdefault((_cluster_key(one), one.path), time)
-        if time >= before:
-            latest[_cluster_key(one), one.path] = time
-        elif made - time > _LONGEST_WAIT:
-            wrong.add(one.id)
-    return wrong
+def _misdated_ids(backups: Sequence[Snapshot]) -> set[str]:
+    """Return the ids of the backups whose date (`time`) contradicts when they were written (`made`).
+
+    A backup is misdated if it is dated after it was written. It is also misdated if it is dated before a
+    backup that existed already, and earlier than a wait of its run can explain.
+    """
+    misdated = {backup.id for backup in backups if backup.made and backup.time > backup.made + SKEW}
+    written = [(backup.made, backup) for backup in backups if backup.made and backup.time <= backup.made]
+    in_writing_order = sorted(written, key=lambda pair: (pair[0], pair[1].time))
+    latest_dates: dict[Hashable, datetime] = {}
+    for made, backup in in_writing_order:
+        series = (_cluster_key(backup), backup.path)
+        if series not in latest_dates or backup.time >= latest_dates[series]:
+            latest_dates[series] = backup.time
+        elif made - backup.time > _LONGEST_WAIT:
+            misdated.add(backup.id)
+    return misdated
 
 
-def _judge_warily(jobs: Sequence[_Job], policy: Policy, now: datetime) -> Iterator[PruneDecision]:
-    """Also keep what was kept before a jump. While the clock is ahead, nothing else tells that it is."""
+def _decide_series(jobs: Sequence[_BackupJob], policy: Policy, now: datetime) -> Iterator[PruneDecision]:
+    """Decide on a series. If the clock may have jumped ahead, also keep what was kept before the jump.
+
+    A clock that is ahead makes all earlier backups look old, and only the pause between backups reveals it.
+    """
     spared: set[str] = set()
-    if first := _after_a_jump(jobs, now):
-        earlier = _judge([job for job in jobs if job.best.time < first.best.time], policy, now)
-        # without the first, the end of the pause would stay recent for ever
-        spared = {decision.entries[0].snapshot.id for decision in earlier if decision.kept} | {
-            first.entries[0].snapshot.id
-        }
-    for decision in _judge(jobs, policy, now):
-        is_spared = not decision.kept and decision.entries[0].snapshot.id in spared
-        yield replace(decision, kept=True, reasons=("the clock may have jumped",)) if is_spared else decision
+    if first_after_jump := _first_after_clock_jump(jobs, now):
+        earlier_jobs = [job for job in jobs if job.best.time < first_after_jump.best.time]
+        earlier = _apply_policy(earlier_jobs, policy, now)
+        spared = {decision.entries[0].snapshot.id for decision in earlier if decision.kept}
+        # If this job were removed, the end of the pause would move forward and stay recent for ever.
+        spared.add(first_after_jump.entries[0].snapshot.id)
+    for decision in _apply_policy(jobs, policy, now):
+        if not decision.kept and decision.entries[0].snapshot.id in spared:
+            yield replace(decision, kept=True, reasons=("the clock may have jumped",))
+        else:
+            yield decision
 
 
-def _after_a_jump(jobs: Sequence[_Job], now: datetime) -> _Job | None:
-    """The first backup after a recent pause that is unusual for its series."""
-    written = {job.best.made: job for job in jobs if job.best.made and not any(job.rank)}
-    times = sorted(written)
-    for earlier, last, made in zip(times, times[1:], times[2:], strict=False):
-        if made - last > max(_PAUSE, 2 * (last - earlier)) and now - made < _PAUSE:
-            return written[made]
+def _first_after_clock_jump(jobs: Sequence[_BackupJob], now: datetime) -> _BackupJob | None:
+    """Return the first job after a recent and unusually long pause, which may be a jump of the clock.
+
+    Return None if the series has no such pause. Only jobs without defects are considered.
+    """
+    by_time_written = {job.best.made: job for job in jobs if job.best.made and not any(job.rank)}
+    times = sorted(by_time_written)
+    for earlier, previous, made in zip(times, times[1:], times[2:], strict=False):
+        usual_interval = previous - earlier
+        is_unusual = made - previous > max(_SUSPICIOUS_PAUSE, 2 * usual_interval)
+        is_recent = now - made < _SUSPICIOUS_PAUSE
+        if is_unusual and is_recent:
+            return by_time_written[made]
     return None
 
 
 def _cluster_key(snapshot: Snapshot) -> Hashable:
+    """Return a key for the snapshot's series that also tells clusters with the same name apart."""
     return series_of(snapshot), snapshot.tags.identity
 
 
-def _judge(jobs: Sequence[_Job], policy: Policy, now: datetime) -> Iterator[PruneDecision]:
-    for rank, flaws in dict.fromkeys((job.rank, job.flaws) for job in jobs):
-        rivals = [job for job in jobs if job.flaws <= flaws]
-        stay = _always_kept(rivals, policy.min_backups)
-        for history in _histories([job for job in rivals if job.rank <= rank]):
-            for job, keeps, against in _count(history, policy, now):
+def _apply_policy(jobs: Sequence[_BackupJob], policy: Policy, now: datetime) -> Iterator[PruneDecision]:
+    """Apply the policy to the jobs of one series, such that a worse backup never displaces a better one.
+
+    The policy is applied once for each quality (rank and flaws) that occurs. Each pass counts only the jobs
+    that are at least that good, and decides only on the jobs of exactly that quality.
+    """
+    qualities = dict.fromkeys((job.rank, job.flaws) for job in jobs)
+    for rank, flaws in qualities:
+        without_other_flaws = [job for job in jobs if job.flaws <= flaws]
+        always_kept = _always_kept(without_other_flaws, policy.min_backups)
+        at_least_as_good = [job for job in without_other_flaws if job.rank <= rank]
+        for history in _histories(at_least_as_good):
+            for tally in _apply_keep_rules(history, policy, now):
+                job = tally.job
                 if (job.rank, job.flaws) == (rank, flaws):
-                    reasons = (*keeps, *stay[job.best.id])
-                    yield PruneDecision(job.entries, bool(reasons), reasons or (against,))
+                    yield _decision(tally, always_kept[job.best.id])
 
 
-def _histories(jobs: Sequence[_Job]) -> Iterator[list[_Job]]:
-    """Jobs that are counted together: those of a cluster, before and after it changed."""
+def _decision(tally: _JobTally, other_reasons_to_keep: Sequence[str]) -> PruneDecision:
+    """Keep a job if there is any reason to. Otherwise remove it, and say why no rule keeps it."""
+    reasons = (*tally.kept_by, *other_reasons_to_keep)
+    if reasons:
+        return PruneDecision(tally.job.entries, kept=True, reasons=reasons)
+    why_removed = tally.displaced or "older than the policy reaches"
+    return PruneDecision(tally.job.entries, kept=False, reasons=(why_removed,))
+
+
+def _histories(jobs: Sequence[_BackupJob]) -> Iterator[list[_BackupJob]]:
+    """Split the jobs of a series into the groups that are counted together.
+
+    A cluster continues its count after a change of identity, such as a major upgrade. Another cluster with
+    the same name is counted separately.
+    """
     backups = [(job.best.time.timestamp(), job.best.tags.identity) for job in reversed(jobs)]
     for identities in lineages(backups, for_removal=True):
         yield [job for job in jobs if job.best.tags.identity in identities]
 
 
-def _by_cluster(jobs: Iterable[_Job]) -> Iterable[list[_Job]]:
-    clusters: dict[str, list[_Job]] = defaultdict(list)
+def _by_cluster(jobs: Iterable[_BackupJob]) -> Iterable[list[_BackupJob]]:
+    """Group the jobs by the identity of their cluster, keeping their order."""
+    clusters: dict[str, list[_BackupJob]] = defaultdict(list)
     for job in jobs:
         clusters[job.best.tags.identity].append(job)
     return clusters.values()
 
 
-def _always_kept(jobs: Iterable[_Job], least: int) -> dict[str, list[str]]:
-    """The jobs that no policy removes, by the id of their best snapshot, with the reasons."""
+def _always_kept(jobs: Iterable[_BackupJob], min_backups: int) -> dict[str, list[str]]:
+    """Return the reasons to keep the jobs that no policy removes, by the id of their best snapshot.
+
+    Each cluster keeps its newest `min_backups` proven jobs (at least one) and its newest verified job. Jobs
+    with fewer defects are preferred.
+    """
     reasons: dict[str, list[str]] = defaultdict(list)
-    for own in _by_cluster(sorted(jobs, key=lambda job: job.rank)):
-        proven = [job for job in own if any(entry.proven for entry in job.entries)]
-        for place, job in enumerate(proven[: max(1, least)]):
-            reasons[job.best.id].append("min-backups" if place else "newest proven")
-        for job in [job for job in proven if any(entry.verified for entry in job.entries)][:1]:
-            reasons[job.best.id].append("newest verified")
+    for cluster_jobs in _by_cluster(sorted(jobs, key=lambda job: job.rank)):
+        proven = [job for job in cluster_jobs if any(entry.proven for entry in job.entries)]
+        for index, job in enumerate(proven[: max(1, min_backups)]):
+            reasons[job.best.id].append("newest proven" if index == 0 else "min-backups")
+        verified = [job for job in proven if any(entry.verified for entry in job.entries)]
+        if verified:
+            reasons[verified[0].best.id].append("newest verified")
     return reasons
 
 
-def _count(jobs: Sequence[_Job], policy: Policy, now: datetime) -> Iterator[tuple[_Job, list[str], str]]:
-    """Each job with the rules that keep it, and the reason to remove it if there are none."""
-    keeps: list[list[str]] = [["last"] if place < policy.last else [] for place in range(len(jobs))]
-    instead: dict[int, str] = {}
-    since = before(min(now, jobs[0].best.time), policy.within)
-    for place, job in enumerate(jobs):
-        if policy.within and job.best.time > since:
-            keeps[place].append(f"within {policy.within}")
-    rules: tuple[tuple[int, str, str, Callable[[datetime], Hashable]], ...] = (
-        (policy.daily, "daily", "day", datetime.date),
-        (policy.weekly, "weekly", "week", lambda time: time.isocalendar()[:2]),
-        (policy.monthly, "monthly", "month", lambda time: (time.year, time.month)),
-        (policy.yearly, "yearly", "year", lambda time: time.year),
-    )
-    for count, rule, period, of in rules:
-        left = count
-        kept: _Job | None = None
-        for place, job in enumerate(jobs):
-            same = kept is not None and of(kept.local) == of(job.local)
-            # if there are fewer than the rule asks for, also keep the oldest, as restic does
-            if left > 0 and (not same or place == len(jobs) - 1):
-                keeps[place].append(f"oldest {rule}" if same else rule)
-                kept = job
-                left -= 1
-            elif same and kept is not None:
-                instead.setdefault(place, f"{kept.best.short_id} is kept for that {period}")
-            else:
-                break
-    for place, job in enumerate(jobs):
-        yield job, keeps[place], instead.get(place, "older than the policy reaches")
+def _apply_keep_rules(jobs: Sequence[_BackupJob], policy: Policy, now: datetime) -> list[_JobTally]:
+    """Return for each job which ``--keep`` rules keep it, counting as restic does. Jobs are newest first."""
+    tallies = [_JobTally(job, kept_by=[]) for job in jobs]
+    within_since = before(min(now, jobs[0].best.time), policy.within)
+    for index, tally in enumerate(tallies):
+        if index < policy.last:
+            tally.kept_by.append("last")
+        if policy.within and tally.job.best.time > within_since:
+            tally.kept_by.append(f"within {policy.within}")
+    for rule in (
+        _CalendarRule(policy.daily, "daily", "day", datetime.date),
+        _CalendarRule(policy.weekly, "weekly", "week", lambda time: time.isocalendar()[:2]),
+        _CalendarRule(policy.monthly, "monthly", "month", lambda time: (time.year, time.month)),
+        _CalendarRule(policy.yearly, "yearly", "year", lambda time: time.year),
+    ):
+        _apply_calendar_rule(rule, tallies)
+    return tallies
 
 
-def leftovers(found: Sequence[Snapshot]) -> set[str]:
-    """The ids of manifests and verdicts whose data snapshot is not in `found`, of all checks but the
-    last, of the records of damage that is settled, and of acceptances of gaps that no backup has.
-    """
-    data = [one for one in found if one.tags.type not in BESIDE]
-    manifests = {(one.tags.run, manifest_path(one.path)) for one in data}
-    trees = {one.tree for one in data}
-    checks = sorted((one.time, one.id) for one in found if one.tags.type == SnapshotType.CHECK)
-    damage = {one.id for one in found if one.tags.type == SnapshotType.DAMAGE}
-    records = {identity for _, identity in checks[:-1]} | (damage - {one.id for one in open_records(found)})
-    records.update(_needless_acceptances(found, manifests))
-    return records | {
-        one.id
-        for one in found
-        if (one.tags.type == SnapshotType.MANIFEST and (one.tags.run, one.path) not in manifests)
-        or (one.tags.type == SnapshotType.VERDICT and one.tags.subject.partition("-")[0] not in trees)
-    }
-
-
-def spent_pins(found: Sequence[Snapshot], days: Callable[[Snapshot], int], now: datetime) -> set[str]:
-    """The ids of the records whose pin is released, or has expired and lost its backup.
-
-    `found` has the records of all clusters, but only the backups of those that are pruned. `days` gives the
-    period for the cluster of a backup.
-    """
-    backups: dict[str, list[Snapshot]] = defaultdict(list)
-    for snapshot in found:
-        if snapshot.tags.type == SnapshotType.BACKUP:
-            backups[f"{snapshot.tags.engine}/{snapshot.cluster}"].append(snapshot)
-    accepted, spent = accepted_ids(found), set()
-    for record in found:
-        pin, own = Pin.of(record), backups[record.tags.subject]
-        if pin is None or not own:
-            continue
-        # While the backup exists, a prune with a longer period may still need the pin.
-        is_needed = any(map(pin.names, own)) or in_force([pin], days(own[0]), now)
-        if pin.is_released(accepted) or not is_needed:
-            spent.add(record.id)
-    return spent
-
-
-def _needless_acceptances(found: Sequence[Snapshot], manifests: set[tuple[str, str]]) -> Iterator[str]:
-    """`found` has the records of all clusters, but only the backups of those that are pruned."""
-    gaps: dict[str, set[str]] = defaultdict(set)
-    for manifest in found:
-        if (manifest.tags.run, manifest.path) in manifests:
-            gaps[f"{manifest.tags.engine}/{manifest.cluster}"].update(gap.id for gap in stored_gaps(manifest))
-    for record in found:
-        ids, name = accepted_ids([record]), record.tags.subject
-        if ids and name in gaps and ids.isdisjoint(gaps[name]):
-            yield record.id
+def _apply_calendar_rule(rule: _CalendarRule, tallies: Sequence[_JobTally]) -> None:
+    """Mark the newest job of each period as kept, up to the rule's limit, and the others as displaced."""
+    remaining = rule.limit
+    last_kept: _BackupJob | None = None
+    for tally in tallies:
+        if last_kept is None or rule.period_of(last_kept.local) != rule.period_of(tally.job.local):
+            if remaining <= 0:
+                return
+            tally.kept_by.append(rule.name)
+            last_kept = tally.job
+            remaining -= 1
+        elif remaining > 0 and tally is tallies[-1]:
+            # If there are fewer periods than the rule asks for, the oldest job is kept too, as in restic.
+            tally.kept_by.append(f"oldest {rule.name}")
+        elif not tally.displaced:
+            tally.displaced = f"{last_kept.best.short_id} is kept for that {rule.period}"

@@ -1,0 +1,95 @@
+"""Find the manifests, verdicts and records that no backup needs any more.
+
+The lists of snapshots have the records of all clusters, but only the backups of the clusters being pruned.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Callable, Iterator, Sequence
+from datetime import datetime
+
+from hasteward.domain.gaps import accepted_ids, stored_gaps
+from hasteward.domain.pins import Pin, in_force
+from hasteward.domain.records import open_records
+from hasteward.domain.snapshot import BESIDE, Snapshot, SnapshotType, manifest_path
+
+
+def leftovers(snapshots: Sequence[Snapshot]) -> set[str]:
+    """Return the ids of the manifests, verdicts and records that can be removed.
+
+    These are the manifests and verdicts whose backup is not in `snapshots`, all checks but the last, the
+    records of damage that is resolved, and the acceptances of gaps that no backup has.
+    """
+    data = [snapshot for snapshot in snapshots if snapshot.tags.type not in BESIDE]
+    needed_manifests = {(snapshot.tags.run, manifest_path(snapshot.path)) for snapshot in data}
+    trees = {snapshot.tree for snapshot in data}
+    ids = _older_checks(snapshots) | _resolved_damage(snapshots)
+    ids.update(_needless_acceptances(snapshots, needed_manifests))
+    for snapshot in snapshots:
+        tags = snapshot.tags
+        if tags.type == SnapshotType.MANIFEST and (tags.run, snapshot.path) not in needed_manifests:
+            ids.add(snapshot.id)
+        elif tags.type == SnapshotType.VERDICT:
+            verified_tree = tags.subject.partition("-")[0]
+            if verified_tree not in trees:
+                ids.add(snapshot.id)
+    return ids
+
+
+def spent_pins(snapshots: Sequence[Snapshot], days: Callable[[Snapshot], int], now: datetime) -> set[str]:
+    """Return the ids of the pin records that are released, or that have expired and lost their backup.
+
+    The pins of a cluster without backups in `snapshots` are left alone, because it is not being pruned.
+    `days` returns how long pins last for the cluster of a backup.
+    """
+    by_cluster: dict[str, list[Snapshot]] = defaultdict(list)
+    for snapshot in snapshots:
+        if snapshot.tags.type == SnapshotType.BACKUP:
+            by_cluster[f"{snapshot.tags.engine}/{snapshot.cluster}"].append(snapshot)
+    accepted = accepted_ids(snapshots)
+    spent = set()
+    for record in snapshots:
+        pin = Pin.of(record)
+        backups = by_cluster[record.tags.subject]
+        if pin is None or not backups:
+            continue
+        # While the backup exists, a prune with a longer period may still need the pin.
+        has_backup = any(pin.names(backup) for backup in backups)
+        is_needed = has_backup or in_force([pin], days(backups[0]), now)
+        if pin.is_released(accepted) or not is_needed:
+            spent.add(record.id)
+    return spent
+
+
+def _older_checks(snapshots: Sequence[Snapshot]) -> set[str]:
+    """Return the ids of all records of checks except the newest."""
+    checks = [snapshot for snapshot in snapshots if snapshot.tags.type == SnapshotType.CHECK]
+    checks.sort(key=lambda check: (check.time, check.id))
+    return {check.id for check in checks[:-1]}
+
+
+def _resolved_damage(snapshots: Sequence[Snapshot]) -> set[str]:
+    """Return the ids of the records of damage that is no longer open."""
+    damage = {snapshot.id for snapshot in snapshots if snapshot.tags.type == SnapshotType.DAMAGE}
+    return damage - {record.id for record in open_records(snapshots)}
+
+
+def _needless_acceptances(
+    snapshots: Sequence[Snapshot], needed_manifests: set[tuple[str, str]]
+) -> Iterator[str]:
+    """Yield the ids of the records that accept only gaps which no remaining backup has.
+
+    `needed_manifests` are the run and the path of each remaining backup's manifest. The records of a cluster
+    without such a manifest are left alone, because that cluster is not being pruned.
+    """
+    gaps_by_cluster: dict[str, set[str]] = defaultdict(set)
+    for manifest in snapshots:
+        if (manifest.tags.run, manifest.path) in needed_manifests:
+            cluster = f"{manifest.tags.engine}/{manifest.cluster}"
+            gaps_by_cluster[cluster].update(gap.id for gap in stored_gaps(manifest))
+    for record in snapshots:
+        accepted = accepted_ids([record])
+        cluster = record.tags.subject
+        if accepted and cluster in gaps_by_cluster and accepted.isdisjoint(gaps_by_cluster[cluster]):
+            yield record.id
