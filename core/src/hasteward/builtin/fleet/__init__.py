@@ -1,4 +1,6 @@
-"""Judge the clusters of many repositories by their backups alone, for ``get status --fleet``; and retire."""
+"""``get status --fleet``, which assesses the clusters of many repositories by their backups, and
+``retire``.
+"""
 
 from __future__ import annotations
 
@@ -7,7 +9,7 @@ from hasteward.hookspecs import CommandSpec, hookimpl
 
 @hookimpl
 def commands() -> tuple[CommandSpec, ...]:
-    """Its command."""
+    """Register ``retire``."""
     return (
         CommandSpec(
             "retire",

@@ -22,6 +22,7 @@ LATE = per_run(
 
 
 def _text(data: RetireData, paint: Paint) -> Iterable[str]:
+    """Yield the text output of ``retire``: the plan of a dry run, or a line for each retired series."""
     from hasteward.cli.human import dry_run
     from hasteward.cli.render.units import moment
 
@@ -31,21 +32,22 @@ def _text(data: RetireData, paint: Paint) -> Iterable[str]:
     elif data.dry_run:
         yield from dry_run(data.plan, paint)
     else:
-        for one in data.series:
-            what = f"{name} ({', '.join(one.selection)})" if one.selection else name
-            yield f"{what} is {paint.good('retired')}; its last backup is of {moment(one.last)}"
+        for series in data.series:
+            title = f"{name} ({', '.join(series.selection)})" if series.selection else name
+            yield f"{title} is {paint.good('retired')}; its last backup is of {moment(series.last)}"
 
 
 def _work(inputs: Inputs) -> Work:
+    """Build the request of ``retire``. Without ``--late``, plugins also forget the cluster."""
     from hasteward.builtin.fleet.retire import RetireAndForget, RetireRequest
     from hasteward.domain.snapshot import SnapshotFilter
 
-    chosen = inputs.settings
+    settings = inputs.settings
     wanted = SnapshotFilter(
-        chosen.text("engine").lower(), chosen.text("namespace"), chosen.required("cluster")
+        settings.text("engine").lower(), settings.text("namespace"), settings.required("cluster")
     )
-    request = RetireRequest(inputs.repository(), wanted, chosen.flag("late"))
-    return Work(request if request.late else RetireAndForget(request, chosen.file), _text)
+    request = RetireRequest(inputs.repository(), wanted, settings.flag("late"))
+    return Work(request if request.late else RetireAndForget(request, settings.file), _text)
 
 
 COMMAND = Command(

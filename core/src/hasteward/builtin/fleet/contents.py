@@ -1,4 +1,4 @@
-"""What a repository holds, as evidence for the verdict."""
+"""Read what repositories hold, as evidence for ``get status``."""
 
 from __future__ import annotations
 
@@ -27,14 +27,16 @@ if TYPE_CHECKING:
     from hasteward.app.execution import Execution
     from hasteward.ports.request import RepositoryRequest
 
-#: each restic needs some 60 MiB to derive its key
+#: how many repositories are read in parallel; each restic process needs some 60 MiB to derive its key
 AT_ONCE = 8
 
 
 @dataclass(frozen=True, slots=True)
 class RepositoryContents:
-    """A repository, with the `flags` that lead to it. `unread` says why nothing else is known. `backups` are
-    by ``ENGINE/NAMESPACE/NAME``, newest first.
+    """The snapshots of a repository.
+
+    `flags` select the repository on a command line. `unread` is the error message if it could not be read.
+    `backups` are keyed by ``ENGINE/NAMESPACE/NAME``, newest first. `retired` comes from `rules.retirements`.
     """
 
     name: str
@@ -54,72 +56,106 @@ class RepositoryContents:
         return max(checks, default=None)
 
     def facts(self, now: datetime) -> Iterator[Fact]:
-        """What is known of the repository as a whole."""
+        """Yield the problems of the repository as a whole: it is unreadable, damaged or nearly full."""
         if self.unread:
-            said = "repository.unread", "repository cannot be read", self.unread
             yield Obstacle(
-                "repository", *said, f"hasteward doctor {self.flags}".rstrip(), self.name, unread=True
+                about="repository",
+                code="repository.unread",
+                summary="repository cannot be read",
+                text=self.unread,
+                next=f"hasteward doctor {self.flags}".rstrip(),
+                repository=self.name,
+                unread=True,
             )
             return
         if damage := known_damage(self.snapshots):
-            hurt = counted(sum(entry.damaged for entry in self.entries), "backup")
-            text = f"a check has found damage on {damage.found:%Y-%m-%d}; {hurt} cannot be restored"
+            damaged = counted(sum(entry.damaged for entry in self.entries), "backup")
+            text = f"a check has found damage on {damage.found:%Y-%m-%d}; {damaged} cannot be restored"
             yield Damaged(self.name, text, self.flags)
-        space = (disk := disk_of(self.location)) and disk.space()
-        if space and (text := shortage(space, expected_growth(self.snapshots, now))):
+        disk = disk_of(self.location)
+        space = disk.space() if disk else None
+        if not space:
+            return
+        if text := shortage(space, expected_growth(self.snapshots, now)):
             yield NearlyFull(self.name, text, self.flags)
 
     def naming(self, cluster: ClusterRef, table: str = "") -> rules.Naming:
-        """How commands name a cluster in it. `table` is the cluster's name in the configuration file."""
-        return rules.Naming(self.name, self.flags, f"-c {table}" if table == cluster.name else cluster.flags)
+        """Return the flags that select this repository and a cluster in suggested commands.
+
+        `table` is the cluster's name in the configuration file, if it has one.
+        """
+        cluster_flags = f"-c {table}" if table == cluster.name else cluster.flags
+        return rules.Naming(self.name, self.flags, cluster_flags)
 
 
 def contents_of(run: Execution, name: str, request: RepositoryRequest | HastewardError) -> RepositoryContents:
-    """Read it. An error stands for one whose settings are invalid. Never raises."""
+    """Read a repository. A failure is returned in the field `unread`, and never raised.
+
+    `request` is an error if the settings of the repository are invalid.
+    """
     if isinstance(request, HastewardError):
         return RepositoryContents(name, unread=request.message)
-    named = RepositoryContents(name, request.location, shlex.join(request.words))
+    contents = RepositoryContents(name, request.location, shlex.join(request.words))
     try:
         listed = listing(run, request)
-        found, retired = entries(listed.snapshots), rules.retirements(listed.snapshots)
+        all_entries = entries(listed.snapshots)
+        retired = rules.retirements(listed.snapshots)
     except Exception as failure:  # noqa: BLE001  one repository must not hide the others
-        return replace(named, unread=known(failure).message)
-    named = replace(named, id=listed.id, snapshots=listed.snapshots)
-    return replace(named, entries=found, backups=by_cluster(found), retired=retired)
+        return replace(contents, unread=known(failure).message)
+    return replace(
+        contents,
+        id=listed.id,
+        snapshots=listed.snapshots,
+        entries=all_entries,
+        backups=by_cluster(all_entries),
+        retired=retired,
+    )
 
 
-def by_cluster(found: Sequence[SnapshotEntry]) -> dict[str, list[SnapshotEntry]]:
-    """The backups by `rules.name_of`. What was saved of a diverged member is no backup of its cluster."""
+def by_cluster(all_entries: Sequence[SnapshotEntry]) -> dict[str, list[SnapshotEntry]]:
+    """Group the backups by ``ENGINE/NAMESPACE/NAME``. The capture of a diverged member is not a backup."""
     clusters = defaultdict(list)
-    for entry in found:
+    for entry in all_entries:
         if entry.snapshot.tags.type == SnapshotType.BACKUP:
             clusters[rules.name_of(entry.snapshot)].append(entry)
     return clusters
 
 
 def repository_name(request: RepositoryRequest) -> str:
-    """What people call it."""
+    """Return the display name of a repository: its configured name, or its location without passwords."""
     return request.table or request.name or without_passwords(request.location)
 
 
 class Listings:
-    """Reads each repository once for all who ask, and waits at most `seconds` for one that does not
-    answer.
+    """A cache through which all plugins share one listing of each repository.
+
+    It waits at most `seconds` for a repository that does not answer.
     """
 
     def __init__(self, run: Execution, seconds: float) -> None:
-        self._run, self._seconds = run, seconds
-        self._read: dict[str, RepositoryContents] = {}
+        self._run = run
+        self._stall_seconds = seconds
+        self._by_location: dict[str, RepositoryContents] = {}
 
     def read(self, requests: Iterable[RepositoryRequest]) -> list[RepositoryContents]:
-        """Their contents, read side by side. Those on a claim are left out: only a Job can read them."""
-        wanted = [request for request in requests if not request.claim]
-        new = {request.location: request for request in wanted[::-1] if request.location not in self._read}
-        self._read.update(zip(new, each(list(new.values()), self._contents, AT_ONCE), strict=True))
-        return [self._read[request.location] for request in wanted]
+        """Return the contents of the repositories, reading in parallel those that are not cached yet.
+
+        Repositories on a PVC are left out, because only a Job can read them.
+        """
+        readable = [request for request in requests if not request.claim]
+        uncached = {}
+        # In reverse, so that the first request for a location wins.
+        for request in reversed(readable):
+            if request.location not in self._by_location:
+                uncached[request.location] = request
+        contents = each(list(uncached.values()), self._read_repository, AT_ONCE)
+        self._by_location.update(zip(uncached, contents, strict=True))
+        return [self._by_location[request.location] for request in readable]
 
     def __iter__(self) -> Iterator[RepositoryContents]:
-        return iter(self._read.values())
+        return iter(self._by_location.values())
 
-    def _contents(self, request: RepositoryRequest) -> RepositoryContents:
-        return contents_of(self._run, repository_name(request), replace(request, stall_seconds=self._seconds))
+    def _read_repository(self, request: RepositoryRequest) -> RepositoryContents:
+        return contents_of(
+            self._run, repository_name(request), replace(request, stall_seconds=self._stall_seconds)
+        )

@@ -40,39 +40,53 @@ _LISTING = TypeAdapter(Listing)
 
 
 def listing(run: Execution, request: RepositoryRequest) -> Listing:
-    """The listing as it is now. The cache never stands in for a repository that cannot be reached."""
-    file, fingerprint = _cache_file(request.location), _fingerprint(request.location)
-    last = _load(file)
-    if last and fingerprint and last.fingerprint == fingerprint:
-        return last
-    # not `run.repository`, which stays open until the run ends
-    with closing(run.world.repository(request, run.secret(request.password, request.access))) as repository:
+    """Return the current snapshots of a repository, from the cache if its directory has not changed.
+
+    The cache is never used in place of a repository that cannot be reached.
+    """
+    cache_file = _cache_file(request.location)
+    fingerprint = _fingerprint(request.location)
+    cached = _load(cache_file)
+    if cached and fingerprint and cached.fingerprint == fingerprint:
+        return cached
+    password = run.secret(request.password, request.access)
+    # `run.repository` would keep the repository open until the run ends.
+    with closing(run.world.repository(request, password)) as repository:
         repository.prefetch("snapshots")
-        found = Listing(repository.open().id, repository.snapshots(), fingerprint)
-    if file and found != last:
-        try_write(file, _LISTING.dump_json(found, exclude_defaults=True))
-    return found
+        current = Listing(repository.open().id, repository.snapshots(), fingerprint)
+    if cache_file and current != cached:
+        try_write(cache_file, _LISTING.dump_json(current, exclude_defaults=True))
+    return current
 
 
 def _fingerprint(location: str) -> str:
-    """Changes with every file that a listing depends on; "" unless it is a directory that can be read."""
-    if (folder := local_path(location)) is None:
+    """Return a hash that changes with every file that a listing depends on.
+
+    Return "" unless the repository is a readable local directory.
+    """
+    folder = local_path(location)
+    if folder is None:
         return ""
+    file_states = []
     try:
         files: list[Path | os.DirEntry[str]]  # a Path for each snapshot would cost more than its stat
         files = [folder / "config", *os.scandir(folder / "keys"), *os.scandir(folder / "snapshots")]
-        marks = sorted((one.name, (found := one.stat()).st_size, found.st_ctime_ns) for one in files)
+        for file in files:
+            stat = file.stat()
+            file_states.append((file.name, stat.st_size, stat.st_ctime_ns))
     except OSError:
         return ""
-    return hashlib.sha256(repr((__version__, marks)).encode()).hexdigest()
+    return hashlib.sha256(repr((__version__, sorted(file_states))).encode()).hexdigest()
 
 
 def _cache_file(location: str) -> Path | None:
+    """Return the file that caches the repository's listing, or None if the user has no cache directory."""
     name = hashlib.sha256(os.fsencode(place_of(location))).hexdigest()
     return xdg_path(os.environ, "CACHE", f"hasteward/listings/{name}.json")
 
 
 def _load(file: Path | None) -> Listing | None:
+    """Return the cached listing, or None if the file is missing or invalid."""
     try:
         return _LISTING.validate_json(file.read_bytes()) if file else None
     except (OSError, ValueError):

@@ -7,7 +7,8 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import date, datetime, timedelta
-from typing import TYPE_CHECKING
+from functools import partial
+from typing import TYPE_CHECKING, NamedTuple
 
 from hasteward.adapters.restic.location import redact_location
 from hasteward.app.clusters import each
@@ -35,16 +36,29 @@ if TYPE_CHECKING:
     from hasteward.app.execution import Execution
     from hasteward.ports.request import RepositoryRequest
 
-Row = tuple[FleetClusterData, Evidence]
+
+class Row(NamedTuple):
+    """A cluster in one repository: its row in the output, and the facts about its backups."""
+
+    data: FleetClusterData
+    evidence: Evidence
+
+
+class _RepositorySummary(NamedTuple):
+    """A repository's row in the output, the facts about it, and its clusters."""
+
+    data: FleetRepositoryData
+    evidence: Evidence
+    clusters: Sequence[Row] = ()
 
 
 @dataclass(frozen=True, slots=True)
 class Fleet:
-    """`repositories` by name; an error stands for one whose settings are invalid.
+    """The repositories to survey, and what is expected of their clusters.
 
-    `tables` are the names of clusters in the configuration file, and `expected` the clusters that must have a
-    backup. An empty `engine` or `namespace` matches all. For `max_age` and `copied_every`, see
-    `rules.judge`.
+    `repositories` are keyed by name; the value is an error if the repository's settings are invalid. `tables`
+    are the names of clusters in the configuration file, and `expected` the clusters that must have a backup.
+    An empty `engine` or `namespace` matches all. For `max_age` and `copied_every`, see `rules.judge`.
     """
 
     repositories: Mapping[str, RepositoryRequest | HastewardError]
@@ -56,74 +70,72 @@ class Fleet:
     copied_every: timedelta = rules.WEEKLY
 
     def read(self, run: Execution) -> FleetData:
-        """Changes nothing. If a repository cannot be read, the others still are."""
-        return self.survey(run)[0]
+        """Read and summarize all repositories. An unreadable repository does not stop the others."""
+        data, _evidence = self.survey(run)
+        return data
 
     def survey(self, run: Execution) -> tuple[FleetData, list[Evidence]]:
-        """The same, with the evidence for the verdict."""
+        """Read all repositories in parallel. Return their summary, and the evidence for ``get status``."""
         formats: dict[str, str] = {}
+        summaries = each(list(self.repositories), partial(self._summarize, run, formats), AT_ONCE)
+        repositories = tuple(summary.data for summary in summaries)
+        rows: list[Row] = []
+        for summary in summaries:
+            rows += summary.clusters
+        rows += self._rows_without_backups({row.data.cluster for row in rows}, repositories)
+        rows = [row for row in rows if self.shows(row.data.cluster)]
+        rows.sort(key=_worst_first)
+        evidence = [row.evidence for row in rows] + [summary.evidence for summary in summaries]
+        return FleetData(tuple(row.data for row in rows), repositories, formats), evidence
 
-        def summarize(name: str) -> tuple[tuple[FleetRepositoryData, Evidence], list[Row]]:
-            contents, now = contents_of(run, name, self.repositories[name]), run.clock.now()
-            try:
-                formats.update({key: own[0].snapshot.tags.format for key, own in contents.backups.items()})
-                return _repository(contents, now), [
-                    self.cluster(contents, name, now) for name in contents.backups
-                ]
-            except Exception as failure:  # noqa: BLE001  one repository must not hide the others
-                return _repository(replace(contents, unread=known(failure).message), now), []
-
-        read = each(list(self.repositories), summarize, AT_ONCE)
-        repositories = tuple(data for (data, _), _ in read)
-        rows = [row for _, found in read for row in found]
-        rows += self._absent({data.cluster for data, _ in rows}, repositories)
-        rows = sorted(
-            (row for row in rows if self.shows(row[0].cluster)), key=lambda row: _worst_first(row[0])
-        )
-        evidence = [*(evidence for _, evidence in rows), *(evidence for (_, evidence), _ in read)]
-        return FleetData(tuple(data for data, _ in rows), repositories, formats), evidence
+    def _summarize(self, run: Execution, formats: dict[str, str], name: str) -> _RepositorySummary:
+        """Read and summarize a repository, and add the format of each cluster's last backup to `formats`."""
+        contents = contents_of(run, name, self.repositories[name])
+        now = run.clock.now()
+        try:
+            for cluster_name, backups in contents.backups.items():
+                formats[cluster_name] = backups[0].snapshot.tags.format
+            summary = _describe_repository(contents, now)
+            clusters = [self.cluster(contents, cluster_name, now) for cluster_name in contents.backups]
+        except Exception as failure:  # noqa: BLE001  one repository must not hide the others
+            return _describe_repository(replace(contents, unread=known(failure).message), now)
+        return summary._replace(clusters=clusters)
 
     def shows(self, cluster: ClusterData | ClusterRef) -> bool:
-        """Whether it matches `engine` and `namespace`."""
+        """Return whether the cluster matches the filters `engine` and `namespace`. An empty filter matches
+        all.
+        """
         return self.engine in {"", cluster.engine} and self.namespace in {"", cluster.namespace}
 
     def cluster(self, contents: RepositoryContents, name: str, now: datetime) -> Row:
-        """What a repository says of the cluster with this full name."""
+        """Assess the backups that a repository holds of the cluster ``ENGINE/NAMESPACE/NAME``."""
         backups = contents.backups[name]
         tags = backups[0].snapshot.tags
         cluster = ClusterData(tags.engine, tags.namespace, tags.cluster)
-        ref = _ref(cluster)
+        ref = _cluster_ref(cluster)
         naming = contents.naming(ref, self.tables.get(cluster, "")) if ref else rules.Naming(contents.name)
         retired = contents.retired.get(name, {})
-        judged = rules.judge(
+        assessments = rules.judge(
             backups, retired, now, self.max_age, naming=naming, copied_every=self.copied_every
         )
-        facts = (
-            replace(fact, series=rules.series_name(series.series[0].snapshot.selection))
-            if len(judged) > 1 and isinstance(fact, Scheduled)
-            else fact
-            for series in judged
-            for fact in series.facts
-        )
-        data = self._described(cluster, contents.name, backups, judged, now)
-        return data, Evidence(ref or contents.name, tuple(facts))
+        data = self._describe_cluster(cluster, contents.name, backups, assessments, now)
+        return Row(data, Evidence(ref or contents.name, tuple(_facts_of_all_series(assessments))))
 
-    def _described(
+    def _describe_cluster(
         self,
         cluster: ClusterData,
         repository: str,
         backups: Sequence[SnapshotEntry],
-        judged: Sequence[rules.Judgement],
+        assessments: Sequence[rules.Judgement],
         now: datetime,
     ) -> FleetClusterData:
-        worst, *others = judged
+        """Return a cluster's row: the state of its worst series, and the figures of its last good backup."""
+        worst, *others = assessments
         reason = worst.reason
         if reason and others:
-            reason += f" ({_which(worst.series[0].snapshot, others[0].series[0].snapshot)})"
-        proven = [one for one in backups if one.proven]
-        sound = [
-            one for one in proven if rules.is_dated(one, now) and not (one.damaged or rules.differs(one))
-        ]
+            reason += f" ({_distinguish_series(worst.series[0].snapshot, others[0].series[0].snapshot)})"
+        proven = [entry for entry in backups if entry.proven]
+        good = [entry for entry in proven if _is_good(entry, now)]
         first_day = now.date() - timedelta(days=DAYS - 1)
         data = FleetClusterData(
             cluster=cluster,
@@ -133,13 +145,14 @@ class Fleet:
             reason=reason,
             schedule=worst.schedule,
             due=worst.due,
-            last_verified=next((one.snapshot.time for one in sound if one.verified), None),
+            last_verified=next((entry.snapshot.time for entry in good if entry.verified), None),
             backups=len(proven),
-            days=tuple(_days(proven, first_day)),
+            days=tuple(_daily_states(proven, first_day)),
         )
-        if not sound:
+        if not good:
             return data
-        last = sound[0].snapshot
+        last = good[0].snapshot
+        recent = [entry.snapshot for entry in good if entry.snapshot.time.date() >= first_day]
         return replace(
             data,
             last_proven=last.time,
@@ -147,81 +160,129 @@ class Fleet:
             version=last.tags.version,
             size=last.size,
             copied=last.copied,
-            trend=_trend([one.snapshot for one in sound if one.snapshot.time.date() >= first_day]),
+            trend=_size_trend(recent),
         )
 
-    def _absent(self, found: set[ClusterData], repositories: Sequence[FleetRepositoryData]) -> Iterator[Row]:
-        state, why = BackupState.MISSING, "no repository has a backup of it"
-        if any(one.state == RepositoryState.UNREAD for one in repositories):
-            state, why = BackupState.UNKNOWN, "no repository that could be read has a backup of it"
+    def _rows_without_backups(
+        self, backed_up: set[ClusterData], repositories: Sequence[FleetRepositoryData]
+    ) -> Iterator[Row]:
+        """Yield a row for each expected cluster of which no backup was found.
+
+        If a repository is unreadable, the backups may be there, so the state is unknown rather than missing.
+        """
+        is_any_unread = any(repository.state == RepositoryState.UNREAD for repository in repositories)
         for cluster in self.expected:
-            if cluster not in found:
-                table, ref = self.tables.get(cluster, ""), _ref(cluster)
+            if cluster in backed_up:
+                continue
+            table = self.tables.get(cluster, "")
+            ref = _cluster_ref(cluster)
+            fact: Fact
+            if is_any_unread:
+                state = BackupState.UNKNOWN
+                why = "no repository that could be read has a backup of it"
+                fact = Obstacle(
+                    about="repository",
+                    code="repository.unread",
+                    summary="repository cannot be read",
+                    text=why,
+                    next="hasteward get repositories",
+                    unread=True,
+                )
+            else:
+                state = BackupState.MISSING
+                why = "no repository has a backup of it"
                 flags = f"-c {shlex.quote(table)}" if table or not ref else ref.flags
-                fact: Fact = Scheduled("backup", "", None, None, f"hasteward backup {flags}", why=why)
-                if state is BackupState.UNKNOWN:
-                    said = "repository.unread", "repository cannot be read", why
-                    fact = Obstacle("repository", *said, "hasteward get repositories", unread=True)
-                yield FleetClusterData(cluster, "", table, state, why), Evidence(ref or "", (fact,))
+                fact = Scheduled("backup", "", last=None, due=None, next=f"hasteward backup {flags}", why=why)
+            data = FleetClusterData(cluster, repository="", table=table, state=state, reason=why)
+            yield Row(data, Evidence(ref or "", (fact,)))
 
 
-def _ref(cluster: ClusterData) -> ClusterRef | None:
-    """None for names that somebody else has written into tags."""
+def _cluster_ref(cluster: ClusterData) -> ClusterRef | None:
+    """Return the cluster's reference, or None if its names are invalid, as tags of other tools may be."""
     try:
         return ClusterRef(cluster.engine, cluster.namespace, cluster.name)
     except InvalidInput:
         return None
 
 
-def _worst_first(one: FleetClusterData) -> tuple[int, str, str, str]:
-    return (
-        list(BackupState).index(BackupState(one.state)),
-        one.cluster.namespace,
-        one.cluster.name,
-        one.cluster.engine,
-    )
+def _facts_of_all_series(assessments: Sequence[rules.Judgement]) -> Iterator[Fact]:
+    """Yield the facts of a cluster's series. If there are several, each schedule is named by its series."""
+    for assessment in assessments:
+        for fact in assessment.facts:
+            if len(assessments) > 1 and isinstance(fact, Scheduled):
+                yield replace(fact, series=rules.series_name(assessment.series[0].snapshot.selection))
+            else:
+                yield fact
 
 
-def _which(meant: Snapshot, other: Snapshot) -> str:
-    """What tells a series from another of its cluster."""
+def _is_good(entry: SnapshotEntry, now: datetime) -> bool:
+    """Return whether a backup has a plausible date, and no check or restore test has found a fault in it."""
+    return rules.is_dated(entry, now) and not entry.damaged and not rules.differs(entry)
+
+
+def _worst_first(row: Row) -> tuple[int, str, str, str]:
+    """Return the sort key that orders clusters by their state, the worst first, and then by name."""
+    cluster = row.data.cluster
+    return BackupState(row.data.state).rank, cluster.namespace, cluster.name, cluster.engine
+
+
+def _distinguish_series(meant: Snapshot, other: Snapshot) -> str:
+    """Return words that distinguish the series of the snapshot `meant` from the series of `other`.
+
+    If both have the same selection, they belong to different clusters with the same name.
+    """
     if meant.tags.selection == other.tags.selection:
         return f"of the clusters with this name, that of snapshot {meant.short_id}"
     return rules.series_name(meant.selection)
 
 
-def _trend(backups: Sequence[Snapshot]) -> float | None:
-    """Compare the newest with the oldest of its kind."""
-    sizes = [
-        one.size
-        for one in backups
-        if one.size is not None
-        and (one.path, one.tags.selection) == (backups[0].path, backups[0].tags.selection)
-    ]
-    return round(sizes[0] / sizes[-1] - 1, 4) if len(sizes) > 1 and sizes[-1] else None
+def _size_trend(backups: Sequence[Snapshot]) -> float | None:
+    """Return the growth from the oldest to the newest backup (0.1 is 10 %), or None if it is not known.
+
+    `backups` are newest first. Only backups with the path and the selection of the newest are compared.
+    """
+    sizes = []
+    for backup in backups:
+        is_comparable = backup.path == backups[0].path and backup.tags.selection == backups[0].tags.selection
+        if is_comparable and backup.size is not None:
+            sizes.append(backup.size)
+    if len(sizes) <= 1 or not sizes[-1]:
+        return None
+    return round(sizes[0] / sizes[-1] - 1, 4)
 
 
-def _days(proven: Sequence[SnapshotEntry], first: date) -> Iterator[FleetDayData]:
+def _daily_states(proven: Sequence[SnapshotEntry], first: date) -> Iterator[FleetDayData]:
+    """Yield the state and the size of the last backup for each of `DAYS` days, starting with `first`."""
     by_day = defaultdict(list)
     for entry in proven:
         by_day[entry.snapshot.time.date()].append(entry)
     for number in range(DAYS):
-        day = by_day[first + timedelta(days=number)]
-        states = {
-            "damaged": any(one.damaged for one in day),
-            "differs": any(map(rules.differs, day)),
-            "verified": any(one.verified for one in day),
-            "proven": bool(day),
-        }
-        state = next((name for name, applies in states.items() if applies), "none")
-        yield FleetDayData(state, day[0].snapshot.size if day else None)
+        backups = by_day[first + timedelta(days=number)]
+        size = backups[0].snapshot.size if backups else None
+        yield FleetDayData(_day_state(backups), size)
 
 
-def _repository(contents: RepositoryContents, now: datetime) -> tuple[FleetRepositoryData, Evidence]:
-    name, facts = contents.name, list(contents.facts(now))
+def _day_state(proven: Sequence[SnapshotEntry]) -> str:
+    """Return the state of a day with these proven backups. A fault in any of them takes precedence."""
+    if not proven:
+        return "none"
+    if any(entry.damaged for entry in proven):
+        return "damaged"
+    if any(rules.differs(entry) for entry in proven):
+        return "differs"
+    if any(entry.verified for entry in proven):
+        return "verified"
+    return "proven"
+
+
+def _describe_repository(contents: RepositoryContents, now: datetime) -> _RepositorySummary:
+    """Summarize a repository without its clusters: it is unread, damaged, empty or ready."""
+    name = contents.name
+    facts = list(contents.facts(now))
     location = redact_location(contents.location)
     data = FleetRepositoryData(name, location, contents.id, RepositoryState.UNREAD, contents.unread)
     if contents.unread:
-        return data, Evidence(name, tuple(facts))
+        return _RepositorySummary(data, Evidence(name, tuple(facts)))
     sizes = [entry.snapshot.size or 0 for entry in contents.entries if entry.proven]
     data = replace(
         data, state=RepositoryState.READY, backups=len(sizes), size=sum(sizes), checked=contents.checked
@@ -231,8 +292,13 @@ def _repository(contents: RepositoryContents, now: datetime) -> tuple[FleetRepos
         data = replace(data, state=RepositoryState.DAMAGED, reason=why, damage_found=damage.found)
     elif not contents.backups:
         data = replace(data, state=RepositoryState.EMPTY, reason="no backup has come")
-        command = f"hasteward get backups {contents.flags}".rstrip()
-        facts.append(
-            Obstacle("repository", "repository.empty", "repository is empty", data.reason, command, name)
+        empty = Obstacle(
+            about="repository",
+            code="repository.empty",
+            summary="repository is empty",
+            text=data.reason,
+            next=f"hasteward get backups {contents.flags}".rstrip(),
+            repository=name,
         )
-    return data, Evidence(name, tuple(facts))
+        facts.append(empty)
+    return _RepositorySummary(data, Evidence(name, tuple(facts)))

@@ -1,4 +1,4 @@
-"""The answer of ``get status --fleet``."""
+"""The result of ``get status --fleet``."""
 
 from __future__ import annotations
 
@@ -88,7 +88,7 @@ class FleetRepositoryData(Result):
 @dataclass(frozen=True, slots=True)
 class FleetData(Result):
     """The clusters, the worst first, and the repositories in the order of the configuration file.
-    `formats` has that of each cluster's newest backup, by ENGINE/NAMESPACE/NAME.
+    `formats` has the format of each cluster's newest backup, by ENGINE/NAMESPACE/NAME.
     """
 
     clusters: tuple[FleetClusterData, ...]
@@ -97,10 +97,11 @@ class FleetData(Result):
 
     @property
     def status(self) -> ExitCode:
-        """UNHEALTHY takes precedence over repositories that could not be read."""
-        states = {one.state for one in self.repositories}
-        unsound = states & {RepositoryState.EMPTY, RepositoryState.DAMAGED}
-        if unsound or any(one.state in ALARMING for one in self.clusters):
+        """The exit status. A known problem takes precedence over repositories that could not be read."""
+        states = {repository.state for repository in self.repositories}
+        if RepositoryState.EMPTY in states or RepositoryState.DAMAGED in states:
+            return ExitCode.UNHEALTHY
+        if any(cluster.state in ALARMING for cluster in self.clusters):
             return ExitCode.UNHEALTHY
         if RepositoryState.UNREAD in states:
             return ExitCode.PARTIAL if RepositoryState.READY in states else ExitCode.DEPENDENCY

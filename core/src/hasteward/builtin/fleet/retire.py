@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import json
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from typing import ClassVar
@@ -26,6 +26,7 @@ from hasteward.domain.snapshot import (
     entries,
 )
 from hasteward.domain.units import some_of
+from hasteward.ports.repository import Repository
 from hasteward.ports.request import RepositoryRequest
 
 _PATH = "hasteward/retired.json"
@@ -33,7 +34,7 @@ _PATH = "hasteward/retired.json"
 
 @dataclass(frozen=True, slots=True)
 class RetiredSeriesData(Result):
-    """`selection` is empty for the whole cluster; `last` is the time of its last backup."""
+    """A retired series. `selection` is empty for the whole cluster; `last` is the time of its last backup."""
 
     selection: tuple[str, ...]
     last: datetime
@@ -51,7 +52,7 @@ class RetireData(Result):
 
 @dataclass(frozen=True, slots=True)
 class RetireRequest:
-    """Retire the one cluster that matches `wanted`. With `late`, its series that are on time go on."""
+    """Retire the one cluster that matches `wanted`. With `late`, its series that are on time stay active."""
 
     command: ClassVar[str] = "retire"
     repository: RepositoryRequest
@@ -59,84 +60,111 @@ class RetireRequest:
     late: bool = False
 
     def perform(self, run: Execution) -> RetireData:
-        """Add a record for each series. Nothing is removed, so an append-only repository takes it too."""
+        """Save a retirement record for each series.
+
+        Nothing is removed, so this also works on an append-only repository.
+        """
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
         repository.open()
         snapshots = repository.snapshots()
-        name, backups = self._cluster(snapshots)
-        ending = self._ending(backups, rules.retirements(snapshots).get(name, {}), run.clock.now())
-        steps = (Step(f"expect no more backups of {', '.join(one.selection) or name}") for one in ending)
-        if ending and run.approve(Plan(f"retire {name}", tuple(steps), notes=("its backups stay",))):
-            stall = self.repository.stall_seconds
-            for last in ending:
-                tags = SnapshotTags(
-                    "", "", "", SnapshotType.RETIRED, subject=name, selection=last.tags.selection
-                )
-                with repository.save(_PATH, tags, last.time, stall_seconds=stall) as stream:
-                    stream.write(json.dumps({"run": run.run.id, "last": last.id}).encode())
-                    stream.commit()
+        name, backups = self._find_cluster(snapshots)
+        already_retired = rules.retirements(snapshots).get(name, {})
+        last_backups = self._last_backups_to_retire(backups, already_retired, run.clock.now())
+        series_names = [", ".join(last.selection) or name for last in last_backups]
+        steps = tuple(Step(f"expect no more backups of {series}") for series in series_names)
+        if last_backups and run.approve(Plan(f"retire {name}", steps, notes=("its backups stay",))):
+            for last in last_backups:
+                self._save_record(run, repository, name, last)
         tags = backups[0].snapshot.tags
         return RetireData(
-            ClusterData(tags.engine, tags.namespace, tags.cluster),
-            tuple(RetiredSeriesData(one.selection, one.time) for one in ending),
-            run.dry_run,
-            run.recorder.plan,
+            cluster=ClusterData(tags.engine, tags.namespace, tags.cluster),
+            series=tuple(RetiredSeriesData(last.selection, last.time) for last in last_backups),
+            dry_run=run.dry_run,
+            plan=run.recorder.plan,
         )
 
-    def _cluster(self, snapshots: Sequence[Snapshot]) -> tuple[str, list[SnapshotEntry]]:
-        found = by_cluster([one for one in entries(snapshots) if self.wanted.matches(one.snapshot)])
-        if not found:
+    def _save_record(self, run: Execution, repository: Repository, cluster_name: str, last: Snapshot) -> None:
+        """Record that the series of the backup `last` has ended.
+
+        The record gets the time of that backup, so that the clock of this machine does not matter.
+        """
+        tags = SnapshotTags(
+            "", "", "", SnapshotType.RETIRED, subject=cluster_name, selection=last.tags.selection
+        )
+        with repository.save(_PATH, tags, last.time, stall_seconds=self.repository.stall_seconds) as stream:
+            stream.write(json.dumps({"run": run.run.id, "last": last.id}).encode())
+            stream.commit()
+
+    def _find_cluster(self, snapshots: Sequence[Snapshot]) -> tuple[str, list[SnapshotEntry]]:
+        """Return the full name and the backups of the matching cluster. Raise unless exactly one matches."""
+        clusters = by_cluster([entry for entry in entries(snapshots) if self.wanted.matches(entry.snapshot)])
+        if not clusters:
             name = "/".join(filter(None, (self.wanted.engine, self.wanted.namespace, self.wanted.cluster)))
             raise InvalidInput(
                 f"the repository holds no backup of {name}",
                 hint="hasteward get status --fleet",
                 code="snapshot.none",
             )
-        if len(found) > 1:
+        if len(clusters) > 1:
             raise InvalidInput(
-                f"several clusters have this name: {some_of(sorted(found))}",
+                f"several clusters have this name: {some_of(sorted(clusters))}",
                 hint="name one with --namespace and --engine",
                 code="setting.missing",
             )
-        return found.popitem()
+        return clusters.popitem()
 
-    def _ending(
+    def _last_backups_to_retire(
         self, backups: Sequence[SnapshotEntry], retired: dict[str, datetime], now: datetime
     ) -> list[Snapshot]:
-        """The last backup of each selection to retire."""
-        ending = rules.unretired((one for one in backups if rules.is_dated(one, now)), retired)
-        judged = rules.judge(backups, retired, now, max_age="")
-        if self.late and any(one.state is rules.BackupState.ON_TIME for one in judged):
-            ending = [one.series[0] for one in judged if one.state is rules.BackupState.LATE]
-        return list({one.snapshot.tags.selection: one.snapshot for one in reversed(ending)}.values())
+        """Return the last backup of each selection that is to be retired.
+
+        Normally that is every active selection. With `late`, if any is on time, only the late ones end.
+        """
+        dated = [entry for entry in backups if rules.is_dated(entry, now)]
+        ending = rules.unretired(dated, retired)
+        assessments = rules.judge(backups, retired, now, max_age="")
+        states = {assessment.state for assessment in assessments}
+        if self.late and rules.BackupState.ON_TIME in states:
+            ending = [
+                assessment.series[0]
+                for assessment in assessments
+                if assessment.state is rules.BackupState.LATE
+            ]
+        newest_by_selection = {entry.snapshot.tags.selection: entry.snapshot for entry in reversed(ending)}
+        return list(newest_by_selection.values())
 
 
 @dataclass(frozen=True, slots=True)
 class RetireAndForget:
-    """The same for a cluster that a plugin may remember, such as a container that has gone."""
+    """Retire a cluster, and make the plugins that remember it forget it, as for a container that has gone."""
 
     command: ClassVar[str] = "retire"
     request: RetireRequest
     file: ConfigFile
 
     def perform(self, run: Execution) -> RetireData:
-        """Retire it, also if it has gone before its first backup."""
-        wanted = self.request.wanted
-        remembered = [
-            cluster.forget
-            for cluster in clusters_of_plugins(self.file, run)
-            if cluster.forget
-            and (cluster.name, cluster.values.get("namespace")) == (wanted.cluster, wanted.namespace)
-        ]
+        """Retire and forget the cluster. A remembered cluster is forgotten even if it never had a backup."""
+        forget_callbacks = self._forget_callbacks(run)
         try:
             data: RetireData = run.perform(self.request)
         except InvalidInput as error:
-            if error.code != "snapshot.none" or not remembered:
+            if error.code != "snapshot.none" or not forget_callbacks:
                 raise
-            data = RetireData(
-                ClusterData(wanted.engine, wanted.namespace, wanted.cluster), (), run.dry_run, None
-            )
-        for forget in () if run.dry_run else remembered:
-            forget()
+            wanted = self.request.wanted
+            cluster = ClusterData(wanted.engine, wanted.namespace, wanted.cluster)
+            data = RetireData(cluster, series=(), dry_run=run.dry_run, plan=None)
+        if not run.dry_run:
+            for forget in forget_callbacks:
+                forget()
         return data
+
+    def _forget_callbacks(self, run: Execution) -> list[Callable[[], object]]:
+        """Return the functions that make plugins forget the cluster; [] if no plugin remembers it."""
+        wanted = self.request.wanted
+        callbacks: list[Callable[[], object]] = []
+        for cluster in clusters_of_plugins(self.file, run):
+            is_wanted = cluster.name == wanted.cluster and cluster.values.get("namespace") == wanted.namespace
+            if is_wanted and cluster.forget:
+                callbacks.append(cluster.forget)
+        return callbacks

@@ -1,7 +1,8 @@
-"""What its snapshots say about the backups of a cluster.
+"""Assess the backups of a cluster from its snapshots alone.
 
-Each series is expected by the schedule that its newest scheduled backup records. A backup that was made by
-hand counts as a backup, but promises no next one. When a copy was made is not recorded, so copies get longer.
+The next backup of a series is expected by the schedule that its newest scheduled backup records. A manual
+backup counts as a backup, but promises no next one. Copies are allowed more time, because it is not recorded
+when a copy was made.
 """
 
 from __future__ import annotations
@@ -24,10 +25,10 @@ from hasteward.domain.verdict import VerdictResult
 from hasteward.scheduling.evidence import Damaged, Fact, Gaps, Obstacle, Scheduled
 from hasteward.scheduling.promise import PATIENCE
 from hasteward.scheduling.schedule import Schedule
-from hasteward.scheduling.verdict import DAMAGED, DIFFERS, verdict
+from hasteward.scheduling.verdict import DAMAGED, DIFFERS, Reason, verdict
 
-#: how many backups show how long one usually waits for others
-_COMPARED = 5
+#: how many recent backups are used to estimate how long a backup waits for others
+_WAIT_SAMPLES = 5
 #: a backup may take this many times as long as the last one
 SLOWER = 1.5
 #: how often copies are taken to be made if that is not known
@@ -47,8 +48,13 @@ class BackupState(StrEnum):
     ON_TIME = "on-time"
     RETIRED = "retired"
 
+    @property
+    def rank(self) -> int:
+        """The sort key that puts the worst state first."""
+        return list(BackupState).index(self)
 
-#: the state for a reason of the verdict, by its code; a gap leaves backups on time
+
+#: the state that follows from a reason's code; other reasons, such as a gap, do not change the state
 _STATES = {
     DAMAGED: BackupState.DAMAGED,
     DIFFERS: BackupState.DAMAGED,
@@ -60,7 +66,7 @@ _STATES = {
 
 @dataclass(frozen=True, slots=True)
 class Naming:
-    """The name of a repository, and the flags for it and for a cluster."""
+    """The display name of a repository, and the flags that select it and a cluster in suggested commands."""
 
     repository: str = ""
     repository_flags: str = ""
@@ -68,7 +74,7 @@ class Naming:
 
     @property
     def flags(self) -> str:
-        """Those for both."""
+        """The flags that select both the cluster and the repository."""
         return f"{self.cluster_flags} {self.repository_flags}".strip()
 
 
@@ -77,8 +83,9 @@ _UNNAMED = Naming()
 
 @dataclass(frozen=True, slots=True)
 class Judgement:
-    """The `facts` of `series`, which is empty if there is none, and their verdict as one state. `due` is the
-    time of its next backup.
+    """The state of a series of backups, with the `facts` from which it follows.
+
+    `series` is empty if the cluster has no usable series. `due` is the time of the next backup.
     """
 
     state: BackupState
@@ -90,41 +97,46 @@ class Judgement:
 
 
 def name_of(snapshot: Snapshot) -> str:
-    """``ENGINE/NAMESPACE/NAME``."""
+    """Return the full name of the snapshot's cluster: ``ENGINE/NAMESPACE/NAME``."""
     return f"{snapshot.tags.engine}/{snapshot.cluster}"
 
 
 def series_name(selection: Sequence[str]) -> str:
-    """What tells a series from others of its cluster."""
+    """Return the name by which messages distinguish a series from the other series of its cluster."""
     return ", ".join(selection) or "the whole cluster"
 
 
 def retirements(snapshots: Iterable[Snapshot]) -> dict[str, dict[str, datetime]]:
-    """By cluster and selection, the time of the last backup before it was retired.
+    """Return the time of the last backup before each retirement, by cluster and then by selection.
 
-    That is also the time of the record, so that the clock of the machine that retires does not matter.
+    A retirement record has the time of that backup, so the clock of the retiring machine does not matter.
     """
-    found: dict[str, dict[str, datetime]] = defaultdict(dict)
-    records = (one for one in snapshots if one.tags.type == SnapshotType.RETIRED)
-    for record in sorted(records, key=lambda one: one.time):
-        found[record.tags.subject][record.tags.selection] = record.time
-    return found
+    retired: dict[str, dict[str, datetime]] = defaultdict(dict)
+    records = (snapshot for snapshot in snapshots if snapshot.tags.type == SnapshotType.RETIRED)
+    for record in sorted(records, key=lambda snapshot: snapshot.time):
+        retired[record.tags.subject][record.tags.selection] = record.time
+    return retired
 
 
 def is_dated(entry: SnapshotEntry, now: datetime) -> bool:
-    """Whether its time is possible. A backup from a clock that ran ahead must not hide that others stop."""
+    """Return whether the backup's time is plausible, that is, not far in the future.
+
+    A backup from a clock that ran ahead must not hide that the backups have stopped.
+    """
     return entry.snapshot.time <= now + PATIENCE
 
 
 def differs(entry: SnapshotEntry) -> bool:
-    """Whether its last drill found a difference."""
+    """Return whether the last restore test of the backup found a difference."""
     return entry.verdict is not None and entry.verdict.result is VerdictResult.DIFFERS
 
 
 def unretired(backups: Iterable[SnapshotEntry], retired: Mapping[str, datetime]) -> list[SnapshotEntry]:
-    """The backups that were made after their selection was retired, if it ever was."""
+    """Return the backups whose selection was never retired, or that were made after its retirement."""
     never = datetime.min.replace(tzinfo=UTC)
-    return [one for one in backups if one.snapshot.time > retired.get(one.snapshot.tags.selection, never)]
+    return [
+        entry for entry in backups if entry.snapshot.time > retired.get(entry.snapshot.tags.selection, never)
+    ]
 
 
 def judge(
@@ -136,131 +148,192 @@ def judge(
     naming: Naming = _UNNAMED,
     copied_every: timedelta = WEEKLY,
 ) -> list[Judgement]:
-    """Judge each series of a cluster that goes on, the worst first. `backups` are newest first. `max_age`,
-    such as ``26h``, stands in for a schedule that is not recorded.
+    """Assess each active series of a cluster, and return the worst first.
+
+    `backups` are newest first. `max_age`, such as ``26h``, applies where no schedule is recorded.
+    `copied_every` is how often copies are expected.
     """
-    none = Scheduled("backup", naming.repository, None, None, f"hasteward get backups {naming.flags}")
+    command = f"hasteward get backups {naming.flags}"
+    no_backup = Scheduled("backup", naming.repository, last=None, due=None, next=command)
     dated = [entry for entry in backups if is_dated(entry, now)]
     if not dated:
-        why = "its backups are dated in the future"
-        clock = Obstacle(
-            "backup", "backup.clock", "a clock is wrong", why, none.next, none.repository, unread=True
-        )
-        return [Judgement(BackupState.UNKNOWN, why, facts=(clock,) if _scheduled(backups) else ())]
+        return [_assess_future_backups(backups, naming.repository, command)]
     current = unretired(dated, retired)
     if not current:
         return [Judgement(BackupState.RETIRED)]
-    every = by_series([entry for entry in current if entry.proven])
-    if not every:
-        unproven = replace(none, why="none of its snapshots is proven")
-        return [_concluded(Judgement(BackupState.UNKNOWN), [unproven], now)]
-    scheduled = [series for series in every if _scheduled(series)]
-    going_on = [old for old in scheduled if not any(_replaces(new, old, current) for new in scheduled)]
+    all_series = by_series([entry for entry in current if entry.proven])
+    if not all_series:
+        unproven = replace(no_backup, why="none of its snapshots is proven")
+        return [_conclude(Judgement(BackupState.UNKNOWN), [unproven], now)]
+
     hint = f"only if its backups have ended on purpose: hasteward retire {naming.flags} --late"
-    judged: list[Judgement] = []
-    still_open = {gap.id for gap in open_gaps(current)}
-    for series in going_on or every[:1]:
-        last = replace(none, last=series[0].snapshot.time, hint=hint)
-        expected = _expected(series, last, now, max_age, copied_every)
-        # a job that records no schedule has no judgement of its own
-        among = [series] if judged or not still_open else [series, *_of_unscheduled_jobs(every)]
-        own = [gap for part in among for gap in current_gaps(part) if gap.id in still_open]
-        judged.append(_concluded(expected, soundness(series, naming, own), now))
-    return sorted(judged, key=lambda series: (list(BackupState).index(series.state), not series.reason))
+    open_gap_ids = {gap.id for gap in open_gaps(current)}
+    assessments: list[Judgement] = []
+    for series in _active_series(all_series, current):
+        last_backup = replace(no_backup, last=series[0].snapshot.time, hint=hint)
+        expected = _expect_next_backup(series, last_backup, now, max_age, copied_every)
+        gaps = list(current_gaps(series))
+        if open_gap_ids and not assessments:
+            # A job that records no schedule is not assessed, so the first series reports its gaps.
+            for unscheduled in _series_of_unscheduled_jobs(all_series):
+                gaps += current_gaps(unscheduled)
+        gaps = [gap for gap in gaps if gap.id in open_gap_ids]
+        assessments.append(_conclude(expected, soundness(series, naming, gaps), now))
+    return sorted(assessments, key=lambda assessment: (assessment.state.rank, not assessment.reason))
+
+
+def _assess_future_backups(backups: Series, repository: str, next_command: str) -> Judgement:
+    """Assess a cluster whose backups are all dated in the future. Only a scheduled one needs attention."""
+    why = "its backups are dated in the future"
+    wrong_clock = Obstacle(
+        about="backup",
+        code="backup.clock",
+        summary="a clock is wrong",
+        text=why,
+        next=next_command,
+        repository=repository,
+        unread=True,
+    )
+    facts = (wrong_clock,) if _scheduled_backups(backups) else ()
+    return Judgement(BackupState.UNKNOWN, why, facts=facts)
+
+
+def _active_series(all_series: Sequence[Series], backups: Sequence[SnapshotEntry]) -> Sequence[Series]:
+    """Return the scheduled series that no other series has replaced, or else only the newest series."""
+    scheduled = [series for series in all_series if _scheduled_backups(series)]
+    active = []
+    for series in scheduled:
+        if not any(_replaces(other, series, backups) for other in scheduled):
+            active.append(series)
+    return active or all_series[:1]
 
 
 def newest_series(backups: Sequence[SnapshotEntry], selection: str, now: datetime) -> Series:
-    """The series with this tag `selection` that was continued last; empty if there is none."""
-    every = by_series([entry for entry in backups if entry.proven and is_dated(entry, now)])
-    return next((series for series in every if series[0].snapshot.tags.selection == selection), ())
+    """Return the most recently continued series with this `selection` tag, or () if there is none."""
+    all_series = by_series([entry for entry in backups if entry.proven and is_dated(entry, now)])
+    return next((series for series in all_series if series[0].snapshot.tags.selection == selection), ())
 
 
 def soundness(series: Series, naming: Naming, gaps: Iterable[BackupGap]) -> Iterator[Fact]:
-    """A backup that differs counts until a later one is tried: the next one probably differs too."""
+    """Yield the gaps of a series, and the damage that a check or a restore test has found in it.
+
+    A failed restore test counts until a later backup is tested, because later backups probably differ too.
+    """
     newest = series[0]
-    tried = next((entry for entry in series if entry.verdict), newest)
+    last_tested = next((entry for entry in series if entry.verdict), newest)
     yield Gaps(naming.repository, tuple(gaps), naming.flags)
     if newest.damaged:
         why = f"a check has found snapshot {newest.snapshot.short_id} to be damaged"
         yield Damaged(naming.repository, why, naming.repository_flags)
-    elif differs(tried):
-        why = f"snapshot {tried.snapshot.short_id} differs from what was dumped"
+    elif differs(last_tested):
+        why = f"snapshot {last_tested.snapshot.short_id} differs from what was dumped"
         yield Damaged(
             naming.repository, why, f"{naming.flags} --snapshot {newest.snapshot.short_id}", differs=True
         )
 
 
-def _concluded(judged: Judgement, more: Iterable[Fact], now: datetime) -> Judgement:
-    facts = (*judged.facts, *more)
-    found = [(_STATES.get(reason.code, judged.state), reason.text) for reason in verdict(facts, now)]
-    state, why = min(
-        found, key=lambda row: list(BackupState).index(row[0]), default=(judged.state, judged.reason)
-    )
-    return replace(judged, state=state, reason=why, facts=facts)
+def _conclude(assessment: Judgement, more_facts: Iterable[Fact], now: datetime) -> Judgement:
+    """Add facts to a provisional assessment, and give it the state of the worst reason, if there is any."""
+    facts = (*assessment.facts, *more_facts)
+    reasons = verdict(facts, now)
+    if not reasons:
+        return replace(assessment, facts=facts)
+
+    def state_for(reason: Reason) -> BackupState:
+        return _STATES.get(reason.code, assessment.state)
+
+    worst = min(reasons, key=lambda reason: state_for(reason).rank)
+    return replace(assessment, state=state_for(worst), reason=worst.text, facts=facts)
 
 
-def _scheduled(series: Series) -> list[Snapshot]:
-    """Its scheduled backups; copies only if there are no others."""
+def _scheduled_backups(series: Series) -> list[Snapshot]:
+    """Return the backups of the series that record a schedule. Copies count only if there are no
+    originals.
+    """
     scheduled = [entry.snapshot for entry in series if entry.snapshot.tags.schedule]
     return [backup for backup in scheduled if not backup.copied] or scheduled
 
 
-def _of_unscheduled_jobs(every: Sequence[Series]) -> list[Series]:
-    """The newest series of each job, if it has recorded no schedule."""
-    newest = {entry.snapshot.tags.schedule_name: series for series in reversed(every) for entry in series}
-    return [series for job, series in newest.items() if job and not _scheduled(series)]
+def _series_of_unscheduled_jobs(all_series: Sequence[Series]) -> list[Series]:
+    """Return the newest series of each named job, if that series records no schedule."""
+    newest_by_job = {}
+    for series in reversed(all_series):
+        for entry in series:
+            newest_by_job[entry.snapshot.tags.schedule_name] = series
+    return [series for job, series in newest_by_job.items() if job and not _scheduled_backups(series)]
 
 
 def _replaces(new: Series, old: Series, backups: Sequence[SnapshotEntry]) -> bool:
-    """Whether the job of `old` went on with another selection, or with the successor of its cluster."""
-    last, later = _scheduled(old)[0], _scheduled(new)[0]
-    if later.time <= last.time:
+    """Return whether the series `new` has taken over from `old`, so that `old` expects no more backups.
+
+    That is so if the job of `old` has changed its selection, or if its cluster has a successor.
+    """
+    last_old = _scheduled_backups(old)[0]
+    last_new = _scheduled_backups(new)[0]
+    if last_new.time <= last_old.time:
         return False
-    same_job = _job(later) == _job(last)
-    if any(old[0] in own and new[0] in own for own in by_cluster(backups)):
-        return same_job
-    # a namesake or a clone was backed up while the other still was
-    return (same_job or later.tags.selection == last.tags.selection) and new[-1].snapshot.time > last.time
+    is_same_job = _job_identity(last_new) == _job_identity(last_old)
+    is_same_cluster = any(old[0] in group and new[0] in group for group in by_cluster(backups))
+    if is_same_cluster:
+        return is_same_job
+    is_same_selection = last_new.tags.selection == last_old.tags.selection
+    # If the two overlap in time, `new` is of a clone or of another cluster with the same name.
+    began_afterwards = new[-1].snapshot.time > last_old.time
+    return (is_same_job or is_same_selection) and began_afterwards
 
 
-def _job(snapshot: Snapshot) -> str:
+def _job_identity(snapshot: Snapshot) -> str:
+    """Return what identifies the job that made a snapshot: the job's name, or else its schedule."""
     return snapshot.tags.schedule_name or snapshot.tags.schedule
 
 
-def _expected(
-    series: Series, last: Scheduled, now: datetime, max_age: str, copied_every: timedelta
+def _expect_next_backup(
+    series: Series, last_backup: Scheduled, now: datetime, max_age: str, copied_every: timedelta
 ) -> Judgement:
-    """When the next backup is expected, with the state that the series has until then."""
-    newest, scheduled = series[0].snapshot, _scheduled(series)
+    """Return a provisional assessment: when the next backup is due, and the state until it is late.
+
+    The due time comes from the recorded schedule, or else from `max_age`. Copies of scheduled backups are due
+    `copied_every` after their originals. Without any of these, nothing is due.
+    """
+    newest = series[0].snapshot
+    scheduled = _scheduled_backups(series)
     timetable = _Timetable.of(scheduled[0]) if scheduled else None
     if timetable and not scheduled[0].copied:
-        fact = replace(
-            last, due=timetable.next(newest.time), patience=PATIENCE + _usual(scheduled, timetable)
+        due = timetable.next(newest.time)
+        fact = replace(last_backup, due=due, patience=PATIENCE + _usual_delay(scheduled, timetable))
+        return Judgement(
+            BackupState.ON_TIME, series=series, schedule=timetable.schedule.text, due=due, facts=(fact,)
         )
-        return Judgement(BackupState.ON_TIME, "", series, timetable.schedule.text, fact.due, (fact,))
-    last = replace(last, command="copy") if newest.copied else last
+    if newest.copied:
+        last_backup = replace(last_backup, command="copy")
     if max_age:
-        due, why = newest.time + (now - before(now, max_age)), f"the last backup is older than {max_age}"
-        fact = replace(last, due=due, patience=timedelta.resolution, why=why)
-        return Judgement(BackupState.ON_TIME, "", series, facts=(fact,))
-    unknown = "these are copies, which have no schedule" if newest.copied else "no schedule is recorded"
+        allowed_age = now - before(now, max_age)
+        why = f"the last backup is older than {max_age}"
+        fact = replace(last_backup, due=newest.time + allowed_age, patience=timedelta.resolution, why=why)
+        return Judgement(BackupState.ON_TIME, series=series, facts=(fact,))
+    why_unknown = "these are copies, which have no schedule" if newest.copied else "no schedule is recorded"
     if not timetable:
-        return Judgement(BackupState.UNKNOWN, unknown, series)
+        return Judgement(BackupState.UNKNOWN, why_unknown, series)
     why = f"the newest copy is of {newest.time:%Y-%m-%d}; if copies are that rare, give --max-age"
-    fact = replace(last, due=timetable.next(newest.time) + copied_every, patience=timedelta(days=1), why=why)
-    return Judgement(BackupState.UNKNOWN, unknown, series, facts=(fact,))
+    due = timetable.next(newest.time) + copied_every
+    fact = replace(last_backup, due=due, patience=timedelta(days=1), why=why)
+    return Judgement(BackupState.UNKNOWN, why_unknown, series, facts=(fact,))
 
 
-def _usual(scheduled: Sequence[Snapshot], timetable: _Timetable) -> timedelta:
-    """How long after it was due a backup can be expected in the repository.
+def _usual_delay(scheduled: Sequence[Snapshot], timetable: _Timetable) -> timedelta:
+    """Return how long after its due time a backup can be expected: its wait to start, plus its duration.
 
-    The shortest wait counts, and only if several were seen: a job may also be started by hand, or after its
-    machine was down.
+    The shortest recent wait counts, and only if several were seen, because a job may also be started by hand
+    or after its machine was down.
     """
-    waits = {(due := timetable.latest(one.time)): one.time - due for one in scheduled[:_COMPARED]}
+    waits = {}
+    for backup in scheduled[:_WAIT_SAMPLES]:
+        due = timetable.latest(backup.time)
+        waits[due] = backup.time - due
+    usual_wait = min(waits.values()) if len(waits) > 1 else timedelta()
     last = scheduled[0]
-    took = last.ended - last.made if last.ended and last.made else timedelta()
-    return (min(waits.values()) if len(waits) > 1 else timedelta()) + took * SLOWER
+    duration = last.ended - last.made if last.ended and last.made else timedelta()
+    return usual_wait + duration * SLOWER
 
 
 @dataclass(frozen=True, slots=True)
@@ -272,18 +345,20 @@ class _Timetable:
 
     @classmethod
     def of(cls, snapshot: Snapshot) -> _Timetable | None:
-        """None if this version does not understand it."""
+        """Return the schedule in a snapshot's tags, or None if this version cannot parse it."""
         try:
             text = Schedule.parse(tag_text(snapshot.tags.schedule)).text
         except InvalidInput:
             return None
-        place = zone.from_tag(snapshot.tags.zone)
-        if isinstance(place, ZoneInfo):
-            return cls(Schedule(text, place.key), timedelta())
-        return cls(Schedule(text), place.utcoffset(None) or timedelta())
+        time_zone = zone.from_tag(snapshot.tags.zone)
+        if isinstance(time_zone, ZoneInfo):
+            return cls(Schedule(text, time_zone.key), timedelta())
+        return cls(Schedule(text), time_zone.utcoffset(None) or timedelta())
 
     def next(self, after: datetime) -> datetime:
+        """Return the first scheduled time after `after`, allowing for the zone's UTC offset."""
         return self.schedule.next(after + self.offset) - self.offset
 
     def latest(self, until: datetime) -> datetime:
+        """Return the last scheduled time that is not after `until`, allowing for the zone's UTC offset."""
         return self.schedule.latest(until + self.offset) - self.offset

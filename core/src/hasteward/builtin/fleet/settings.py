@@ -24,61 +24,78 @@ from hasteward.domain.saved import without_passwords
 from hasteward.ports.request import RepositoryRequest
 from hasteward.scheduling.schedule import UTC_ZONE, Schedule
 
-#: restic retries a server that is away until the stall timeout, and somebody is waiting for this answer
+#: restic retries an unreachable server until the stall timeout, which is short because a user is waiting
 _STALL_SECONDS = 20.0
 
 
 def fleet_of(inputs: Inputs) -> Fleet:
-    """All configured repositories, or the one that a flag names. Only flags select clusters: an engine or a
-    namespace that is set for other commands must not hide a part of the fleet.
+    """Return the fleet for ``--fleet``: all configured repositories, or the one that a flag names.
+
+    Only flags filter the clusters. An engine or a namespace that is configured for other commands must not
+    hide a part of the fleet.
     """
-    chosen = inputs.settings
-    fleet = repositories_of(inputs, [("", inputs.repository())] if _is_named(chosen) else configured(inputs))
+    settings = inputs.settings
+    is_one_repository = _names_one_repository(settings)
+    requests = [("", inputs.repository())] if is_one_repository else configured(inputs)
+    fleet = repositories_of(inputs, requests)
     if not fleet.repositories:
         raise InvalidInput(
             "no repository is configured",
             hint="give --backups-path, or write [repositories.NAME] into the configuration file",
             code="setting.missing",
         )
-    named = cluster_tables(chosen.file, inputs.execution)
-    clusters = {name: _cluster(table, inputs) for name, table in named.items()}
-    expected = (cluster for name, cluster in clusters.items() if _is_backed_up(named[name]))
+    tables_by_name = cluster_tables(settings.file, inputs.execution)
+    clusters = {name: _cluster_of_table(table, inputs) for name, table in tables_by_name.items()}
+    expected = (cluster for name, cluster in clusters.items() if _should_have_backups(tables_by_name[name]))
     return replace(
         fleet,
         tables={cluster: name for name, cluster in reversed(clusters.items())},
-        expected=() if _is_named(chosen) else tuple(dict.fromkeys(expected)),
+        expected=() if is_one_repository else tuple(dict.fromkeys(expected)),
         copied_every=max(_copy_intervals(inputs)),
     )
 
 
-def repositories_of(inputs: Inputs, found: Iterable[tuple[str, RepositoryRequest | HastewardError]]) -> Fleet:
-    """These repositories, without the clusters and jobs of the file."""
-    chosen = inputs.settings
-    max_age = chosen.text("max_age")
+def repositories_of(
+    inputs: Inputs, requests: Iterable[tuple[str, RepositoryRequest | HastewardError]]
+) -> Fleet:
+    """Return a fleet of these repositories, without the clusters and jobs of the configuration file.
+
+    Each request comes with the name of its table, or with "".
+    """
+    settings = inputs.settings
+    max_age = settings.text("max_age")
     if not re.fullmatch(SPAN, max_age):
-        text = f"{chosen.resolved('max_age').place}: {max_age!r} is not a duration"
+        text = f"{settings.resolved('max_age').place}: {max_age!r} is not a duration"
         raise InvalidInput(text, hint="use days and hours, as in 1d2h", code="setting.invalid")
+    typed_engine = "".join(inputs.typed("engine"))
+    typed_namespace = "".join(inputs.typed("namespace"))
     return Fleet(
-        _by_name(inputs, list(found)),
-        engine="".join(inputs.typed("engine")).lower(),
-        namespace="".join(inputs.typed("namespace")) and inputs.listed_namespace(),
+        _by_name(inputs, list(requests)),
+        engine=typed_engine.lower(),
+        namespace=inputs.listed_namespace() if typed_namespace else "",
         max_age=max_age,
     )
 
 
 def chosen_repositories(inputs: Inputs) -> dict[str, RepositoryRequest | HastewardError]:
-    """By name, the repository that ``--backups-path`` names, else all that are configured."""
-    is_named = _is_named(inputs.settings) or inputs.settings.resolved("backups_path").by_flag
-    return _by_name(inputs, [("", inputs.repository())] if is_named else list(configured(inputs)))
+    """Return the repository that ``--backups-path`` names, or else all configured repositories, by name."""
+    if _names_one_repository(inputs.settings) or inputs.settings.resolved("backups_path").by_flag:
+        return _by_name(inputs, [("", inputs.repository())])
+    return _by_name(inputs, list(configured(inputs)))
 
 
 def stall_seconds(inputs: Inputs) -> float:
-    """How long to wait for a repository."""
+    """Return how long to wait for a repository: briefly, unless ``--stall-timeout`` is on the command
+    line.
+    """
     return inputs.settings.seconds("stall_timeout") if inputs.typed("stall_timeout") else _STALL_SECONDS
 
 
 def _copy_intervals(inputs: Inputs) -> Iterator[timedelta]:
-    """A week, and the times between the runs of the file's copy jobs: a monthly copy is not late earlier."""
+    """Yield a week, and the interval of each copy job in the configuration file.
+
+    The longest of them is allowed between copies, so that a monthly copy is not called late after a week.
+    """
     yield WEEKLY
     file, now = inputs.settings.file, inputs.execution.clock.now()
     for job in tables(file, "jobs").values():
@@ -89,45 +106,60 @@ def _copy_intervals(inputs: Inputs) -> Iterator[timedelta]:
                 yield schedule.next(now) - schedule.latest(now)
 
 
-def _is_named(chosen: Settings) -> bool:
-    """Whether ``--backups-path`` has named a location, or another table than the default one."""
-    place = chosen.resolved("backups_path")
-    defaults = {chosen.file.values.get("backups_path"), *map(os.environ.get, place.setting.env)}
-    return place.origin is Origin.FLAG or (place.origin is Origin.TABLE and place.table not in defaults)
+def _names_one_repository(settings: Settings) -> bool:
+    """Return whether ``--backups-path`` names a location, or a table other than the default repository."""
+    resolved = settings.resolved("backups_path")
+    defaults = {settings.file.values.get("backups_path"), *map(os.environ.get, resolved.setting.env)}
+    return resolved.origin is Origin.FLAG or (
+        resolved.origin is Origin.TABLE and resolved.table not in defaults
+    )
 
 
 def _by_name(
-    inputs: Inputs, found: list[tuple[str, RepositoryRequest | HastewardError]]
+    inputs: Inputs, requests: list[tuple[str, RepositoryRequest | HastewardError]]
 ) -> dict[str, RepositoryRequest | HastewardError]:
-    """Each location once: tables may name the same one with other credentials, for example to prune it."""
-    named: dict[str, RepositoryRequest | HastewardError] = {}
-    seen = set()
-    for table, request in sorted(found, key=lambda one: not one[0]):
+    """Return the repositories by display name, with each location only once.
+
+    Several tables may name the same location with different credentials, for example to prune it.
+    """
+    by_name: dict[str, RepositoryRequest | HastewardError] = {}
+    seen_locations = set()
+    tables_first = sorted(requests, key=lambda pair: not pair[0])
+    for table, request in tables_first:
         if isinstance(request, HastewardError):
-            named[table or without_passwords(inputs.settings.text("backups_path"))] = request
-        elif request.location not in seen:
-            seen.add(request.location)
-            named[repository_name(request)] = replace(request, stall_seconds=stall_seconds(inputs))
-    return named
+            name = table or without_passwords(inputs.settings.text("backups_path"))
+            by_name[name] = request
+        elif request.location not in seen_locations:
+            seen_locations.add(request.location)
+            by_name[repository_name(request)] = replace(request, stall_seconds=stall_seconds(inputs))
+    return by_name
 
 
-def _cluster(table: Table, inputs: Inputs) -> ClusterData:
-    own = cluster_inputs(table, inputs.execution)
-    engine, namespace = own.settings.text("engine"), own.namespace
-    if not (engine and namespace):
-        raise table.lacks("namespace" if engine else "engine")
-    return ClusterData(engine, namespace, own.settings.text("cluster"))
+def _cluster_of_table(table: Table, inputs: Inputs) -> ClusterData:
+    """Return the cluster that a table of the configuration file describes. Raise if it is incomplete."""
+    table_inputs = cluster_inputs(table, inputs.execution)
+    engine = table_inputs.settings.text("engine")
+    namespace = table_inputs.namespace
+    if not engine:
+        raise table.lacks("engine")
+    if not namespace:
+        raise table.lacks("namespace")
+    return ClusterData(engine, namespace, table_inputs.settings.text("cluster"))
 
 
-def _is_backed_up(cluster: Table) -> bool:
-    """Whether a table should have backups: all do, unless the file has backup jobs that say otherwise."""
+def _should_have_backups(cluster: Table) -> bool:
+    """Return whether a configured cluster should have backups in a repository.
+
+    If the file has no backup jobs, every cluster should. Otherwise a job that is not native must cover it.
+    """
     file = cluster.file
-    jobs = [one for one in tables(file, "jobs").values() if one.text("command", one.name) == "backup"]
+    jobs = [job for job in tables(file, "jobs").values() if job.text("command", job.name) == "backup"]
+    if not jobs:
+        return True
     for job in jobs:
-        names = job.values.get("clusters", cluster.name)
-        covered = any(
-            one in (cluster.name, cluster.policy) for one in (names if isinstance(names, list) else [names])
-        )
-        if covered and job.values.get("method", file.values.get("method")) != "native":
+        selected = job.values.get("clusters", cluster.name)
+        names = selected if isinstance(selected, list) else [selected]
+        is_covered = cluster.name in names or cluster.policy in names
+        if is_covered and job.values.get("method", file.values.get("method")) != "native":
             return True
-    return not jobs
+    return False

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import shlex
 from collections import Counter
-from collections.abc import Callable, Collection, Iterator
+from collections.abc import Collection, Iterator
 from dataclasses import replace
 from datetime import datetime
 from typing import TYPE_CHECKING
@@ -22,6 +22,7 @@ if TYPE_CHECKING:
 
 _HEADER = ("NAMESPACE", "CLUSTER", "REPOSITORY", "STATUS", "PROVEN", "VERIFIED", "SIZE", "TREND", "CHECKED")
 _WIDE = ("ENGINE", "HOST", "SCHEDULE", "DUE")
+_BAD_STATES = frozenset({*ALARMING, GAP})
 
 
 def fleet(
@@ -32,119 +33,155 @@ def fleet(
     wide: bool,
     gaps: Collection[tuple[ClusterData | None, str]] = (),
 ) -> Iterator[str]:
-    """One line per cluster, one per repository that needs attention, and a sum. Retired clusters are only
-    counted, unless `wide`. `gaps` are the clusters with an open gap, each with its repository.
+    """Yield a line for each cluster and for each repository that needs attention, and then the totals.
+
+    Retired clusters are only counted, unless `wide`. `gaps` are the clusters with an open gap, each with its
+    repository.
     """
-    shown = (
-        replace(row, state=GAP)
-        if (row.cluster, row.repository) in gaps and row.state not in ALARMING
-        else row
-        for row in data.clusters
-    )
-    data = replace(data, clusters=tuple(sorted(shown, key=lambda row: row.state not in {*ALARMING, GAP})))
-    checked = {one.name: one.checked for one in data.repositories}
-    marks: dict[str, Callable[[str], str]] = {BackupState.ON_TIME: paint.good, BackupState.RETIRED: paint.dim}
-    marks |= dict.fromkeys((*ALARMING, GAP), paint.bad)
-
-    def past(time: datetime | None) -> str:
-        return "-" if time is None else moment(time) if wide else age((now - time).total_seconds())
-
-    rows = [
-        (
-            one.cluster.namespace,
-            one.cluster.name,
-            one.repository or "-",
-            marks.get(one.state, paint.warn)(one.state),
-            past(one.last_proven),
-            past(one.last_verified),
-            "-" if one.size is None else size(one.size),
-            "-" if one.trend is None else f"{round(one.trend * 100):+}%",
-            past(checked.get(one.repository)),
-            one.version or "-",
-            *((one.cluster.engine, one.host or "-", one.schedule or "-", past(one.due)) if wide else ()),
-            one.reason,
-        )
-        for one in data.clusters
-        if wide or one.state != BackupState.RETIRED
-    ]
-    if rows:
-        yield from table((*_HEADER, "VERSION", *(_WIDE if wide else ()), "REASON"), rows, ("SIZE", "TREND"))
-    yield from _repositories(data, paint)
-    yield _sum(data)
-    if late := next((one for one in data.clusters if one.state == BackupState.LATE), None):
-        cluster = late.cluster
-        words = ("-e", cluster.engine, "-n", cluster.namespace, "-c", cluster.name)
+    data = _mark_gaps(data, gaps)
+    yield from _cluster_table(data, now, paint, wide=wide)
+    yield from _repository_problems(data, paint)
+    yield _totals_line(data)
+    late = [row for row in data.clusters if row.state == BackupState.LATE]
+    if late:
+        cluster = late[0].cluster
+        flags = ("-e", cluster.engine, "-n", cluster.namespace, "-c", cluster.name)
         yield "  hint: look at the runs on its host; only if its backups have ended on purpose, retire it"
-        yield _next(late.repository, "retire", "--late", *words)
+        yield _next_line(late[0].repository, "retire", "--late", *flags)
 
 
-def _repositories(data: FleetData, paint: Paint) -> Iterator[str]:
-    for one in data.repositories:
-        if one.state != RepositoryState.READY:
-            mark = paint.warn if one.state == RepositoryState.UNREAD else paint.bad
-            yield f"{mark(one.state)} repository {one.name}: {' '.join(one.reason.split())}"
-        if one.state == RepositoryState.DAMAGED:
-            yield _next(one.name, "check")
+def _mark_gaps(data: FleetData, gaps: Collection[tuple[ClusterData | None, str]]) -> FleetData:
+    """Show clusters with an open gap as ``gap``, unless their state is worse, and sort problems first."""
+    rows = []
+    for row in data.clusters:
+        if (row.cluster, row.repository) in gaps and row.state not in ALARMING:
+            rows.append(replace(row, state=GAP))
+        else:
+            rows.append(row)
+    rows.sort(key=lambda row: row.state not in _BAD_STATES)
+    return replace(data, clusters=tuple(rows))
 
 
-def _next(repository: str, *words: str) -> str:
-    """A location whose password is hidden cannot be pasted. Without a table, it is that of the settings."""
-    place = () if ":***@" in repository else ("--backups-path", repository)
-    return f"  next: {shlex.join(('hasteward', *words, *place))}"
+def _cluster_table(data: FleetData, now: datetime, paint: Paint, *, wide: bool) -> Iterator[str]:
+    """Yield the table of clusters. `wide` adds columns and retired clusters, and shows times, not ages."""
+    last_checks = {repository.name: repository.checked for repository in data.repositories}
+
+    def format_time(time: datetime | None) -> str:
+        if time is None:
+            return "-"
+        return moment(time) if wide else age((now - time).total_seconds())
+
+    rows = []
+    for row in data.clusters:
+        if row.state == BackupState.RETIRED and not wide:
+            continue
+        cells = [
+            row.cluster.namespace,
+            row.cluster.name,
+            row.repository or "-",
+            _paint_state(row.state, paint),
+            format_time(row.last_proven),
+            format_time(row.last_verified),
+            "-" if row.size is None else size(row.size),
+            "-" if row.trend is None else f"{round(row.trend * 100):+}%",
+            format_time(last_checks.get(row.repository)),
+            row.version or "-",
+        ]
+        if wide:
+            cells += [row.cluster.engine, row.host or "-", row.schedule or "-", format_time(row.due)]
+        rows.append((*cells, row.reason))
+    if rows:
+        wide_header = _WIDE if wide else ()
+        yield from table((*_HEADER, "VERSION", *wide_header, "REASON"), rows, right=("SIZE", "TREND"))
 
 
-def _sum(data: FleetData) -> str:
-    read = sum(one.state != RepositoryState.UNREAD for one in data.repositories)
+def _paint_state(state: str, paint: Paint) -> str:
+    if state in _BAD_STATES:
+        return paint.bad(state)
+    if state == BackupState.ON_TIME:
+        return paint.good(state)
+    if state == BackupState.RETIRED:
+        return paint.dim(state)
+    return paint.warn(state)
+
+
+def _repository_problems(data: FleetData, paint: Paint) -> Iterator[str]:
+    """Yield a line for each repository that is not ready, and suggest a check if it is damaged."""
+    for repository in data.repositories:
+        if repository.state != RepositoryState.READY:
+            mark = paint.warn if repository.state == RepositoryState.UNREAD else paint.bad
+            reason = " ".join(repository.reason.split())
+            yield f"{mark(repository.state)} repository {repository.name}: {reason}"
+        if repository.state == RepositoryState.DAMAGED:
+            yield _next_line(repository.name, "check")
+
+
+def _next_line(repository: str, *words: str) -> str:
+    """Return a ``next:`` line that runs hasteward with `words` on the repository.
+
+    A location whose password is hidden cannot be pasted, so it is left out. Such a repository has no table,
+    and the command finds it in the settings.
+    """
+    repository_flags = () if ":***@" in repository else ("--backups-path", repository)
+    return f"  next: {shlex.join(('hasteward', *words, *repository_flags))}"
+
+
+def _totals_line(data: FleetData) -> str:
+    """Return the line with the totals. A cluster in several repositories counts once, by its worst state."""
+    read_count = sum(repository.state != RepositoryState.UNREAD for repository in data.repositories)
     worst: dict[ClusterData, str] = {}
-    for one in data.clusters:
-        worst.setdefault(one.cluster, one.state)
+    for row in data.clusters:
+        worst.setdefault(row.cluster, row.state)
     states = ", ".join(f"{number} {state}" for state, number in Counter(worst.values()).items())
-    clusters = counted(len(worst), "cluster")
-    return f"{clusters}, {read} of {len(data.repositories)} repositories read" + (states and f": {states}")
+    totals = f"{counted(len(worst), 'cluster')}, {read_count} of {len(data.repositories)} repositories read"
+    return f"{totals}: {states}" if states else totals
 
 
 def metrics(data: FleetData) -> Iterator[str]:
-    """What is not known has no sample."""
-    clusters = [(_labels(one), one) for one in data.clusters]
-    repositories = [({"repository": one.name}, one) for one in data.repositories]
+    """Yield the fleet's figures in the text format of Prometheus. An unknown value has no sample."""
+    clusters = [(_metric_labels(row), row) for row in data.clusters]
+    repositories = [({"repository": row.name}, row) for row in data.repositories]
     yield from gauge(
         "fleet_cluster_state",
         "1, with the state of the cluster's backups: damaged, missing, late, unknown, on-time or retired.",
-        [(labels | {"state": one.state}, 1) for labels, one in clusters],
+        [(labels | {"state": row.state}, 1) for labels, row in clusters],
     )
     yield from gauge(
         "fleet_cluster_info",
         "1, with what the last proven backup records.",
-        [(labels | {"host": one.host, "version": one.version}, 1) for labels, one in clusters],
+        [(labels | {"host": row.host, "version": row.version}, 1) for labels, row in clusters],
     )
     yield from gauge(
         "fleet_last_proven_timestamp",
         "Time of the last proven backup.",
-        [(labels, one.last_proven.timestamp()) for labels, one in clusters if one.last_proven],
+        [(labels, row.last_proven.timestamp()) for labels, row in clusters if row.last_proven],
     )
     yield from gauge(
         "fleet_last_verified_timestamp",
         "Time of the last verified backup.",
-        [(labels, one.last_verified.timestamp()) for labels, one in clusters if one.last_verified],
+        [(labels, row.last_verified.timestamp()) for labels, row in clusters if row.last_verified],
     )
     yield from gauge(
         "fleet_backup_size_bytes",
         "Size of the last proven backup.",
-        [(labels, one.size) for labels, one in clusters if one.size is not None],
+        [(labels, row.size) for labels, row in clusters if row.size is not None],
     )
     yield from gauge(
         "fleet_repository_state",
         "1, with the state of the repository: ready, empty, damaged or unread.",
-        [(labels | {"state": one.state}, 1) for labels, one in repositories],
+        [(labels | {"state": row.state}, 1) for labels, row in repositories],
     )
     yield from gauge(
         "fleet_last_check_timestamp",
         "Time of the last check that read data and found no damage.",
-        [(labels, one.checked.timestamp()) for labels, one in repositories if one.checked],
+        [(labels, row.checked.timestamp()) for labels, row in repositories if row.checked],
     )
 
 
-def _labels(one: FleetClusterData) -> dict[str, str]:
-    cluster = one.cluster
-    named = {"engine": cluster.engine, "cluster": cluster.name, "namespace": cluster.namespace}
-    return named | {"repository": one.repository}
+def _metric_labels(row: FleetClusterData) -> dict[str, str]:
+    return {
+        "engine": row.cluster.engine,
+        "cluster": row.cluster.name,
+        "namespace": row.cluster.namespace,
+        "repository": row.repository,
+    }

@@ -34,10 +34,13 @@ MAX_AGE = lasting(
 
 
 def _work(inputs: Inputs) -> Work:
+    """Build the request of ``get status``: a survey of repositories with ``--fleet``, or else a triage."""
     from hasteward.builtin.status.request import FleetRequest, StatusRequest
     from hasteward.builtin.status.text import status
 
-    text, timeless = partial(status, wide=inputs.wide), partial(replace, time=inputs.execution.begun)
+    text = partial(status, wide=inputs.wide)
+    # With --watch, results are compared without their time.
+    timeless = partial(replace, time=inputs.execution.begun)
     if inputs.settings.flag("fleet"):
         from hasteward.builtin.fleet.settings import fleet_of
 
@@ -53,7 +56,7 @@ def _work(inputs: Inputs) -> Work:
         machine=partial(LocalMachine, inputs),
     )
     work = Work(request, text, timeless=timeless)
-    # each round lists the repositories
+    # With jobs, each round of --watch lists the repositories, so it is repeated only once a minute.
     return replace(work, every=60) if inputs.settings.file.tables.get("jobs") else work
 
 
@@ -80,7 +83,7 @@ COMMAND = Command(
     },
     needs_repository=False,
     metrics="hasteward.builtin.status.text:metrics",
-    data="hasteward.builtin.status.request:StatusData",
+    data="hasteward.builtin.status.results:StatusData",
     examples=("hasteward get status -A --watch", "hasteward get status --fleet"),
     ignores=GLOBAL_FLAGS,
 )

@@ -13,13 +13,16 @@ from hasteward.scheduling.evidence import AbandonedScratch, Fact, InterruptedRep
 from hasteward.scheduling.verdict import REPAIR
 
 #: the operator's annotations, for roles that may read neither journals nor Leases
-_REPAIR, _SCRATCH = "interrupted-repair", "abandoned-scratch"
+_REPAIR_ANNOTATION = "interrupted-repair"
+_SCRATCH_ANNOTATION = "abandoned-scratch"
 
 
 @dataclass(frozen=True, slots=True)
 class DeadRuns:
-    """`repair` is the run of an interrupted repair, and `held` the reason why its fence has to stay.
-    `scratch` are the scratch clusters whose runs are dead.
+    """What interrupted runs have left on a cluster.
+
+    `repair` is the run id of an interrupted repair, and `held` the reason why its fence has to stay.
+    `scratch` are the names of the scratch clusters whose runs are dead.
     """
 
     repair: str = ""
@@ -28,7 +31,9 @@ class DeadRuns:
 
     @classmethod
     def of(cls, repair: OpenRepair | None, scratch: tuple[str, ...]) -> DeadRuns:
-        """A repair whose run is alive does not count."""
+        """Combine an open repair and abandoned scratch clusters. A repair that is still running is left
+        out.
+        """
         if repair is None or not repair.is_interrupted:
             return cls(scratch=scratch)
         return cls(repair.journal.run, repair.journal.held, scratch)
@@ -36,17 +41,20 @@ class DeadRuns:
     @classmethod
     def published(cls, cluster: FoundCluster) -> DeadRuns:
         """Read what the operator has written on the cluster's object."""
-        run, _, held = cluster.annotation(_REPAIR).partition(" ")
-        return cls(run, held, tuple(cluster.annotation(_SCRATCH).split()))
+        run, _, held = cluster.annotation(_REPAIR_ANNOTATION).partition(" ")
+        return cls(run, held, tuple(cluster.annotation(_SCRATCH_ANNOTATION).split()))
 
     @property
     def annotations(self) -> dict[str, str | None]:
         """The annotations that `published` reads; None removes one."""
         repair = f"{self.repair} {self.held}".strip()
-        return {_REPAIR: repair or None, _SCRATCH: " ".join(self.scratch) or None}
+        return {_REPAIR_ANNOTATION: repair or None, _SCRATCH_ANNOTATION: " ".join(self.scratch) or None}
 
     def facts(self, cluster: FoundCluster, flags: str) -> list[Fact]:
-        """Return the facts for the verdict. `flags` name the cluster in a command."""
+        """Return a fact for the interrupted repair, and for each scratch cluster that still exists.
+
+        `flags` select the cluster in a suggested command.
+        """
         facts: list[Fact] = []
         if self.repair:
             facts.append(InterruptedRepair(self.repair, flags, cluster.failover_off, self.held))
@@ -55,15 +63,19 @@ class DeadRuns:
 
 
 def has_traces(cluster: FoundCluster) -> bool:
-    """Whether the cluster's object suggests that a run works on it, or has died."""
+    """Return whether the cluster's object suggests that a run is working on it, or has died doing so."""
     return cluster.failover_off or bool(cluster.scratch_clusters) or DeadRuns.published(cluster) != DeadRuns()
 
 
 def leftover_facts(api: Kubernetes, cluster: FoundCluster, flags: str, now: datetime) -> list[Fact]:
-    """Read the journal and the Leases. For what cannot be read, the operator's annotations count."""
+    """Return the cluster's interrupted repair and abandoned scratch clusters, from its journal and Leases.
+
+    If these cannot be read, the operator's annotations are used. If failover is off and no operator watches
+    the cluster either, report that the cause is unknown.
+    """
     dead_runs = DeadRuns.published(cluster)
     namespace = cluster.cluster.namespace
-    obstacle = "this role may not read ConfigMaps and Leases"
+    why_unread = "this role may not read ConfigMaps and Leases"
     try:
         if api.may("get", LEASES, namespace):
             dead_runs = replace(dead_runs, scratch=abandoned_scratch(api, cluster, now))
@@ -71,11 +83,11 @@ def leftover_facts(api: Kubernetes, cluster: FoundCluster, flags: str, now: date
                 repair = open_repair(api, cluster.cluster, now)
                 return DeadRuns.of(repair, dead_runs.scratch).facts(cluster, flags)
     except HastewardError as error:
-        obstacle = error.message
+        why_unread = error.message
     facts = dead_runs.facts(cluster, flags)
     is_watched = cluster.annotation("managed") == "true"
     if cluster.failover_off and not (dead_runs.repair or is_watched):
-        text = f"cannot tell whether an interrupted repair has paused the database's operator: {obstacle}"
+        text = f"cannot tell whether an interrupted repair has paused the database's operator: {why_unread}"
         command = f"hasteward triage {flags}"
         facts.append(Obstacle(REPAIR, "repair.unread", "failover is off", text, command, unread=True))
     return facts

@@ -25,20 +25,24 @@ from hasteward.scheduling.evidence import Evidence, Obstacle, Scheduled
 
 
 class LocalMachine:
-    """One reading. `named` are the clusters by the names of their tables; that at the top of the file has
-    "". Only flags select among them, as with ``--fleet``. The plugins in `unasked` give no evidence.
+    """The clusters, jobs and repositories of this machine, read once.
+
+    `named` are the clusters by the names of their tables; the cluster at the top level of the file has the
+    name "". Only flags filter them, as with ``--fleet``. The plugins in `unasked` are not asked for evidence.
     """
 
     def __init__(self, inputs: Inputs, *, unasked: Collection[str] = ()) -> None:
-        self._run, self._fleet = inputs.execution, repositories_of(inputs, configured(inputs))
+        """Read the configured clusters, and gather the plugins' evidence and the failed native verifies."""
+        self._run = inputs.execution
+        self._fleet = repositories_of(inputs, configured(inputs))
         self._inputs = inputs
         self._listings = Listings(self._run, stall_seconds(inputs))
         self._evidence = list(_broken_plugins(self._run.plugins))
         self.named: dict[str, ClusterRequest] = {}
         try:
-            self._read_file(inputs)
+            self._read_named_clusters(inputs)
         except HastewardError as error:
-            self._evidence.append(_unusable("the configuration", error))
+            self._evidence.append(_configuration_problem("the configuration", error))
         tables = {ClusterData.of(request.cluster): name for name, request in self.named.items()}
         self._fleet = replace(self._fleet, tables=tables)
         for plugin in self._run.plugins.loaded:
@@ -48,48 +52,67 @@ class LocalMachine:
             flags = shlex.join(["-c", name]) if name else request.cluster.flags
             if failure := failure_on_machine(request.cluster, flags):
                 self._evidence.append(Evidence(request.cluster, failure))
-        self._needed = {contents.name for contents in self._listings}
+        #: the names of the repositories that plugins have read for their evidence
+        self._used_by_plugins = {contents.name for contents in self._listings}
 
-    def _read_file(self, inputs: Inputs) -> None:
-        file, found = inputs.settings.file, named_clusters(inputs)
+    def _read_named_clusters(self, inputs: Inputs) -> None:
+        """Fill `named` with the configured clusters. A cluster with invalid settings becomes evidence."""
+        file = inputs.settings.file
+        clusters = named_clusters(inputs)
         if "cluster" in file.values and file.tables.get("jobs"):
-            found[""] = cluster_inputs(Table(file, "clusters"), self._run)
-        for name, own in found.items():
-            if isinstance(own, HastewardError):
-                self._evidence.append(_unusable(f"cluster {name}", own))
-            elif self._fleet.shows((request := own.cluster()).cluster):
+            clusters[""] = cluster_inputs(Table(file, "clusters"), self._run)
+        for name, inputs_or_error in clusters.items():
+            if isinstance(inputs_or_error, HastewardError):
+                self._evidence.append(_configuration_problem(f"cluster {name}", inputs_or_error))
+                continue
+            request = inputs_or_error.cluster()
+            if self._fleet.shows(request.cluster):
                 self.named[name] = request
         if file.tables.get("jobs"):
             self._run.plugins.require("jobs", "judging the jobs of the configuration file")
 
     def evidence(self, listed: Collection[ClusterRef | str] | None) -> list[Evidence]:
-        """What plugins know, and what the repositories say of our clusters and of those that Kubernetes has
-        `listed`. Beside Kubernetes, a repository counts as a whole only if something here is known to use it.
+        """Return the plugins' evidence, and what the repositories hold of the named and `listed` clusters.
+
+        `listed` are the clusters in Kubernetes, or None without Kubernetes. The problems of a repository
+        itself count only if something here is known to use it. On a host where no plugin has asked for a
+        repository, all repositories count.
         """
-        now, found = self._run.clock.now(), list(self._evidence)
-        ours = {*map(str, listed or ()), *(str(request.cluster) for request in self.named.values())}
-        on_a_host = listed is None or any(request.via for request in self.named.values())
+        now = self._run.clock.now()
+        evidence = list(self._evidence)
+        ours = {str(cluster) for cluster in listed or ()}
+        ours |= {str(request.cluster) for request in self.named.values()}
+        is_host = listed is None or any(request.via for request in self.named.values())
+        all_repositories_count = is_host and not self._used_by_plugins
         for contents in self._repositories():
             names = [name for name in contents.backups if name in ours or _is_scheduled_here(contents, name)]
-            found += self._unless_judged([self._fleet.cluster(contents, name, now)[1] for name in names])
-            if names or contents.name in self._needed or (on_a_host and not self._needed):
-                found.append(Evidence(contents.name, tuple(contents.facts(now))))
+            from_backups = [self._fleet.cluster(contents, name, now).evidence for name in names]
+            evidence += self._without_job_schedules(from_backups)
+            if names or contents.name in self._used_by_plugins or all_repositories_count:
+                evidence.append(Evidence(contents.name, tuple(contents.facts(now))))
             elif contents.unread:
                 self._run.warn("repository.unread", f"{contents.name} is not judged: {contents.unread}")
-        return [
-            known for known in found if isinstance(known.subject, str) or self._fleet.shows(known.subject)
-        ]
+        return [item for item in evidence if isinstance(item.subject, str) or self._fleet.shows(item.subject)]
 
     def explain(self, error: HastewardError) -> None:
-        """Where nobody has asked for Kubernetes, what is missing is a cluster on this machine."""
-        if self._inputs.without_kubernetes:
-            selected = "/".join(filter(None, (self._fleet.engine, self._fleet.namespace)))
-            error.message, error.hint = no_cluster(self._inputs, selected and f"{selected}/*")
-            if self._fleet.repositories:
-                error.hint += "\nfor the backups of all machines: hasteward get status --fleet"
-                error.hint = error.hint.lstrip()
+        """Reword the error about a missing kubeconfig, if the user has not asked for Kubernetes.
+
+        What such a user lacks is a cluster on this machine.
+        """
+        if not self._inputs.without_kubernetes:
+            return
+        selected = "/".join(part for part in (self._fleet.engine, self._fleet.namespace) if part)
+        pattern = f"{selected}/*" if selected else ""
+        error.message, error.hint = no_cluster(self._inputs, pattern)
+        if self._fleet.repositories:
+            error.hint += "\nfor the backups of all machines: hasteward get status --fleet"
+            error.hint = error.hint.lstrip()
 
     def _repositories(self) -> Iterator[RepositoryContents]:
+        """Yield the contents of each repository that is configured or that a plugin has read.
+
+        A repository with invalid settings is yielded as unread.
+        """
         configured = self._fleet.repositories
         self._listings.read(
             request for request in configured.values() if not isinstance(request, HastewardError)
@@ -99,38 +122,53 @@ class LocalMachine:
             if isinstance(error, HastewardError):
                 yield contents_of(self._run, name, error)
 
-    def _unless_judged(self, recorded: Sequence[Evidence]) -> Iterator[Evidence]:
-        """The schedule of a job counts, not the one that its last backup has recorded."""
-        judged = {
-            (known.subject, fact.repository, fact.last)
-            for known in self._evidence
-            for fact in known.facts
-            if isinstance(fact, Scheduled)
-        }
-        for known in recorded:
-            facts = (
-                fact
-                for fact in known.facts
-                if not isinstance(fact, Scheduled)
-                or (known.subject, fact.repository, fact.last) not in judged
-            )
-            yield Evidence(known.subject, tuple(facts))
+    def _without_job_schedules(self, from_backups: Sequence[Evidence]) -> Iterator[Evidence]:
+        """Yield the evidence from backups, without the schedules that a job on this machine reports too.
+
+        The job's current schedule counts, not the schedule that its last backup has recorded.
+        """
+        reported = set()
+        for item in self._evidence:
+            for fact in item.facts:
+                if isinstance(fact, Scheduled):
+                    reported.add((item.subject, fact.repository, fact.last))
+        for item in from_backups:
+            facts = []
+            for fact in item.facts:
+                if isinstance(fact, Scheduled) and (item.subject, fact.repository, fact.last) in reported:
+                    continue
+                facts.append(fact)
+            yield Evidence(item.subject, tuple(facts))
 
 
 def _is_scheduled_here(contents: RepositoryContents, name: str) -> bool:
-    """Such as by a crontab, or by a job whose cluster has dropped out of the file."""
+    """Return whether this host has made the last scheduled backup of the cluster `name`.
+
+    This finds the backups of a crontab, and of a job whose cluster is no longer in the configuration file.
+    """
     scheduled = (entry.snapshot for entry in contents.backups[name] if entry.snapshot.tags.schedule)
     last = next(scheduled, None)
     return last is not None and not last.copied and last.tags.host == text_tag(os.uname().nodename)
 
 
-def _unusable(what: str, error: HastewardError) -> Evidence:
-    said = error.code, f"{what} cannot be used", error.message
-    return Evidence("", (Obstacle("configuration", *said, "hasteward doctor", unread=True),))
+def _configuration_problem(what: str, error: HastewardError) -> Evidence:
+    """Return the evidence that `what`, a part of the configuration, is invalid and could not be assessed."""
+    fact = Obstacle(
+        about="configuration",
+        code=error.code,
+        summary=f"{what} cannot be used",
+        text=error.message,
+        next="hasteward doctor",
+        unread=True,
+    )
+    return Evidence("", (fact,))
 
 
 def _broken_plugins(plugins: Plugins) -> Iterator[Evidence]:
-    """The guards, clusters and evidence of such a plugin are missing. An engine shows by its clusters."""
+    """Yield evidence for each plugin that failed to load, as its guards, clusters and evidence are missing.
+
+    Engines are left out, because a broken engine is reported through its clusters.
+    """
     for broken in plugins.broken:
         if not broken.is_engine:
             summary = f"plugin {broken.name} cannot be loaded"

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
-from dataclasses import dataclass, replace
+from dataclasses import dataclass
 from datetime import datetime
 
 from hasteward.app.document import Result
@@ -72,10 +72,12 @@ class BrokenData(Result):
 
 @dataclass(frozen=True, slots=True)
 class Promises:
-    """The answer to the hook `promises`. `policy_of` describes the policy of a cluster, if it has one; of
-    several plugins, the first is shown. With anything `broken`, ``get status`` ends as unhealthy. `unjudged`
-    says why prunes and checks could not be judged. With `evidence`, the verdict is made from that instead of
-    from `broken`. `if_published` only counts with ``--published``, where nothing is triaged.
+    """The answer to the hook `promises`.
+
+    `policy_of` describes the policy of a cluster, if it has one; of several plugins, the first answer is
+    shown. If anything is `broken`, ``get status`` exits as unhealthy. `unjudged` says why prunes and checks
+    could not be judged. If there is `evidence`, the reasons are derived from it instead of from `broken`.
+    `if_published` only counts with ``--published``, where nothing is triaged.
     """
 
     policy_of: Callable[[FoundCluster], ClusterPolicyData | None] = lambda _: None
@@ -85,37 +87,59 @@ class Promises:
     if_published: tuple[Evidence, ...] = ()
 
 
-def _evidence(broken: BrokenData) -> Evidence:
+def _as_evidence(broken: BrokenData) -> Evidence:
+    """Convert a broken promise to evidence, for a plugin that gives no evidence of its own."""
     cluster = broken.cluster
     subject = ClusterRef(cluster.engine, cluster.namespace, cluster.name) if cluster else broken.repository
-    said = broken.promise, broken.obstacle, f"{broken.promise} is not kept", broken.message
-    return Evidence(subject, (Obstacle(*said, "hasteward doctor", broken.repository),))
+    fact = Obstacle(
+        about=broken.promise,
+        code=broken.obstacle,
+        summary=f"{broken.promise} is not kept",
+        text=broken.message,
+        next="hasteward doctor",
+        repository=broken.repository,
+    )
+    return Evidence(subject, (fact,))
 
 
 def read_promises(run: Execution, access: Access, clusters: tuple[FoundCluster, ...]) -> Promises:
-    """The answers of all plugins as one. Raises InvalidInput if a BackupPolicy would go unjudged."""
-    for found in clusters:
-        # a managed cluster that has lost its policy is a broken promise too
-        if found.annotation("policy") or found.annotation("managed") == "true":
-            run.plugins.require("policies", f"judging the policy of {found.cluster}")
-    answers: list[Promises] = run.plugins.collect("promises", run=run, access=access, clusters=clusters)
-    return Promises(
-        lambda found: next(filter(None, (answer.policy_of(found) for answer in answers)), None),
-        tuple(promise for answer in answers for promise in answer.broken),
-        "; ".join(answer.unjudged for answer in answers if answer.unjudged),
-        tuple(
-            evidence for answer in answers for evidence in answer.evidence or map(_evidence, answer.broken)
-        ),
-        tuple(evidence for answer in answers for evidence in answer.if_published),
-    )
+    """Ask all plugins about the promises for the clusters, and merge their answers.
+
+    Raise InvalidInput if a cluster has a BackupPolicy, but the plugin that would judge it is missing.
+    """
+    for cluster in clusters:
+        # A managed cluster that has lost its policy is a broken promise too.
+        if cluster.annotation("policy") or cluster.annotation("managed") == "true":
+            run.plugins.require("policies", f"judging the policy of {cluster.cluster}")
+    return _merge(run.plugins.collect("promises", run=run, access=access, clusters=clusters))
 
 
-def timetables(found: Sequence[Evidence]) -> Mapping[ClusterRef, ClusterPolicyData]:
-    """The last and the next run of each cluster whose backups are scheduled without a policy."""
+def _merge(answers: Sequence[Promises]) -> Promises:
+    """Merge the answers of several plugins. The first plugin that knows a cluster's policy describes it."""
+
+    def policy_of(cluster: FoundCluster) -> ClusterPolicyData | None:
+        for answer in answers:
+            if policy := answer.policy_of(cluster):
+                return policy
+        return None
+
+    broken: list[BrokenData] = []
+    evidence: list[Evidence] = []
+    if_published: list[Evidence] = []
+    for answer in answers:
+        broken += answer.broken
+        evidence += answer.evidence or [_as_evidence(promise) for promise in answer.broken]
+        if_published += answer.if_published
+    unjudged = "; ".join(answer.unjudged for answer in answers if answer.unjudged)
+    return Promises(policy_of, tuple(broken), unjudged, tuple(evidence), tuple(if_published))
+
+
+def timetables(evidence: Sequence[Evidence]) -> Mapping[ClusterRef, ClusterPolicyData]:
+    """Return the last and the next runs of each cluster whose backups are scheduled without a policy."""
     scheduled: dict[ClusterRef, list[Scheduled]] = defaultdict(list)
-    for known in found:
-        if isinstance(known.subject, ClusterRef):
-            scheduled[known.subject] += (fact for fact in known.facts if isinstance(fact, Scheduled))
+    for item in evidence:
+        if isinstance(item.subject, ClusterRef):
+            scheduled[item.subject] += (fact for fact in item.facts if isinstance(fact, Scheduled))
     return {
         cluster: _timetable(facts)
         for cluster, facts in scheduled.items()
@@ -124,11 +148,18 @@ def timetables(found: Sequence[Evidence]) -> Mapping[ClusterRef, ClusterPolicyDa
 
 
 def _timetable(facts: Sequence[Scheduled]) -> ClusterPolicyData:
-    def last(command: str) -> datetime | None:
+    """Summarize a cluster's schedules as a policy without a name: its last successes and its next run."""
+
+    def last_success(command: str) -> datetime | None:
         return max((fact.last for fact in facts if fact.last and fact.command == command), default=None)
 
-    due, command = min(((fact.due, fact.command) for fact in facts if fact.due), default=(None, ""))
-    times = ClusterPolicyData(
-        last_backup=last("backup"), last_verified=last("verify"), last_native_verified=last("native-verify")
+    upcoming = [(fact.due, fact.command) for fact in facts if fact.due]
+    next_run, next_command = min(upcoming, default=(None, ""))
+    return ClusterPolicyData(
+        managed=True,
+        last_backup=last_success("backup"),
+        last_verified=last_success("verify"),
+        last_native_verified=last_success("native-verify"),
+        next_run=next_run,
+        next_command=next_command,
     )
-    return replace(times, managed=True, next_run=due, next_command=command)

@@ -1,4 +1,4 @@
-"""The verdict in the answer of ``get status``."""
+"""The reasons for attention in the result of ``get status``."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from hasteward.app.document import Result
 from hasteward.app.results import ClusterData
 from hasteward.domain.cluster import ClusterRef
 from hasteward.scheduling.evidence import Evidence, Fact
-from hasteward.scheduling.verdict import GAP, rank, verdict
+from hasteward.scheduling.verdict import GAP, Reason, rank, verdict
 
 UNLISTED = "status.unlisted"
 
@@ -49,25 +49,30 @@ class UncoveredData(Result):
     next: str
 
 
-def reasons_of(found: Iterable[Evidence], now: datetime) -> tuple[ReasonData, ...]:
-    """The verdict on each subject, from all that is known about it. The worst comes first."""
-    known: dict[ClusterRef | str, list[Fact]] = defaultdict(list)
-    for evidence in found:
-        known[evidence.subject] += evidence.facts
-    judged = [(subject, reason) for subject, facts in known.items() for reason in verdict(facts, now)]
-    return tuple(
-        ReasonData(
-            ClusterData.of(subject) if isinstance(subject, ClusterRef) else None,
-            reason.repository,
-            reason.about,
-            reason.code,
-            reason.summary,
-            reason.text,
-            reason.hint,
-            reason.next,
-            reason.last_good,
-            reason.unread,
-            reason.item if reason.about == GAP else "",
-        )
-        for subject, reason in sorted(judged, key=lambda row: rank(row[1]))
+def reasons_of(evidence: Iterable[Evidence], now: datetime) -> tuple[ReasonData, ...]:
+    """Assess each cluster and repository by all evidence on it. Return the reasons, the worst first."""
+    facts_by_subject: dict[ClusterRef | str, list[Fact]] = defaultdict(list)
+    for item in evidence:
+        facts_by_subject[item.subject] += item.facts
+    reasons = []
+    for subject, facts in facts_by_subject.items():
+        reasons += [(subject, reason) for reason in verdict(facts, now)]
+    reasons.sort(key=lambda pair: rank(pair[1]))
+    return tuple(_reason_data(subject, reason) for subject, reason in reasons)
+
+
+def _reason_data(subject: ClusterRef | str, reason: Reason) -> ReasonData:
+    """Convert a reason about a cluster, a repository or the machine to its form in the result."""
+    return ReasonData(
+        cluster=ClusterData.of(subject) if isinstance(subject, ClusterRef) else None,
+        repository=reason.repository,
+        about=reason.about,
+        code=reason.code,
+        summary=reason.summary,
+        message=reason.text,
+        hint=reason.hint,
+        next=reason.next,
+        last_good=reason.last_good,
+        unread=reason.unread,
+        gap=reason.item if reason.about == GAP else "",
     )

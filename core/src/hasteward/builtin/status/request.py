@@ -1,39 +1,31 @@
-"""Triage all clusters, gather what else is known of them, and ask for the verdict."""
+"""Triage all clusters, gather the other evidence on them, and find the reasons for attention."""
 
 from __future__ import annotations
 
 import os
 import shlex
-import threading
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import suppress
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
-from datetime import datetime
-from typing import TYPE_CHECKING, ClassVar
+from functools import partial
+from typing import TYPE_CHECKING, ClassVar, NamedTuple
 
 from hasteward.app.clusters import Search, each
-from hasteward.app.document import Result
-from hasteward.app.report import known
 from hasteward.app.results import ClusterData
 from hasteward.app.rights import connect
-from hasteward.builtin.fleet.results import FleetData
+from hasteward.builtin.status.health import check_health, check_health_with_timeout, published_health
 from hasteward.builtin.status.leftovers import has_traces, leftover_facts
-from hasteward.builtin.status.promises import BrokenData, ClusterPolicyData, read_promises, timetables
-from hasteward.builtin.status.reasons import UNLISTED, ReasonData, UncoveredData, reasons_of
-from hasteward.builtin.triage.request import data_of
-from hasteward.builtin.triage.verdict import TriageState, verdict
+from hasteward.builtin.status.promises import ClusterPolicyData, read_promises, timetables
+from hasteward.builtin.status.reasons import UNLISTED, UncoveredData, reasons_of
+from hasteward.builtin.status.results import ClusterStatusData, StatusData, UnlistedData
+from hasteward.builtin.triage.verdict import TriageState
 from hasteward.builtin.verify.memory import failure_on_object
 from hasteward.domain.capability import Capability
 from hasteward.domain.cluster import ClusterRef
-from hasteward.domain.container import LABEL_PREFIX
-from hasteward.domain.errors import ExitCode, HastewardError, InvalidInput
-from hasteward.domain.events import Event, Warned
+from hasteward.domain.errors import HastewardError, InvalidInput
 from hasteward.domain.reading import Forbidden, Unread
-from hasteward.domain.report import Health
 from hasteward.hookspecs import ENGINE_GROUP
 from hasteward.plugins import INSTALL_AN_ENGINE, Engine
-from hasteward.ports.discovery import FoundCluster, annotated_time
-from hasteward.ports.kubernetes import PODS
+from hasteward.ports.discovery import FoundCluster
 from hasteward.ports.request import Access, ClusterRequest
 from hasteward.scheduling.evidence import Evidence, Fact, Obstacle, Scheduled, Triaged, Uncovered
 from hasteward.scheduling.verdict import HEALTH
@@ -44,84 +36,16 @@ if TYPE_CHECKING:
     from hasteward.builtin.status.machine import LocalMachine
     from hasteward.domain.option import Value
 
-#: how long the triage of a named cluster may take
-_TRIAGE_SECONDS = 120
-_PAUSED = "it is hibernated: its servers were stopped on purpose"
 #: the states in which a cluster is checked for an interrupted repair, even if nothing is paused
-_UNWELL = frozenset({TriageState.UNHEALTHY, TriageState.SPLIT_BRAIN, TriageState.UNKNOWN})
+_SUSPECT_STATES = frozenset({TriageState.UNHEALTHY, TriageState.SPLIT_BRAIN, TriageState.UNKNOWN})
 
 
-@dataclass(frozen=True, slots=True)
-class ClusterStatusData(Result):
-    """A cluster. `state` is healthy, unhealthy or split-brain; unknown if triage could not tell, unread if it
-    has failed, untriaged if the engine does not support it or the cluster is hibernated. `reason` is empty
-    for a healthy cluster.
+class _ListedCluster(NamedTuple):
+    """A cluster that an engine has found in Kubernetes, with its policy if it has one."""
 
-    `members` and `healthy` are numbers, null without a triage. `policy` is null if the cluster has none; for
-    backups that a job or a crontab makes, it has the times and no name. `table` is the name that the
-    configuration file or a plugin gives the cluster. It is not `reachable` if only its backups are known.
-    `kind` is what people call it, such as PostgreSQL. `failoverOff` is set if triage has found the database's
-    operator paused.
-
-    With ``--published``, `triaged` is the time of the operator's last triage, and `annotations` are those of
-    ours on the cluster's object, without their prefix.
-    """
-
-    cluster: ClusterData
-    state: str
-    reason: str
-    members: int | None = None
-    healthy: int | None = None
-    primaries: tuple[str, ...] = ()
-    policy: ClusterPolicyData | None = None
-    triaged: datetime | None = None
-    annotations: dict[str, str] = field(default_factory=dict)
-    table: str = ""
-    reachable: bool = True
-    kind: str = ""
-    failover_off: bool = False
-
-
-@dataclass(frozen=True, slots=True)
-class UnlistedData(Result):
-    """An engine whose clusters are not listed, and why. `asked` is false if it does not support discovery."""
-
-    engine: str
-    asked: bool
-    reason: str
-    next: str
-
-
-@dataclass(frozen=True, slots=True)
-class StatusData(Result):
-    """All clusters, by namespace and name. `time` is the time of the triage.
-
-    `reasons` are all that needs attention, the worst first. `uncovered` does not change the exit status.
-
-    `broken` are the promises of policies that are not kept. `unjudged` says why prunes and checks could not
-    be judged; it is empty if they could.
-
-    With ``--fleet`` nothing is triaged, and `fleet` is the answer; otherwise it is null.
-    """
-
-    clusters: tuple[ClusterStatusData, ...]
-    unlisted: tuple[UnlistedData, ...]
-    time: datetime
-    broken: tuple[BrokenData, ...] = ()
-    unjudged: str = ""
-    fleet: FleetData | None = None
-    reasons: tuple[ReasonData, ...] = ()
-    uncovered: tuple[UncoveredData, ...] = ()
-
-    @property
-    def status(self) -> ExitCode:
-        """What is known to be wrong takes precedence over what could not be read."""
-        if not all(reason.unread for reason in self.reasons):
-            return ExitCode.UNHEALTHY
-        if not self.reasons:
-            return ExitCode.OK
-        read = self.fleet.status is not ExitCode.DEPENDENCY if self.fleet else self.clusters
-        return ExitCode.PARTIAL if read else ExitCode.DEPENDENCY
+    engine: Engine
+    cluster: FoundCluster
+    policy: ClusterPolicyData | None
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,8 +57,9 @@ class FleetRequest:
 
     def perform(self, run: Execution) -> StatusData:
         """Read the repositories. Neither Kubernetes nor a database is asked."""
-        (found, evidence), now = self.fleet.survey(run), run.clock.now()
-        return StatusData((), (), now, fleet=found, reasons=reasons_of(evidence, now))
+        fleet, evidence = self.fleet.survey(run)
+        now = run.clock.now()
+        return StatusData(clusters=(), unlisted=(), time=now, fleet=fleet, reasons=reasons_of(evidence, now))
 
 
 @dataclass(frozen=True, slots=True)
@@ -154,84 +79,109 @@ class StatusRequest:
     machine: Callable[[], LocalMachine] | None = None
 
     def perform(self, run: Execution) -> StatusData:
-        """Triage them. If one cannot be read, the others are still triaged."""
+        """Assess the clusters of Kubernetes and of this machine. An unreadable cluster stops no other.
+
+        If Kubernetes cannot be read, that error is only raised if the machine has no clusters or jobs itself.
+        """
         machine = self.machine() if self.machine else None
         named = dict(machine.named) if machine else {}
         try:
-            data, evidence = self._kubernetes(run)
-            evidence += machine.evidence([known.subject for known in evidence]) if machine else ()
+            data, evidence = self._survey_kubernetes(run)
+            if machine:
+                evidence += machine.evidence([item.subject for item in evidence])
         except HastewardError as error:
-            absent = error.code == "kubeconfig.missing" and self.access == Access()
-            evidence = machine.evidence(None) if machine and (absent or named) else []
-            if not named and not any(_is_work(fact) for known in evidence for fact in known.facts):
-                if machine and absent:
+            has_no_kubernetes = error.code == "kubeconfig.missing" and self.access == Access()
+            evidence = []
+            if machine and (has_no_kubernetes or named):
+                evidence = machine.evidence(None)
+            if not named and not _has_local_work(evidence):
+                if machine and has_no_kubernetes:
                     machine.explain(error)
                 raise
-            unlisted = UnlistedData("Kubernetes", asked=True, reason=error.message, next=error.hint)
-            data = StatusData((), () if absent else (unlisted,), run.clock.now())
-        rows = self._with_named(run, data.clusters, named)
-        return _judged(replace(data, clusters=rows), [*evidence, *_left_on_named(run, rows, named)])
+            failure = UnlistedData("Kubernetes", asked=True, reason=error.message, next=error.hint)
+            unlisted = () if has_no_kubernetes else (failure,)
+            data = StatusData(clusters=(), unlisted=unlisted, time=run.clock.now())
+        rows = self._add_named_clusters(run, data.clusters, named)
+        evidence += _interrupted_repairs_of_named(run, rows, named)
+        return _complete_status(replace(data, clusters=rows), evidence)
 
     def of_machine(self, run: Execution, machine: LocalMachine) -> StatusData:
         """Judge this machine and its named clusters, without listing the clusters of Kubernetes."""
-        rows = self._with_named(run, (), machine.named)
-        evidence = [*machine.evidence(None), *_left_on_named(run, rows, machine.named)]
-        return _judged(StatusData(rows, (), run.clock.now()), evidence)
+        rows = self._add_named_clusters(run, (), machine.named)
+        evidence = [*machine.evidence(None), *_interrupted_repairs_of_named(run, rows, machine.named)]
+        return _complete_status(StatusData(rows, (), run.clock.now()), evidence)
 
-    def _kubernetes(self, run: Execution) -> tuple[StatusData, list[Evidence]]:
-        """The clusters that the engines list, with evidence on each."""
-        engines, unable = self._engines(run)
+    def _survey_kubernetes(self, run: Execution) -> tuple[StatusData, list[Evidence]]:
+        """List and triage the clusters in Kubernetes. Return their rows, and the other evidence on them."""
+        engines, without_discovery = self._engines(run)
         connect(run.kubernetes(self.access), self.namespace)
         search = Search(self.access, self.namespace, self.options)
-        found, unread = search.all(run, engines)
-        promises = read_promises(run, self.access, tuple(cluster for _, cluster in found))
+        discovered, unread = search.all(run, engines)
+        clusters = tuple(cluster for _, cluster in discovered)
+        promises = read_promises(run, self.access, clusters)
         now = run.clock.now()
 
-        def look(row: tuple[Engine, FoundCluster, ClusterPolicyData | None]) -> ClusterStatusData:
-            engine, cluster, policy = row
-            request = search.request(engine, cluster)
-            status = _published(cluster) if self.published else _look(run, request, engine, cluster)
-            return replace(status, policy=policy, kind=run.plugins.kind(engine.info.name, request.options))
-
-        rows = [(engine, cluster, promises.policy_of(cluster)) for engine, cluster in found]
-        clusters = tuple(each(rows, look, self.at_once))
-        unlisted = (*(self._unlisted(engine, why) for engine, why in unread), *unable)
-        evidence = [
-            Evidence(cluster.cluster, () if policy else _uncovered(cluster)) for _, cluster, policy in rows
+        listed = [
+            _ListedCluster(engine, cluster, promises.policy_of(cluster)) for engine, cluster in discovered
         ]
-        data = StatusData(clusters, unlisted, now, promises.broken, promises.unjudged)
-        evidence += promises.evidence
-        evidence += [Evidence(cluster.cluster, failure_on_object(cluster)) for _, cluster in found]
-        for (_, cluster), row in zip(found, clusters, strict=True):
-            if has_traces(cluster) or (row.state in _UNWELL and not self.published):
-                facts = leftover_facts(
-                    run.kubernetes(self.access), cluster, cluster.cluster.flags, run.clock.now()
-                )
-                evidence.append(Evidence(cluster.cluster, tuple(facts)))
-        return data, [*evidence, *(promises.if_published if self.published else ())]
+        rows = tuple(each(listed, partial(self._row_of_listed, run, search), self.at_once))
+        failures = [self._describe_unlisted(engine, why) for engine, why in unread]
+        data = StatusData(rows, (*failures, *without_discovery), now, promises.broken, promises.unjudged)
 
-    def _with_named(
+        evidence = [_coverage_evidence(cluster, policy) for _, cluster, policy in listed]
+        evidence += promises.evidence
+        evidence += [Evidence(cluster.cluster, failure_on_object(cluster)) for cluster in clusters]
+        for cluster, row in zip(clusters, rows, strict=True):
+            if has_traces(cluster) or (row.state in _SUSPECT_STATES and not self.published):
+                api = run.kubernetes(self.access)
+                facts = leftover_facts(api, cluster, cluster.cluster.flags, run.clock.now())
+                evidence.append(Evidence(cluster.cluster, tuple(facts)))
+        if self.published:
+            evidence += promises.if_published
+        return data, evidence
+
+    def _row_of_listed(self, run: Execution, search: Search, listed: _ListedCluster) -> ClusterStatusData:
+        """Return the row of a cluster in Kubernetes, from a new triage or from the published one."""
+        engine, cluster, policy = listed
+        request = search.request(engine, cluster)
+        row = published_health(cluster) if self.published else check_health(run, request, engine, cluster)
+        return replace(row, policy=policy, kind=run.plugins.kind(engine.info.name, request.options))
+
+    def _add_named_clusters(
         self, run: Execution, listed: Sequence[ClusterStatusData], named: Mapping[str, ClusterRequest]
     ) -> tuple[ClusterStatusData, ...]:
-        """A named cluster on a host, or in another Kubernetes, is only a namesake of one that is listed."""
+        """Return the `listed` rows plus a row for each cluster that the configuration names.
+
+        A named cluster that is already listed is not triaged again. But a cluster on a host or in another
+        Kubernetes is a different cluster, even if it has the name of a listed one.
+        """
         by_cluster = {row.cluster: row for row in listed}
-        same = {
-            name: row
-            for name, request in named.items()
-            if (row := by_cluster.get(ClusterData.of(request.cluster)))
-            if request.via is None and _resolved(request.access) == _resolved(self.access)
-        }
+        already_listed = {}
+        for name, request in named.items():
+            row = by_cluster.get(ClusterData.of(request.cluster))
+            if (
+                row
+                and request.via is None
+                and _kubeconfig_and_context(request.access) == _kubeconfig_and_context(self.access)
+            ):
+                already_listed[name] = row
+        why_untriaged = "no operator has triaged it" if self.published else ""
 
-        def look(name: str) -> ClusterStatusData:
+        def row_of_named(name: str) -> ClusterStatusData:
             request = named[name]
-            found = FoundCluster(request.cluster, untriaged="no operator has triaged it" * self.published)
+            cluster = FoundCluster(request.cluster, untriaged=why_untriaged)
             kind = run.plugins.kind(request.cluster.engine, request.options)
-            return replace(same.get(name) or _look_in_time(run, request, found), table=name, kind=kind)
+            row = already_listed.get(name) or check_health_with_timeout(run, request, cluster)
+            return replace(row, table=name, kind=kind)
 
-        return (*(row for row in listed if row not in same.values()), *each(list(named), look, self.at_once))
+        unnamed_rows = [row for row in listed if row not in already_listed.values()]
+        named_rows = each(list(named), row_of_named, self.at_once)
+        return (*unnamed_rows, *named_rows)
 
     def _engines(self, run: Execution) -> tuple[list[Engine], list[UnlistedData]]:
-        """The engines that can list their clusters, and those that cannot."""
+        """Return the selected engines that can list their clusters, and a note for each engine that
+        cannot.
+        """
         plugins = run.plugins
         if self.engine:
             name = self.engine if self.engine in plugins.engines else self.engine.lower()
@@ -240,7 +190,8 @@ class StatusRequest:
             return [engine], []
         if not plugins.engines:
             raise InvalidInput("no engine is installed", hint=INSTALL_AN_ENGINE, code="engine.unknown")
-        able, unable = [], []
+        able = []
+        unable = []
         for name, engine in sorted(plugins.engines.items()):
             try:
                 engine.require(Capability.DISCOVER)
@@ -251,13 +202,14 @@ class StatusRequest:
         unable += [UnlistedData(name, asked=False, reason="it is switched off", next="") for name in off]
         return able, unable
 
-    def _unlisted(self, engine: Engine, unread: Unread) -> UnlistedData:
-        elsewhere = isinstance(unread, Forbidden) and not self.namespace
-        hint = "give --namespace" if elsewhere else ""
+    def _describe_unlisted(self, engine: Engine, unread: Unread) -> UnlistedData:
+        """Describe why an engine could not list its clusters. Suggest a namespace if all were forbidden."""
+        may_need_namespace = isinstance(unread, Forbidden) and not self.namespace
+        hint = "give --namespace" if may_need_namespace else ""
         return UnlistedData(engine.info.name, asked=True, reason=unread.reason, next=hint)
 
 
-def _left_on_named(
+def _interrupted_repairs_of_named(
     run: Execution, rows: Sequence[ClusterStatusData], named: Mapping[str, ClusterRequest]
 ) -> list[Evidence]:
     """Return the interrupted repairs that have paused named clusters, which may be in another Kubernetes."""
@@ -272,33 +224,42 @@ def _left_on_named(
     return evidence
 
 
-def _is_work(fact: Fact) -> bool:
-    """Whether it shows that this machine has something to do of its own, so that Kubernetes may be absent."""
-    return isinstance(fact, Scheduled) or (isinstance(fact, Obstacle) and fact.about == "configuration")
+def _has_local_work(evidence: Sequence[Evidence]) -> bool:
+    """Return whether this machine has schedules, or a broken configuration, to report without Kubernetes."""
+    for item in evidence:
+        for fact in item.facts:
+            if isinstance(fact, Scheduled) or (isinstance(fact, Obstacle) and fact.about == "configuration"):
+                return True
+    return False
 
 
-def _resolved(access: Access) -> tuple[str, str]:
-    """A table may name the very kubeconfig that is used anyway."""
+def _kubeconfig_and_context(access: Access) -> tuple[str, str]:
+    """Return the real path of the kubeconfig and the context, to tell whether two accesses are the same.
+
+    A cluster's table may name the very kubeconfig that is the default anyway.
+    """
     path = access.kubeconfig or os.environ.get("KUBECONFIG") or "~/.kube/config"
     return os.path.realpath(os.path.expanduser(path)), access.context  # noqa: PTH111  it never raises
 
 
-def _uncovered(found: FoundCluster) -> tuple[Uncovered, ...]:
-    if found.annotation("exclude").lower() == "true":
-        return ()
-    return (Uncovered(str(found.cluster), "it has no BackupPolicy", "hasteward get policies"),)
+def _coverage_evidence(cluster: FoundCluster, policy: ClusterPolicyData | None) -> Evidence:
+    """Report a cluster as not covered if it has no policy and is not excluded. Otherwise report no facts."""
+    if policy or cluster.annotation("exclude").lower() == "true":
+        return Evidence(cluster.cluster, ())
+    fact = Uncovered(str(cluster.cluster), "it has no BackupPolicy", "hasteward get policies")
+    return Evidence(cluster.cluster, (fact,))
 
 
-def _judged(data: StatusData, evidence: Sequence[Evidence]) -> StatusData:
-    """Add the verdict, the times of jobs, and a line for each cluster that is only known by its backups."""
-    scheduled, rows, evidence = timetables(evidence), [], list(evidence)
-    listed = {row.cluster for row in data.clusters}
-    others = (cluster for cluster in map(ClusterData.of, scheduled) if cluster not in listed)
-    only_backups = (
-        ClusterStatusData(cluster, TriageState.UNTRIAGED, "only its backups are known", reachable=False)
-        for cluster in others
-    )
-    for row in (*data.clusters, *only_backups):
+def _complete_status(data: StatusData, evidence: Sequence[Evidence]) -> StatusData:
+    """Complete the result from the evidence.
+
+    This adds the reasons for attention, what no backup covers, the times of jobs, and a row for each cluster
+    that is only known by its backups.
+    """
+    scheduled = timetables(evidence)
+    evidence = list(evidence)
+    rows = []
+    for row in (*data.clusters, *_rows_known_by_backups(scheduled, data.clusters)):
         cluster = ClusterRef(row.cluster.engine, row.cluster.namespace, row.cluster.name)
         flags = shlex.join(["-c", row.table]) if row.table else cluster.flags
         facts: list[Fact] = [Triaged(row.state, row.reason, flags)]
@@ -306,93 +267,54 @@ def _judged(data: StatusData, evidence: Sequence[Evidence]) -> StatusData:
             facts.append(Uncovered(str(cluster), "no backup of it is scheduled", "hasteward get jobs"))
         evidence.append(Evidence(cluster, tuple(facts)))
         rows.append(replace(row, policy=row.policy or scheduled.get(cluster)))
-    for engine in data.unlisted:
-        if engine.asked:
-            said = UNLISTED, f"clusters of {engine.engine} are not listed", engine.reason
-            evidence.append(Evidence("", (Obstacle(HEALTH, *said, "hasteward doctor", unread=True),)))
-    uncovered = {
-        (fact.name, fact.text if known.subject == "" else ""): UncoveredData(fact.name, fact.text, fact.next)
-        for known in evidence
-        for fact in known.facts
-        if isinstance(fact, Uncovered) and known.subject not in scheduled
-    }
+    evidence += [_unlisted_evidence(engine) for engine in data.unlisted if engine.asked]
     rows.sort(key=lambda row: (row.cluster.namespace, row.cluster.name, row.cluster.engine))
-    reasons = reasons_of(evidence, data.time)
-    return replace(data, clusters=tuple(rows), reasons=reasons, uncovered=tuple(uncovered.values()))
-
-
-def _published(found: FoundCluster) -> ClusterStatusData:
-    written = found.annotations.items()
-    ours = {name.removeprefix(LABEL_PREFIX): text for name, text in written if name.startswith(LABEL_PREFIX)}
-    state, reason = ours.get("last-triage-result", ""), ours.get("last-triage-reason", "")
-    if found.problem:
-        state, reason = TriageState.UNREAD, found.problem
-    elif found.paused:
-        state, reason = TriageState.UNTRIAGED, _PAUSED
-    elif state not in set(TriageState):
-        state, reason = TriageState.UNTRIAGED, found.untriaged or "no operator has triaged it"
-    triaged = annotated_time(found, "last-triage")
-    return ClusterStatusData(ClusterData.of(found.cluster), state, reason, triaged=triaged, annotations=ours)
-
-
-def _look_in_time(run: Execution, request: ClusterRequest, found: FoundCluster) -> ClusterStatusData:
-    """An API server that never answers takes minutes for each read, and would hide all other clusters."""
-    engine, text = run.plugins.engine(request.cluster.engine), f"no answer within {_TRIAGE_SECONDS} s"
-    rows = [ClusterStatusData(ClusterData.of(found.cluster), TriageState.UNREAD, text)]
-    thread = threading.Thread(target=lambda: rows.append(_look(run, request, engine, found)), daemon=True)
-    thread.start()
-    thread.join(_TRIAGE_SECONDS)
-    return rows[-1]
-
-
-def _look(run: Execution, request: ClusterRequest, engine: Engine, found: FoundCluster) -> ClusterStatusData:
-    status = _triaged(run, request, engine, found)
-    if found.untriaged_without_exec and status.state in {TriageState.UNKNOWN, TriageState.UNREAD}:
-        with suppress(HastewardError):
-            if not run.kubernetes(request.access).may("create", PODS, found.cluster.namespace, "exec"):
-                reason = "this role may not query its servers; --published shows the operator's triage"
-                return ClusterStatusData(status.cluster, TriageState.UNTRIAGED, reason)
-    return status
-
-
-def _triaged(
-    run: Execution, request: ClusterRequest, engine: Engine, found: FoundCluster
-) -> ClusterStatusData:
-    about = ClusterData.of(found.cluster)
-    if found.problem:
-        return ClusterStatusData(about, TriageState.UNREAD, found.problem)
-    if found.paused:
-        return ClusterStatusData(about, TriageState.UNTRIAGED, _PAUSED)
-    if found.untriaged:
-        return ClusterStatusData(about, TriageState.UNTRIAGED, found.untriaged)
-    try:
-        spec = engine.require(Capability.TRIAGE)
-    except InvalidInput as error:
-        return ClusterStatusData(about, TriageState.UNTRIAGED, error.message)
-    context = replace(run.context(request), reporter=_Warnings(run, found.cluster))
-    try:
-        report = spec.triage(context=context, cluster=found.cluster)
-    except Exception as failure:  # noqa: BLE001  it must not stop the triage of other clusters
-        return ClusterStatusData(about, TriageState.UNREAD, known(failure).message)
-    state, reason = verdict(data_of(report))
-    return ClusterStatusData(
-        cluster=about,
-        state=state,
-        reason=reason,
-        members=len(report.assessments),
-        healthy=sum(one.health is Health.HEALTHY for one in report.assessments),
-        primaries=report.primaries,
-        failover_off=report.failover_off,
+    return replace(
+        data,
+        clusters=tuple(rows),
+        reasons=reasons_of(evidence, data.time),
+        uncovered=_uncovered_rows(evidence, scheduled),
     )
 
 
-@dataclass(frozen=True, slots=True)
-class _Warnings:
-    """Only forwards the warnings, with the name of the cluster, because many clusters are triaged at once."""
+def _rows_known_by_backups(
+    scheduled: Collection[ClusterRef], rows: Sequence[ClusterStatusData]
+) -> Iterator[ClusterStatusData]:
+    """Yield a row for each cluster that has scheduled backups, but is not among the `rows`."""
+    listed = {row.cluster for row in rows}
+    for cluster in map(ClusterData.of, scheduled):
+        if cluster not in listed:
+            yield ClusterStatusData(
+                cluster, TriageState.UNTRIAGED, "only its backups are known", reachable=False
+            )
 
-    run: Execution
-    cluster: ClusterRef
 
-    def emit(self, event: Event) -> None:
-        if isinstance(event, Warned):
-            self.run.warn(event.code, f"{self.cluster}: {event.text}")
+def _unlisted_evidence(unlisted: UnlistedData) -> Evidence:
+    """Report that the health of an engine's clusters is unknown, because they could not be listed."""
+    fact = Obstacle(
+        about=HEALTH,
+        code=UNLISTED,
+        summary=f"clusters of {unlisted.engine} are not listed",
+        text=unlisted.reason,
+        next="hasteward doctor",
+        unread=True,
+    )
+    return Evidence("", (fact,))
+
+
+def _uncovered_rows(
+    evidence: Sequence[Evidence], scheduled: Collection[ClusterRef]
+) -> tuple[UncoveredData, ...]:
+    """Return what is reported as not covered, except for clusters whose backups are `scheduled` after all.
+
+    A cluster is listed once. Other data on the machine is listed once for each distinct text.
+    """
+    rows = {}
+    for item in evidence:
+        if item.subject in scheduled:
+            continue
+        for fact in item.facts:
+            if isinstance(fact, Uncovered):
+                detail = fact.text if item.subject == "" else ""
+                rows[fact.name, detail] = UncoveredData(fact.name, fact.text, fact.next)
+    return tuple(rows.values())

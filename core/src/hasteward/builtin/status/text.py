@@ -17,23 +17,33 @@ from hasteward.cli.render.units import age, moment, table
 from hasteward.scheduling.verdict import DAMAGED, GAP, HEALTH
 
 if TYPE_CHECKING:
+    from hasteward.builtin.status.promises import ClusterPolicyData
     from hasteward.builtin.status.reasons import ReasonData
-    from hasteward.builtin.status.request import ClusterStatusData, StatusData
+    from hasteward.builtin.status.results import ClusterStatusData, StatusData
     from hasteward.cli.paint import Paint
 
 _HEADER = ("NAMESPACE", "CLUSTER", "ENGINE", "STATUS")
-_MEMBERS = ("HEALTHY", "PRIMARY")
-_PLANNED = ("LAST BACKUP", "VERIFIED", "NEXT RUN")
-#: what the table of the fleet and the lines below it say already
-_IN_FLEET = {"backup.late", "backup.missing", "copy.late", DAMAGED, "repository.empty", "repository.unread"}
+_MEMBER_HEADER = ("HEALTHY", "PRIMARY")
+_SCHEDULE_HEADER = ("LAST BACKUP", "VERIFIED", "NEXT RUN")
+_WIDE_HEADER = ("POLICY", "MODE")
+#: the codes of the reasons that the fleet's table and the lines below it already show
+_SHOWN_BY_FLEET = {
+    "backup.late",
+    "backup.missing",
+    "copy.late",
+    DAMAGED,
+    "repository.empty",
+    "repository.unread",
+}
 
 
 def status(data: StatusData, paint: Paint, *, wide: bool = False) -> Iterable[str]:
-    """One line per cluster, the reasons with their commands, and what is not covered or not listed."""
+    """Yield a line for each cluster, the reasons with their commands, and what is not covered or listed."""
     if data.fleet is not None:
         gaps = {(reason.cluster, reason.repository) for reason in data.reasons if reason.about == GAP}
         yield from fleet_text.fleet(data.fleet, data.time, paint, wide=wide, gaps=gaps)
-        yield from _reasons([reason for reason in data.reasons if reason.code not in _IN_FLEET], data, paint)
+        reasons = [reason for reason in data.reasons if reason.code not in _SHOWN_BY_FLEET]
+        yield from _reason_lines(reasons, data, paint)
         return
     if data.clusters:
         yield from _table(data, paint, wide=wide)
@@ -41,148 +51,210 @@ def status(data: StatusData, paint: Paint, *, wide: bool = False) -> Iterable[st
         yield "The clusters could not be listed."
     else:
         yield "No cluster was found."
-    below = {(UNLISTED, engine.reason) for engine in data.unlisted}
-    reasons = [reason for reason in data.reasons if (reason.code, reason.message) not in below]
-    yield from _reasons(reasons, data, paint)
-    yield from _policies(data, paint)
+    shown_as_unlisted = {(UNLISTED, engine.reason) for engine in data.unlisted}
+    reasons = [reason for reason in data.reasons if (reason.code, reason.message) not in shown_as_unlisted]
+    yield from _reason_lines(reasons, data, paint)
+    yield from _policy_warnings(data, paint)
+    yield from _uncovered_lines(data, paint)
+    yield from _unlisted_lines(data, paint)
+
+
+def _uncovered_lines(data: StatusData, paint: Paint) -> Iterable[str]:
+    """Yield a line for everything that no backup covers. Consecutive lines share their hint."""
     for command, group in groupby(data.uncovered, lambda uncovered: uncovered.next):
-        yield from (
-            f"{paint.warn('not covered')} {uncovered.name}: {uncovered.message}" for uncovered in group
-        )
+        for uncovered in group:
+            yield f"{paint.warn('not covered')} {uncovered.name}: {uncovered.message}"
         yield from indented_hint(command)
+
+
+def _unlisted_lines(data: StatusData, paint: Paint) -> Iterable[str]:
+    """Yield a line for each engine whose clusters are not listed, and then each distinct hint."""
     for engine in data.unlisted:
         mark = paint.warn if engine.asked else paint.dim
         yield f"{mark('not listed')} {engine.engine}: {engine.reason}"
-    yield from (f"  hint: {text}" for text in dict.fromkeys(engine.next for engine in data.unlisted) if text)
+    for hint in dict.fromkeys(engine.next for engine in data.unlisted if engine.next):
+        yield f"  hint: {hint}"
 
 
 def _table(data: StatusData, paint: Paint, *, wide: bool) -> Iterable[str]:
-    """The columns of policies are shown if a cluster has one, and those of members unless none has any."""
-    worst = {reason.cluster: reason for reason in reversed(data.reasons)}
-    planned = wide or any(row.policy for row in data.clusters)
-    members = not all(map(_only_backed_up, data.clusters))
+    """Return the table of clusters. The columns for members and schedules appear only if they are of use."""
+    # The reasons are sorted worst first, so in reverse the worst is stored last.
+    worst_reasons = {reason.cluster: reason for reason in reversed(data.reasons)}
+    shows_members = not all(_is_only_backed_up(row) for row in data.clusters)
+    shows_schedule = wide or any(row.policy for row in data.clusters)
+    header = list(_HEADER)
+    if shows_members:
+        header += _MEMBER_HEADER
+    if shows_schedule:
+        header += _SCHEDULE_HEADER
+    if wide:
+        header += _WIDE_HEADER
     rows = []
     for row in data.clusters:
-        state, why = _standing(row, worst.get(row.cluster), paint)
-        more = (*(_told(row) if members else ()), *(_planned(row, data.time, wide=wide) if planned else ()))
-        rows.append((row.cluster.namespace, row.cluster.name, row.cluster.engine, state, *more, why))
-    header = (*_HEADER, *(_MEMBERS if members else ()), *(_PLANNED if planned else ()))
-    return table((*header, *(("POLICY", "MODE") if wide else ()), "REASON"), rows)
+        state, reason = _status_cells(row, worst_reasons.get(row.cluster), paint)
+        cells = [row.cluster.namespace, row.cluster.name, row.cluster.engine, state]
+        if shows_members:
+            cells += _member_cells(row)
+        if shows_schedule:
+            cells += _schedule_cells(row.policy, data.time, wide=wide)
+        if wide:
+            cells += _policy_cells(row.policy)
+        rows.append((*cells, reason))
+    return table((*header, "REASON"), rows)
 
 
-def _only_backed_up(row: ClusterStatusData) -> bool:
-    """Whether it is a cluster of this machine that has no triage, such as a directory."""
-    is_ours = not row.policy.name if row.policy else bool(row.table)
-    return is_ours and row.state == TriageState.UNTRIAGED
+def _is_only_backed_up(row: ClusterStatusData) -> bool:
+    """Return whether the row is a cluster of this machine that has no triage, such as a directory."""
+    if row.state != TriageState.UNTRIAGED:
+        return False
+    if row.policy:
+        # The schedule of a job or a crontab appears as a policy without a name.
+        return not row.policy.name
+    return bool(row.table)
 
 
-def _standing(row: ClusterStatusData, worst: ReasonData | None, paint: Paint) -> tuple[str, str]:
-    """The columns STATUS and REASON."""
+def _status_cells(row: ClusterStatusData, worst: ReasonData | None, paint: Paint) -> tuple[str, str]:
+    """Return the cells STATUS and REASON, from the cluster's `worst` reason or else from its triage.
+
+    A cluster that is only backed up has no health, so its status says whether it is protected.
+    """
     if worst and (worst.about != HEALTH or not row.reason):
-        state = ("unknown" if worst.unread else "at-risk") if _only_backed_up(row) else row.state
+        state = row.state
+        if _is_only_backed_up(row):
+            state = "unknown" if worst.unread else "at-risk"
         return paint.warn(state), paint.bad(worst.summary)
-    if _only_backed_up(row):
-        return paint.good("protected") if row.policy else paint.dim("unscheduled"), ""
+    if _is_only_backed_up(row):
+        state = paint.good("protected") if row.policy else paint.dim("unscheduled")
+        return state, ""
     marks: dict[str, Callable[[str], str]] = {
         TriageState.HEALTHY: paint.good,
         TriageState.UNHEALTHY: paint.bad,
         TriageState.SPLIT_BRAIN: paint.bad,
         TriageState.UNTRIAGED: paint.dim,
     }
-    # only the first of several reasons; triage shows them all
-    return marks.get(row.state, paint.warn)(row.state), row.reason.partition("; ")[0]
+    mark = marks.get(row.state, paint.warn)
+    # `triage` shows all the reasons.
+    first_reason = row.reason.partition("; ")[0]
+    return mark(row.state), first_reason
 
 
-def _reasons(reasons: Sequence[ReasonData], data: StatusData, paint: Paint) -> Iterable[str]:
-    unkept = {(broken.cluster, broken.obstacle) for broken in data.broken}
+def _reason_lines(reasons: Sequence[ReasonData], data: StatusData, paint: Paint) -> Iterable[str]:
+    """Yield a paragraph for each reason, without repeating the table or an earlier hint."""
+    broken_promises = {(broken.cluster, broken.obstacle) for broken in data.broken}
     in_table = {(row.cluster, f"health.{row.state}") for row in data.clusters}
-    said: set[str] = set()
+    shown_hints: set[str] = set()
     for reason in reasons:
-        cluster, message = reason.cluster, " ".join(reason.message.split())
-        repository = reason.repository and f"repository {reason.repository}"
-        about = f"{cluster.namespace}/{cluster.name}" if cluster else repository
-        if (cluster, reason.code) in in_table:
+        key = (reason.cluster, reason.code)
+        if key in in_table:
             yield f"Look at it: {reason.next}"
             continue
-        if cluster and reason.code == "repository.unread":
+        if reason.cluster and reason.code == "repository.unread":
             continue  # the repository has the same reason
-        if (cluster, reason.code) in unkept:
-            yield f"{paint.bad('not kept')} {about}: {message}"
-        else:
-            place = f" ({repository})" if cluster and repository else ""
-            yield f"{about and f'{about}: '}{paint.bad(reason.summary)}{place}"
-            yield f"  {message}"
+        yield from _reason_heading(reason, paint, is_broken_promise=key in broken_promises)
         if reason.last_good:
             what = "backup" if reason.about == GAP else reason.about
             yield f"  last good {what}: {moment(reason.last_good)}"
         yield f"  next: {reason.next}"
-        yield from () if reason.hint in said else indented_hint(reason.hint)
-        said.add(reason.hint)
+        if reason.hint not in shown_hints:
+            yield from indented_hint(reason.hint)
+            shown_hints.add(reason.hint)
+
+
+def _reason_heading(reason: ReasonData, paint: Paint, *, is_broken_promise: bool) -> Iterable[str]:
+    """Yield the lines that name the cluster or repository of a reason, and say what has happened."""
+    cluster = reason.cluster
+    message = " ".join(reason.message.split())
+    repository = f"repository {reason.repository}" if reason.repository else ""
+    subject = f"{cluster.namespace}/{cluster.name}" if cluster else repository
+    if is_broken_promise:
+        yield f"{paint.bad('not kept')} {subject}: {message}"
+        return
+    heading = paint.bad(reason.summary)
+    if subject:
+        heading = f"{subject}: {heading}"
+    if cluster and repository:
+        heading += f" ({repository})"
+    yield heading
+    yield f"  {message}"
 
 
 def metrics(data: StatusData) -> Iterable[str]:
-    """The verdict; with ``--fleet``, also its figures."""
-    yield from fleet_text.metrics(data.fleet) if data.fleet else ()
-    names = "engine", "namespace", "cluster", "repository", "about", "code"
-    rows = dict.fromkeys(
-        (
-            *(astuple(reason.cluster) if reason.cluster else ("",) * 3),
-            reason.repository,
-            reason.about,
-            reason.code,
-        )
-        for reason in data.reasons
-    )
-    samples = ((dict(zip(names, row, strict=True)), 1) for row in rows)
+    """Yield the reasons for attention as a Prometheus gauge and, with ``--fleet``, the fleet's figures."""
+    if data.fleet:
+        yield from fleet_text.metrics(data.fleet)
+    label_names = ("engine", "namespace", "cluster", "repository", "about", "code")
+    # Several reasons can have the same labels, which must appear only once.
+    samples = {}
+    for reason in data.reasons:
+        cluster = astuple(reason.cluster) if reason.cluster else ("", "", "")
+        label_values = (*cluster, reason.repository, reason.about, reason.code)
+        labels = dict(zip(label_names, label_values, strict=True))
+        samples[label_values] = (labels, 1)
     name = "fleet_needs_attention" if data.fleet else "needs_attention"
-    yield from gauge(name, "1 for each reason why a person is needed.", samples)
+    yield from gauge(name, "1 for each reason why a person is needed.", samples.values())
 
 
-def _policies(data: StatusData, paint: Paint) -> Iterable[str]:
-    for one in data.clusters:
-        for text in one.policy.problems if one.policy else ():
-            yield f"{paint.warn('policy')} {_path(one)}: {text}"
-    alone = [
-        _path(one) for one in data.clusters if one.policy and one.policy.next_run and not one.policy.managed
-    ]
-    if alone:
-        names = ", ".join(alone)
+def _policy_warnings(data: StatusData, paint: Paint) -> Iterable[str]:
+    """Yield warnings about policies: invalid values, clusters without an operator, and unjudged tasks."""
+    unmanaged = []
+    for row in data.clusters:
+        if not row.policy:
+            continue
+        name = f"{row.cluster.namespace}/{row.cluster.name}"
+        for problem in row.policy.problems:
+            yield f"{paint.warn('policy')} {name}: {problem}"
+        if row.policy.next_run and not row.policy.managed:
+            unmanaged.append(name)
+    if unmanaged:
+        names = ", ".join(unmanaged)
         yield f"{paint.warn('no operator')} has taken over {names}: the next run will not start by itself"
     if data.unjudged:
         yield f"{paint.dim('not judged')} prunes and checks: {data.unjudged}"
 
 
-def _path(one: ClusterStatusData) -> str:
-    return f"{one.cluster.namespace}/{one.cluster.name}"
+def _member_cells(row: ClusterStatusData) -> tuple[str, str]:
+    """Return the cells HEALTHY and PRIMARY."""
+    count = "-" if row.members is None else f"{row.healthy}/{row.members}"
+    return count, ", ".join(row.primaries) or "-"
 
 
-def _told(one: ClusterStatusData) -> tuple[str, str]:
-    count = "-" if one.members is None else f"{one.healthy}/{one.members}"
-    return count, ", ".join(one.primaries) or "-"
-
-
-def _planned(one: ClusterStatusData, now: datetime, *, wide: bool) -> tuple[str, ...]:
-    """The last backup, the last drill and the next run; all columns of `_PLANNED`, and two more if `wide`."""
-    policy = one.policy
+def _schedule_cells(policy: ClusterPolicyData | None, now: datetime, *, wide: bool) -> tuple[str, str, str]:
+    """Return the cells LAST BACKUP, VERIFIED and NEXT RUN."""
     if policy is None:
-        return ("-",) * (len(_PLANNED) + (2 if wide else 0))
-
-    def last(of_dumps: datetime | None, native: datetime | None) -> str:
-        times = ((time, mark) for time, mark in ((of_dumps, ""), (native, " (native)")) if time)
-        texts = ((moment(time) if wide else age((now - time).total_seconds())) + mark for time, mark in times)
-        return ", ".join(texts) or "-"
-
-    past = (
-        last(policy.last_backup, policy.last_native_backup),
-        last(policy.last_verified, policy.last_native_verified),
+        return "-", "-", "-"
+    return (
+        _last_run_cell(policy.last_backup, policy.last_native_backup, now, wide=wide),
+        _last_run_cell(policy.last_verified, policy.last_native_verified, now, wide=wide),
+        _next_run_cell(policy, now, wide=wide),
     )
+
+
+def _last_run_cell(dump: datetime | None, native: datetime | None, now: datetime, *, wide: bool) -> str:
+    """Format the last runs of the methods dump and native as ages or, if `wide`, as times."""
+    texts = []
+    for time, suffix in ((dump, ""), (native, " (native)")):
+        if time:
+            text = moment(time) if wide else age((now - time).total_seconds())
+            texts.append(text + suffix)
+    return ", ".join(texts) or "-"
+
+
+def _next_run_cell(policy: ClusterPolicyData, now: datetime, *, wide: bool) -> str:
+    """Format the next command with the time left until it runs or, if `wide`, with its time."""
     if policy.suspended:
-        coming = "suspended"
-    elif policy.next_run is None:
-        coming = "-"
-    elif policy.next_run < now and not wide:
-        coming = f"{policy.next_command} is due"
-    else:
-        left = age((policy.next_run - now).total_seconds())
-        coming = f"{policy.next_command} {moment(policy.next_run) if wide else f'in {left}'}"
-    return (*past, coming, *((policy.name or "-", policy.mode or "-") if wide else ()))
+        return "suspended"
+    if policy.next_run is None:
+        return "-"
+    if wide:
+        return f"{policy.next_command} {moment(policy.next_run)}"
+    if policy.next_run < now:
+        return f"{policy.next_command} is due"
+    time_left = age((policy.next_run - now).total_seconds())
+    return f"{policy.next_command} in {time_left}"
+
+
+def _policy_cells(policy: ClusterPolicyData | None) -> tuple[str, str]:
+    """Return the cells POLICY and MODE."""
+    if policy is None:
+        return "-", "-"
+    return policy.name or "-", policy.mode or "-"
