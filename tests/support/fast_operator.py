@@ -39,7 +39,8 @@ from hasteward.builtin.operator.repositories import Repositories
 from hasteward.builtin.operator.requests import Requests
 from hasteward.builtin.operator.triage_pool import TriagePool
 from hasteward.builtin.operator.triage_schedule import TriageSchedule
-from hasteward.builtin.status.request import StatusData, StatusRequest
+from hasteward.builtin.status.request import StatusRequest
+from hasteward.builtin.status.results import StatusData
 from hasteward.domain.errors import ExitCode, HastewardError
 from hasteward.plugins import load
 from hasteward.ports.kubernetes import EVENTS, PODS, Json, Resource

@@ -477,8 +477,8 @@ def _approve(run: Execution, plan: Plan, ids_to_remove: Sequence[str]) -> bool:
         return run.approve(plan)
     if ids_to_remove:
         raise Refused(
-            f"this would remove {some_of([snapshot[:8] for snapshot in ids_to_remove])}, which is not the list of the"
-            " dry run; nothing was removed",
+            f"this would remove {some_of([snapshot[:8] for snapshot in ids_to_remove])},"
+            " which is not the list of the dry run; nothing was removed",
             hint="replace --confirm and its token with --dry-run, and read the new list",
             code="gate.token",
         )

@@ -14,7 +14,7 @@ from hasteward.app.run_parts import damage_key, gap_key
 from hasteward.builtin.hosts.jobs.history import JobHistory
 from hasteward.builtin.hosts.jobs.tables import PlannedJob
 from hasteward.builtin.status.reasons import ReasonData
-from hasteward.builtin.status.request import StatusData
+from hasteward.builtin.status.results import StatusData
 from hasteward.cli.suggested import completed
 from hasteward.config.resolve import Settings
 from hasteward.domain.run import RunPart

@@ -21,7 +21,8 @@ from hasteward.builtin.hosts.jobs.watch_state import WatchState, watch_key
 from hasteward.builtin.status.command import COMMAND as STATUS_COMMAND
 from hasteward.builtin.status.machine import LocalMachine
 from hasteward.builtin.status.reasons import ReasonData, reasons_of
-from hasteward.builtin.status.request import StatusData, StatusRequest
+from hasteward.builtin.status.request import StatusRequest
+from hasteward.builtin.status.results import StatusData
 from hasteward.cli.inputs import Inputs
 from hasteward.cli.repositories import with_repository
 from hasteward.cli.shared import BASIC
