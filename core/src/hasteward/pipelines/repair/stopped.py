@@ -190,9 +190,9 @@ def members_stopped(run: RepairRun, plan: RepairPlan) -> Iterator[StoppedMembers
         stopped = StoppedMembers(journal, report)
         yield stopped
     except BaseException as error:
-        if stopped is not None and stopped.continued:
-            raise
-        if stays := _undo_stop(run, journal):
+        is_continued = stopped is not None and stopped.continued
+        stays = None if is_continued else _undo_stop(run, journal)
+        if stays:
             mention(stays, error)
         raise
     if not stopped.continued:
