@@ -23,6 +23,11 @@ def test_a_common_word_is_masked_where_it_is_shown_as_a_secret(shape: str) -> No
     assert Secrets(["repository"])(shape.format("repository")) == shape.format("***")
 
 
+@pytest.mark.parametrize("secret", ["fullmatch", "SHORTEST"])
+def test_a_secret_that_occurs_only_in_our_source_code_is_hidden_everywhere(secret: str) -> None:
+    assert Secrets([secret])(f"login as {secret} failed") == "login as *** failed"
+
+
 @pytest.mark.parametrize("secret", ["marmalade", "hunter2", "open the repository"])
 def test_anything_else_is_hidden_everywhere(secret: str) -> None:
     assert Secrets([secret, secret[:5]])(f"it said x{secret}y") == "it said x***y"

@@ -2,21 +2,20 @@
 
 from __future__ import annotations
 
-import contextlib
 import json
 import re
-import sys
 from collections.abc import Iterable
+from functools import cache
 from pathlib import Path
 
 from hasteward.domain.saved import without_passwords
 
-#: hiding shorter values would hide parts of any word
+#: Shorter secrets are not masked, because that would mask parts of any word.
 SHORTEST = 4
-#: what may also be a word, a name or a number in a message
-_PLAIN = re.compile(r"[A-Za-z0-9_.-]{1,32}")
-#: where a value is shown as a secret: alone on its line, or assigned to a name for one
-_SHOWN = (
+#: a secret that could also be a word, a name or a number in a message
+_WORD_LIKE = re.compile(r"[A-Za-z0-9_.-]{1,32}")
+#: where a value appears as a secret: alone on its line, or after a name such as ``password=``
+_SHOWN_AS_SECRET = (
     r"(?m)(^[ \t]*(?={0}[ \t]*$)"
     r"""|(?i:pass\w*|pwd|secret\w*|token|key)(?:=|["']: ?)["']?){0}(?![\w.-])"""
 )
@@ -25,16 +24,14 @@ _SHOWN = (
 class Secrets:
     """Replaces secrets with ``***``.
 
-    ``1 *** was saved`` would tell that the password is "backup". So a secret that is also one of our own
-    words, or a name that the run prints anyway, is hidden only where it is shown as a secret.
+    ``1 *** was saved`` would reveal that the password is "backup". So if a secret is part of a common word of
+    our messages, or of a name that the run prints anyway, it is masked only where it appears as a secret.
     """
 
     def __init__(self, secrets: Iterable[str] = ()) -> None:
         self._secrets: tuple[str, ...] = ()
         self._names = ""
-        self._words: set[str] = set()
-        #: for a secret, the number of modules when it was last looked for in ours
-        self._searched: dict[str, int] = {}
+
         for secret in secrets:
             self.hide(secret)
 
@@ -49,35 +46,31 @@ class Secrets:
             self._secrets = tuple(sorted(forms, key=len, reverse=True))
 
     def show(self, *names: str) -> None:
-        """These are no secrets, such as the name of the cluster."""
+        """Declare names that the run prints anyway, such as the name of the cluster."""
         self._names += "".join(f"{name}\n" for name in names)
 
     def __call__(self, text: str) -> str:
-        """The text without secrets, and without the passwords of URLs."""
+        """Return `text` without the secrets, and without the passwords of URLs."""
         for secret in self._secrets:
             if secret not in text:
                 continue
             if self._is_word(secret):
-                text = re.sub(_SHOWN.format(re.escape(secret)), r"\1***", text)
+                text = re.sub(_SHOWN_AS_SECRET.format(re.escape(secret)), r"\1***", text)
             else:
                 text = text.replace(secret, "***")
         return without_passwords(text)
 
     def _is_word(self, secret: str) -> bool:
-        if not _PLAIN.fullmatch(secret):
+        """Whether the secret also occurs in ordinary output, where a mask would give it away."""
+        if not _WORD_LIKE.fullmatch(secret):
             return False
-        # a sentence can only come from a module that is loaded
-        if secret not in self._words and self._searched.get(secret) != len(sys.modules):
-            self._searched[secret] = len(sys.modules)
-            if _in_our_modules(secret.encode()):
-                self._words.add(secret)
-        return secret in self._words or secret in self._names
+        return secret in self._names or secret in _message_words()
 
 
-def _in_our_modules(word: bytes) -> bool:
-    for name, module in sys.modules.copy().items():
-        if name.startswith("hasteward") and (file := getattr(module, "__file__", None)):
-            with contextlib.suppress(OSError):
-                if word in Path(file).read_bytes():
-                    return True
-    return False
+@cache
+def _message_words() -> str:
+    """Return the common words of our messages as one text.
+
+    The list need not be complete: a secret that is not in it is masked everywhere.
+    """
+    return Path(__file__).with_name("message_words.txt").read_text(encoding="utf-8")

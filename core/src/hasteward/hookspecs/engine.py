@@ -385,8 +385,8 @@ class EngineSpec(PluginSpec):
     def kept(self, context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
         """List what restores and undos have left in the cluster, for ``hasteward get kept``.
 
-        MUST NOT change anything or need more privileges than `restore`. MUST raise if the list cannot be read.
-        Optional.
+        MUST NOT change anything or need more privileges than `restore`. MUST raise if the list cannot be
+        read. Optional.
         """
         raise NotImplementedError
 
