@@ -20,17 +20,18 @@ GAP = per_run("gap", Kind.LIST, "Accept only the gap with this id, as `get backu
 
 
 def _text(data: AcceptData, paint: Paint) -> Iterable[str]:
+    """Yield for each repository the accepted gaps or the error, and the plan in a dry run."""
     from hasteward.cli.human import dry_run
     from hasteward.cli.render.hints import indented_hint
 
-    for found in data.repositories:
-        if found.error:
-            yield f"{paint.bad('error')}: nothing is accepted in {found.name}: {found.error.message}"
-            yield from indented_hint(found.error.hint)
-        elif not found.gaps:
-            yield f"Nothing of {data.cluster.name} is left to accept in {found.name}."
+    for result in data.repositories:
+        if result.error:
+            yield f"{paint.bad('error')}: nothing is accepted in {result.name}: {result.error.message}"
+            yield from indented_hint(result.error.hint)
+        elif not result.gaps:
+            yield f"Nothing of {data.cluster.name} is left to accept in {result.name}."
         elif not data.dry_run:
-            yield from (f"Gap {gap.id} is {paint.good('accepted')} in {found.name}" for gap in found.gaps)
+            yield from (f"Gap {gap.id} is {paint.good('accepted')} in {result.name}" for gap in result.gaps)
     if data.unread:
         yield f"note: each repository has its own gaps; those in {', '.join(data.unread)} were not read"
     if data.dry_run:
@@ -44,17 +45,18 @@ def _work(inputs: Inputs) -> Work:
     from hasteward.domain.gaps import split_ids
     from hasteward.domain.snapshot import SnapshotFilter
 
-    chosen = inputs.settings
+    settings = inputs.settings
     wanted = SnapshotFilter(
-        chosen.text("engine").lower(), chosen.text("namespace"), chosen.text("cluster"), "backup"
+        settings.text("engine").lower(), settings.text("namespace"), settings.text("cluster"), "backup"
     )
-    repositories = chosen_repositories(inputs) or {chosen.text("backups_path"): inputs.repository()}
-    unread = (
-        tables(chosen.file, "repositories").keys() - repositories.keys() if len(repositories) == 1 else ()
+    repositories = chosen_repositories(inputs) or {settings.text("backups_path"): inputs.repository()}
+    unread: set[str] = set()
+    if len(repositories) == 1:
+        unread = tables(settings.file, "repositories").keys() - repositories.keys()
+    request = AcceptRequest(
+        repositories, wanted, ids=split_ids(inputs.typed("gap")), unread=tuple(sorted(unread))
     )
-    return Work(
-        AcceptRequest(repositories, wanted, split_ids(inputs.typed("gap")), tuple(sorted(unread))), _text
-    )
+    return Work(request, _text)
 
 
 COMMAND = Command(

@@ -35,7 +35,7 @@ class AcceptedData(Result):
 
 @dataclass(frozen=True, slots=True)
 class AcceptData(Result):
-    """`unread` are the configured repositories that were not asked for."""
+    """The result of `accept`. `unread` are the configured repositories that were not selected."""
 
     cluster: ClusterData
     repositories: tuple[AcceptedData, ...]
@@ -45,24 +45,25 @@ class AcceptData(Result):
 
     @property
     def gaps(self) -> tuple[GapData, ...]:
-        """Those of all repositories, for messages."""
-        return tuple(gap for found in self.repositories for gap in found.gaps)
+        """The accepted gaps of all repositories, for notifications."""
+        return tuple(gap for repository in self.repositories for gap in repository.gaps)
 
     @property
     def status(self) -> ExitCode:
-        """PARTIAL if a repository has failed."""
+        """The exit status: PARTIAL if a repository has failed."""
         return ExitCode.PARTIAL if self.errors_within else ExitCode.OK
 
     @property
     def errors_within(self) -> tuple[ErrorData, ...]:
-        """Those of the repositories."""
-        return tuple(found.error for found in self.repositories if found.error)
+        """The errors of the repositories that could not be read or written."""
+        return tuple(repository.error for repository in self.repositories if repository.error)
 
 
 @dataclass(frozen=True, slots=True)
 class AcceptRequest:
-    """Accept the open gaps of the one cluster that matches `wanted`, or only those with `ids`. One plan
-    covers all `repositories`, which are by name.
+    """Accept the open gaps of the single cluster that matches `wanted`, or only the gaps with `ids`.
+
+    One plan covers all `repositories`. They are keyed by name; an error stands for invalid settings.
     """
 
     command: ClassVar[str] = "accept"
@@ -77,40 +78,66 @@ class AcceptRequest:
         return self.wanted.engine, self.wanted.namespace, self.wanted.cluster
 
     def perform(self, run: Execution) -> AcceptData:
-        """A repository that fails does not hold up the others."""
-        usable = {name: it for name, it in self.repositories.items() if isinstance(it, RepositoryRequest)}
-        errors = {name: it for name, it in self.repositories.items() if isinstance(it, HastewardError)}
-        clusters: set[ClusterRef] = set()
-        found: dict[str, list[BackupGap]] = {}
-        for name, repository in usable.items():
-            try:
-                matching, gaps = run.perform(ReadGaps(repository, self.wanted, self.ids))
-            except HastewardError as error:
-                errors[name] = error
-                continue
-            if matching:
-                clusters |= matching
-                found[name] = gaps
-        unknown = self.ids - {gap.id for gaps in found.values() for gap in gaps}
-        if errors and (unknown or not found):
-            raise next(iter(errors.values()))
-        cluster = self._cluster(clusters, unknown)
-        found = {name: [gap for gap in gaps if not gap.accepted] for name, gaps in found.items()}
-        if any(found.values()) and _approved(run, cluster, found):
-            for name in list(filter(found.get, found)):
+        """Read the gaps, have the plan confirmed, and record the acceptance in each repository.
+
+        A repository that fails does not stop the others.
+        """
+        usable: dict[str, RepositoryRequest] = {}
+        errors: dict[str, HastewardError] = {}
+        for name, repository in self.repositories.items():
+            if isinstance(repository, RepositoryRequest):
+                usable[name] = repository
+            else:
+                errors[name] = repository
+
+        cluster, gaps_by_repository = self._read_open_gaps(run, usable, errors)
+        names_with_gaps = [name for name, gaps in gaps_by_repository.items() if gaps]
+        if names_with_gaps and _ask_approval(run, cluster, gaps_by_repository):
+            for name in names_with_gaps:
+                gaps = gaps_by_repository[name]
                 try:
-                    run.perform(RecordAcceptance(usable[name], cluster, tuple(gap.id for gap in found[name])))
-                    found[name] = [replace(gap, accepted=True) for gap in found[name]]
+                    run.perform(RecordAcceptance(usable[name], cluster, tuple(gap.id for gap in gaps)))
+                    gaps_by_repository[name] = [replace(gap, accepted=True) for gap in gaps]
                 except HastewardError as error:
                     errors[name] = error
-                    del found[name]
-                    if not found:
+                    del gaps_by_repository[name]
+                    if not gaps_by_repository:
                         raise
-        rows = [AcceptedData(name, gaps_data(gaps), None) for name, gaps in found.items()]
+
+        rows = [AcceptedData(name, gaps_data(gaps), None) for name, gaps in gaps_by_repository.items()]
         rows += [AcceptedData(name, (), error_data(error)) for name, error in errors.items()]
         return AcceptData(ClusterData.of(cluster), tuple(rows), self.unread, run.dry_run, run.recorder.plan)
 
-    def _cluster(self, clusters: set[ClusterRef], unknown: Collection[str]) -> ClusterRef:
+    def _read_open_gaps(
+        self, run: Execution, repositories: Mapping[str, RepositoryRequest], errors: dict[str, HastewardError]
+    ) -> tuple[ClusterRef, dict[str, list[BackupGap]]]:
+        """Return the matching cluster, and its gaps that are still to accept by repository name.
+
+        Repositories that cannot be read are added to `errors`. If the cluster or a requested gap is not
+        found, the first of these errors is raised, because the failed repository may have it.
+        """
+        clusters: set[ClusterRef] = set()
+        unknown_ids = set(self.ids)
+        gaps_by_repository = {}
+        for name, repository in repositories.items():
+            try:
+                matching_clusters, gaps = run.perform(ReadGaps(repository, self.wanted, self.ids))
+            except HastewardError as error:
+                errors[name] = error
+                continue
+            if matching_clusters:
+                clusters |= matching_clusters
+                unknown_ids -= {gap.id for gap in gaps}
+                gaps_by_repository[name] = [gap for gap in gaps if not gap.accepted]
+        if errors and (unknown_ids or not gaps_by_repository):
+            raise next(iter(errors.values()))
+        return self._single_cluster(clusters, unknown_ids), gaps_by_repository
+
+    def _single_cluster(self, clusters: set[ClusterRef], unknown_ids: Collection[str]) -> ClusterRef:
+        """Return the only matching cluster.
+
+        Raises InvalidInput if no cluster or several match, or if a requested gap id was not found.
+        """
         if not clusters:
             raise InvalidInput(
                 f"{some_of(list(self.repositories))} holds no backup of {self.wanted.cluster or 'a cluster'}",
@@ -124,20 +151,31 @@ class AcceptRequest:
                 code="setting.missing",
             )
         (cluster,) = clusters
-        if unknown:
+        if unknown_ids:
             raise InvalidInput(
-                f"no backup of {cluster} has a gap with the id {some_of(sorted(unknown))}",
+                f"no backup of {cluster} has a gap with the id {some_of(sorted(unknown_ids))}",
                 hint=f"hasteward get backups {cluster.flags}",
                 code="gap.unknown",
             )
         return cluster
 
 
-def _approved(run: Execution, cluster: ClusterRef, found: Mapping[str, list[BackupGap]]) -> bool:
-    listed = [(name, gap) for name, gaps in found.items() for gap in gaps]
+def _ask_approval(
+    run: Execution, cluster: ClusterRef, gaps_by_repository: Mapping[str, list[BackupGap]]
+) -> bool:
+    """Show the plan to accept the gaps, and return whether to carry it out.
+
+    Raises Refused if the token is from another plan, so that no gap is accepted unseen.
+    """
+    steps = []
+    listed: list[tuple[str, BackupGap]] = []
+    for name, gaps in gaps_by_repository.items():
+        if gaps:
+            steps.append(Step(f"record it in {name}", Reversal.FORWARD_ONLY))
+            listed += [(name, gap) for gap in gaps]
     plan = Plan(
         f"accept gaps of {cluster}",
-        tuple(Step(f"record it in {name}", Reversal.FORWARD_ONLY) for name in filter(found.get, found)),
+        tuple(steps),
         gives_up=tuple(dict.fromkeys(f"gap {gap.id} ({gap.text})" for _, gap in listed)),
         notes=tuple(
             f"a prune may then remove {gap.last_without[:8]} from {name}, the last backup without {gap.id}"
@@ -158,7 +196,10 @@ def _approved(run: Execution, cluster: ClusterRef, found: Mapping[str, list[Back
 
 @dataclass(frozen=True, slots=True)
 class ReadGaps:
-    """This and `RecordAcceptance` are requests of their own, because each claim needs its own Job."""
+    """Read the gaps in one repository.
+
+    This and `RecordAcceptance` are separate requests, because each repository on a PVC needs its own Job.
+    """
 
     command: ClassVar[str] = "accept"
     repository: RepositoryRequest
@@ -166,16 +207,19 @@ class ReadGaps:
     ids: frozenset[str]
 
     def perform(self, run: Execution) -> tuple[set[ClusterRef], list[BackupGap]]:
-        """The clusters that match, and their gaps with `ids`; without any, the open ones."""
+        """Return the matching clusters and their gaps with `ids`, or their open gaps if `ids` is empty."""
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
         repository.open()
         listed = entries(repository.snapshots(), run.clock.now())
         backups = [entry for entry in listed if self.wanted.matches(entry.snapshot)]
-        named = {gap.id: gap for entry in reversed(backups) for gap in entry.gaps if gap.id in self.ids}
+        requested: dict[str, BackupGap] = {}
+        for entry in reversed(backups):  # oldest first, so that the newest version of a gap wins
+            requested |= {gap.id: gap for gap in entry.gaps if gap.id in self.ids}
         tags = (entry.snapshot.tags for entry in backups)
         clusters = {ClusterRef(tag.engine, tag.namespace, tag.cluster) for tag in tags}
-        return clusters, list(named.values()) if self.ids else open_gaps(backups)
+        gaps = list(requested.values()) if self.ids else open_gaps(backups)
+        return clusters, gaps
 
 
 @dataclass(frozen=True, slots=True)
@@ -188,6 +232,6 @@ class RecordAcceptance:
     ids: tuple[str, ...]
 
     def perform(self, run: Execution) -> None:
-        """Add a record, which an append-only repository takes too."""
+        """Store the acceptance as a new record, which also works in an append-only repository."""
         repository = run.repository(self.repository)
         accept(repository, self.cluster, self.ids, run.clock.now(), self.repository.stall_seconds)

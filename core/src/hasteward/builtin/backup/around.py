@@ -1,4 +1,4 @@
-"""What belongs around each backup of one cluster: its two programs, and its ping."""
+"""Run a cluster's `before_backup` and `after_backup` programs around its backup, and ping its monitor."""
 
 from __future__ import annotations
 
@@ -28,7 +28,10 @@ _PING_SECONDS = 10.0
 
 @dataclass(frozen=True, slots=True)
 class Surrounded:
-    """A backup, with the programs `before` and `after` it, which have `seconds` each."""
+    """A backup with hook programs that run `before` and `after` it.
+
+    `seconds` is the timeout of each program. `url` is the monitor to ping, or "" for no pings.
+    """
 
     command: ClassVar[str] = "backup"
     on_this_machine: ClassVar[bool] = True
@@ -41,45 +44,52 @@ class Surrounded:
     url: str = field(repr=False)
 
     def perform(self, run: Execution) -> Any:
-        """Carry out the backup. If a program fails, so does the run."""
+        """Run the backup between its hook programs, and ping the monitor at the start and the end.
+
+        If a program fails, so does the run. A backup with an open gap is pinged as a failure.
+        """
         if run.dry_run:
-            named = (("before", self.before), ("after", self.after))
-            run.notes += tuple(
-                f"{masked_text(argv[0])} runs {when} the backup" for when, argv in named if argv
-            )
+            for when, argv in (("before", self.before), ("after", self.after)):
+                if argv:
+                    run.notes += (f"{masked_text(argv[0])} runs {when} the backup",)
             return run.perform(self.request)
         self._ping(run, "/start")
-        ending = "/fail"
+        url_suffix = "/fail"
         try:
-            with self._programs(run):
+            with self._between_hooks(run):
                 data = run.perform(self.request)
             if data.status == ExitCode.OK and all(gap.accepted for gap in data.gaps):
-                ending = ""
+                url_suffix = ""
             return data
         finally:
-            self._ping(run, ending)
+            self._ping(run, url_suffix)
 
     @contextmanager
-    def _programs(self, run: Execution) -> Iterator[None]:
+    def _between_hooks(self, run: Execution) -> Iterator[None]:
+        """Run `before_backup` on entry, and `after_backup` on exit even after a failure.
+
+        Raises Refused if `before_backup` fails.
+        """
         if self.before and self.repository and not self.repository.claim:
-            # no service is stopped for a repository that is away
+            # Fail early, so that the hook does not stop a service while the repository is unreachable.
             run.repository(self.repository).open()
         with ExitStack() as stack:
             if self.after:
                 stack.enter_context(
-                    closing(run, self.cluster.cluster, self._program(run, "after", self.after))
+                    closing(run, self.cluster.cluster, self._hook_program(run, "after", self.after))
                 )
             if self.before:
                 run.recorder.emit(PhaseStarted("hook", f"before_backup: {masked_text(self.before[0])}"))
-                if why := self._program(run, "before", self.before).run(run.recorder.detail):
+                if failure := self._hook_program(run, "before", self.before).run(run.recorder.detail):
                     raise Refused(
-                        f"{why}, so no backup was made",
+                        f"{failure}, so no backup was made",
                         hint=f"when that is fixed: {self.cluster.command('backup')}",
                         code="hook.refused",
                     )
             yield
 
-    def _program(self, run: Execution, when: str, argv: tuple[str, ...]) -> HookProgram:
+    def _hook_program(self, run: Execution, when: str, argv: tuple[str, ...]) -> HookProgram:
+        """Return the hook program with its environment variables. `when` is "before" or "after"."""
         ref = self.cluster.cluster
         info = RunInfo(run.run.id, self.command, run.begun, ref.engine, ref.namespace, ref.name)
         variables = environment(Moment.PRE, info, None, os.environ) | {MARK: f"{when}_backup"}
@@ -87,10 +97,11 @@ class Surrounded:
             f"{when}_backup {masked_text(argv[0])!r} of {ref.name}", argv, variables, self.seconds
         )
 
-    def _ping(self, run: Execution, ending: str) -> None:
+    def _ping(self, run: Execution, url_suffix: str) -> None:
+        """Ping the monitor, if there is one. A failed ping is only a warning."""
         try:
             if self.url:
-                ping(self.url, ending, _PING_SECONDS)
+                ping(self.url, url_suffix, _PING_SECONDS)
         except RunFailed as error:
             run.warn("observer.failed", f"backup_ping_url: {error.message}")
 
@@ -98,12 +109,25 @@ class Surrounded:
 def surrounded(
     request: Request, inputs: Inputs, cluster: ClusterRequest, repository: RepositoryRequest | None
 ) -> Surrounded:
-    """The backup with what the settings put around it. Raises InvalidInput."""
-    chosen, run = inputs.settings, inputs.execution
-    if url := chosen.text("backup_ping_url"):
+    """Wrap a backup request in the configured hook programs and ping.
+
+    Raises InvalidInput if the ping URL is invalid. The URL is a secret, so it is hidden in all output.
+    """
+    settings = inputs.settings
+    run = inputs.execution
+    url = settings.text("backup_ping_url")
+    if url:
         run.recorder.hide(checked_url(url, "backup_ping_url"))
         url = ping_url(url, cluster.cluster, repository.table if repository else "")
-        if (file := chosen.file.path) and file.is_file() and others_may_read(file.stat().st_mode):
+        file = settings.file.path
+        if file and file.is_file() and others_may_read(file.stat().st_mode):
             run.warn("config.exposed", f"{file} holds a secret and others can read it")
-    before, after = chosen.items("before_backup"), chosen.items("after_backup")
-    return Surrounded(request, cluster, repository, before, after, chosen.seconds("backup_hook_timeout"), url)
+    return Surrounded(
+        request,
+        cluster,
+        repository,
+        before=settings.items("before_backup"),
+        after=settings.items("after_backup"),
+        seconds=settings.seconds("backup_hook_timeout"),
+        url=url,
+    )

@@ -1,7 +1,7 @@
 """Make sure that `after_backup` runs, even if the backup is killed or the machine goes down.
 
-It is written to a file before `before_backup` starts, and removed when it has ended. The backup holds a lock
-on that file, so whoever finds a program there and gets the lock knows that it is owed.
+The program is written to a state file before `before_backup` starts, and cleared when it has run. The backup
+holds a lock on that file. So a program in an unlocked file was left by a killed backup and must still run.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ if TYPE_CHECKING:
     from hasteward.app.execution import Execution
     from hasteward.domain.cluster import ClusterRef
 
-_KIND = "closing"
+_STATE_FOLDER = "closing"
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,18 +36,20 @@ class HookProgram:
     seconds: float
 
     def run(self, detail: Callable[[str], None]) -> str:
-        """Run it. Returns the reason if it failed, otherwise ""."""
+        """Run the program. Return the reason if it failed, otherwise ""."""
         return run_hook(self.name, self.argv, self.environment, detail, seconds=self.seconds, chatty=True)
 
 
 @contextmanager
 def closing(run: Execution, cluster: ClusterRef, program: HookProgram) -> Iterator[None]:
-    """Run the program after the block. Raises Refused if another run is in such a block for the cluster, and
-    RunFailed if only the program has failed.
+    """Run `program` after the block, and record it first so that a later run can catch up after a kill.
+
+    Raises Refused if another run is in such a block for the cluster, and RunFailed if the block succeeded but
+    the program failed.
     """
-    path = StateFile(_KIND, cluster.engine, cluster.namespace, cluster.name).path()
+    path = StateFile(_STATE_FOLDER, cluster.engine, cluster.namespace, cluster.name).path()
     try:
-        file = _opened(path)
+        file = _open_state_file(path)
     except OSError as error:
         raise unwritable(path.parent, error) from error
     with file:
@@ -57,7 +59,7 @@ def closing(run: Execution, cluster: ClusterRef, program: HookProgram) -> Iterat
                 hint="wait until it has ended",
                 code="lock.held",
             )
-        _catch_up(run, file)
+        _run_pending(run, file)
         try:
             file.write(json.dumps(asdict(program)).encode())
             os.fsync(file.fileno())
@@ -66,44 +68,52 @@ def closing(run: Execution, cluster: ClusterRef, program: HookProgram) -> Iterat
         try:
             yield
         except BaseException:
-            if why := _close(run, file, program):
-                run.warn("hook.failed", why)
+            if failure := _run_and_clear(run, file, program):
+                run.warn("hook.failed", failure)
             raise
-        if why := _close(run, file, program):
-            raise RunFailed(f"the backup was made, but {why}", code="hook.failed")
+        if failure := _run_and_clear(run, file, program):
+            raise RunFailed(f"the backup was made, but {failure}", code="hook.failed")
 
 
 def close_leftovers(run: Execution) -> None:
-    """Run the programs that killed backups owe."""
-    folder = state_folder(_KIND)
-    for path in sorted(folder.glob("*")) if folder and not run.dry_run else ():
+    """Run the `after_backup` programs that killed backups have left pending."""
+    folder = state_folder(_STATE_FOLDER)
+    if not folder or run.dry_run:
+        return
+    for path in sorted(folder.glob("*")):
         with suppress(OSError):
-            if path.stat().st_size:
-                with _opened(path) as file:
-                    if try_lock(file):
-                        _catch_up(run, file)
+            if not path.stat().st_size:
+                continue
+            with _open_state_file(path) as file:
+                if try_lock(file):
+                    _run_pending(run, file)
 
 
-def _opened(path: Path) -> BinaryIO:
+def _open_state_file(path: Path) -> BinaryIO:
     return os.fdopen(os.open(path, os.O_RDWR | os.O_CREAT | os.O_APPEND, 0o600), "r+b", buffering=0)
 
 
-def _catch_up(run: Execution, file: BinaryIO) -> None:
+def _run_pending(run: Execution, file: BinaryIO) -> None:
+    """Run the program that a killed backup has left in the locked state file, if any, and warn about it."""
     try:
         program = HookProgram(**json.loads(file.read()))
     except (ValueError, TypeError):
-        file.truncate(0)  # empty, or cut while it was written: then nothing had been started
+        # The file is empty or half-written. In both cases `before_backup` had not started.
+        file.truncate(0)
         return
-    why = _close(run, file, program)
-    run.warn("hook.leftover", f"a backup was killed; {why or f'{program.name} has now been run'}")
+    failure = _run_and_clear(run, file, program)
+    outcome = failure or f"{program.name} has now been run"
+    run.warn("hook.leftover", f"a backup was killed; {outcome}")
 
 
-def _close(run: Execution, file: BinaryIO, program: HookProgram) -> str:
+def _run_and_clear(run: Execution, file: BinaryIO, program: HookProgram) -> str:
+    """Run the program and clear it from the state file. Return the reason if it failed, otherwise ""."""
     try:
-        why = program.run(run.recorder.detail)
+        failure = program.run(run.recorder.detail)
     except KeyboardInterrupt:
-        # the signal has ended the program half-way; a second signal ends us, and it stays owed
-        _close(run, file, program)
+        # The signal has ended the program half-way, so run it again. A second signal ends this process,
+        # and the program stays pending.
+        _run_and_clear(run, file, program)
         raise
     file.truncate(0)
-    return why
+    return failure

@@ -19,6 +19,7 @@ if TYPE_CHECKING:
     from hasteward.builtin.backup.request import BackupRequest, NativeBackupRequest
     from hasteward.cli.inputs import Inputs
     from hasteward.config.resolve import Settings
+    from hasteward.ports.request import ClusterRequest
 
 METHOD = Setting(
     "method",
@@ -77,7 +78,9 @@ SAVE_CONFIG = lasting(
 
 
 def _schedule(settings: Settings) -> str:
-    if not (text := settings.text("schedule")):
+    """Return the validated cron expression of ``--schedule``, or "" if it is not given."""
+    text = settings.text("schedule")
+    if not text:
         return ""
     from hasteward.scheduling.schedule import Schedule
 
@@ -101,49 +104,82 @@ def require_dump(settings: Settings) -> None:
         )
 
 
-def _surrounded(request: BackupRequest | NativeBackupRequest, inputs: Inputs) -> Request:
-    if not any(inputs.settings.resolved(one.name).value for one in AROUND_BACKUP if one.default is None):
+def _add_hooks(request: BackupRequest | NativeBackupRequest, inputs: Inputs) -> Request:
+    """Wrap the request in its hook programs and ping, or return it unchanged if there are none."""
+    # The hook timeout has a default, so it does not show that anything is configured.
+    optional = [setting for setting in AROUND_BACKUP if setting.default is None]
+    if not any(inputs.settings.resolved(setting.name).value for setting in optional):
         return request
     from hasteward.builtin.backup.around import surrounded
 
     return surrounded(request, inputs, request.cluster, getattr(request, "repository", None))
 
 
-def _work(inputs: Inputs) -> Work:
+def _dump_request(inputs: Inputs, cluster: ClusterRequest, instance: int | None) -> BackupRequest:
+    """Build the request for a backup into a repository.
+
+    A PVC's Job may run an older release that does not know `ContinuedBackup`. So that class is used only if
+    one of its fields has a value.
+    """
     from hasteward.builtin.backup.configuration import configuration
-    from hasteward.builtin.backup.request import BackupRequest, ContinuedBackup, NativeBackupRequest
-    from hasteward.builtin.backup.text import backup
+    from hasteward.builtin.backup.request import BackupRequest, ContinuedBackup
     from hasteward.domain.gaps import split_ids
 
-    cluster, instance = inputs.cluster(), inputs.settings.integer("instance")
-    dumps = inputs.settings.text("method") == "dump"
-    # a selection in a table is for the cluster's ordinary backups, and no obstacle to the others
-    typed = [one.flag for one in SELECTION if inputs.typed(one.name)]
-    if typed and (instance is not None or not dumps):
+    settings = inputs.settings
+    schedule = _schedule(settings)
+    repository = inputs.repository()
+    request = ContinuedBackup(
+        cluster=cluster,
+        repository=repository,
+        instance=instance,
+        selection=inputs.selection(),
+        schedule=schedule,
+        schedule_name=settings.text("schedule_name"),
+        usual_size=settings.integer("usual_size"),
+        baseline=settings.text("baseline"),
+        accepted=tuple(sorted(split_ids(settings.items("accepted")))),
+        configuration=configuration(settings, cluster, repository),
+        may_shrink=tuple(settings.items("may_shrink")),
+    )
+    if request.baseline or request.accepted or request.configuration or request.may_shrink:
+        return request
+    return BackupRequest(
+        cluster=cluster,
+        repository=repository,
+        instance=instance,
+        selection=request.selection,
+        schedule=schedule,
+        schedule_name=request.schedule_name,
+        usual_size=request.usual_size,
+    )
+
+
+def _work(inputs: Inputs) -> Work:
+    """Build the request for a dump or a native backup. Raises InvalidInput for flags that conflict."""
+    from hasteward.builtin.backup.request import NativeBackupRequest
+    from hasteward.builtin.backup.text import backup
+
+    cluster = inputs.cluster()
+    instance = inputs.settings.integer("instance")
+    is_dump = inputs.settings.text("method") == "dump"
+    # Only flags conflict. A selection in the configuration file applies to ordinary backups alone.
+    selection_flags = [setting.flag for setting in SELECTION if inputs.typed(setting.name)]
+    if selection_flags and (instance is not None or not is_dump):
         raise InvalidInput(
-            f"{typed[0]}: a backup with {'-i' if dumps else '--method native'} is always whole",
-            hint=f"omit {typed[0]}",
+            f"{selection_flags[0]}: a backup with {'-i' if is_dump else '--method native'} is always whole",
+            hint=f"omit {selection_flags[0]}",
             code="setting.conflict",
         )
-    if dumps:
-        schedule = _schedule(inputs.settings), inputs.settings.text("schedule_name")
-        usual = inputs.settings.integer("usual_size")
-        repository = inputs.repository()
-        asked = cluster, repository, instance, inputs.selection(), *schedule, usual
-        accepted = tuple(sorted(split_ids(inputs.settings.items("accepted"))))
-        more = inputs.settings.text("baseline"), accepted, configuration(inputs.settings, cluster, repository)
-        may_shrink = tuple(inputs.settings.items("may_shrink"))
-        request = (
-            ContinuedBackup(*asked, *more, may_shrink) if any(more) or may_shrink else BackupRequest(*asked)
-        )
-        return Work(_surrounded(request, inputs), partial(backup, members=inputs.has_triage(cluster)))
+    if is_dump:
+        request = _dump_request(inputs, cluster, instance)
+        return Work(_add_hooks(request, inputs), partial(backup, members=inputs.has_triage(cluster)))
     if instance is not None:
         raise InvalidInput(
             "--method native and -i exclude each other: the cluster's configuration chooses the member",
             hint="omit -i",
             code="setting.conflict",
         )
-    return Work(_surrounded(NativeBackupRequest(cluster), inputs), backup)
+    return Work(_add_hooks(NativeBackupRequest(cluster), inputs), backup)
 
 
 COMMAND = Command(

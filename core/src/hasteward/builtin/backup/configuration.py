@@ -5,6 +5,7 @@ from __future__ import annotations
 import functools
 import shlex
 import tomllib
+from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 from hasteward.cli.catalog import installed
@@ -22,38 +23,46 @@ if TYPE_CHECKING:
 def configuration(
     settings: Settings, cluster: ClusterRequest, repository: RepositoryRequest
 ) -> dict[str, Any] | None:
-    """See `Manifest.configuration`. None if it is not wanted, or Kubernetes holds all of it."""
-    wanted = settings.text("save_config")
-    if wanted == "no" or repository.claim or not (cluster.via or settings.file.tables):
+    """Return the configuration to save in the backup's manifest; see `Manifest.configuration`.
+
+    Returns None if `save_config` is "no", or if Kubernetes holds all of the configuration.
+    """
+    save_config = settings.text("save_config")
+    if save_config == "no" or repository.claim or not (cluster.via or settings.file.tables):
         return None
     known = tuple(value.setting for value in settings.all())
     table = settings.resolved("cluster").table
     return {
-        "file": _file(settings.file.text, known, hooks=wanted == "with-hooks"),
+        "file": _file_without_secrets(settings.file.text, known, hooks=save_config == "with-hooks"),
         "repository": repository.table,
         "table": table,
-        "cluster": {} if table else _as_table(settings, cluster),
+        "cluster": {} if table else _cluster_table(settings, cluster),
     }
 
 
-@functools.lru_cache(maxsize=4)  # a run of jobs asks for each cluster
-def _file(text: str, first: tuple[Setting, ...], *, hooks: bool) -> dict[str, Any]:
-    def of_engines() -> list[Setting]:
-        return [option for own in engine_settings(installed().plugins().options).values() for option in own]
+@functools.lru_cache(maxsize=4)  # a run of jobs calls this for each cluster
+def _file_without_secrets(text: str, command_settings: tuple[Setting, ...], *, hooks: bool) -> dict[str, Any]:
+    """Parse the configuration file and remove its secrets. With `hooks`, hook programs and URLs are kept."""
 
-    known = KnownSettings(first, of_engines, lambda: installed().file_settings())
+    def all_engine_settings() -> list[Setting]:
+        by_engine = engine_settings(installed().plugins().options)
+        return list(chain.from_iterable(by_engine.values()))
+
+    known = KnownSettings(command_settings, all_engine_settings, lambda: installed().file_settings())
     return without_secrets(tomllib.loads(text), known, hooks=hooks)
 
 
-def _as_table(settings: Settings, request: ClusterRequest) -> dict[str, Any]:
-    """A cluster that was given by flags or variables."""
-    beside = (*SELECTION, MAY_SHRINK) if request.via else (*SELECTION, MAY_SHRINK, *ACCESS)
-    table = {"engine": request.cluster.engine, "namespace": request.cluster.namespace} | {
-        value.setting.name: value.value
-        for value in settings.all()
-        if value.origin is not Origin.DEFAULT
-        if value.setting in beside or (value.setting.engine and value.setting.in_file)
-    }
+def _cluster_table(settings: Settings, request: ClusterRequest) -> dict[str, Any]:
+    """Return a ``[clusters.NAME]`` table, without secrets, for a cluster given by flags or variables."""
+    saved_settings = [*SELECTION, MAY_SHRINK]
+    if not request.via:
+        saved_settings += ACCESS
+    table: dict[str, Any] = {"engine": request.cluster.engine, "namespace": request.cluster.namespace}
+    for resolved in settings.all():
+        setting = resolved.setting
+        is_saved = setting in saved_settings or (setting.engine and setting.in_file)
+        if is_saved and resolved.origin is not Origin.DEFAULT:
+            table[setting.name] = resolved.value
     if request.via:
         table[VIA.name] = shlex.join(request.via.prefix)
     return without_secrets(table, KnownSettings(value.setting for value in settings.all()), hooks=False)

@@ -9,17 +9,17 @@ from hasteward.domain.errors import DependencyError
 
 
 class LastManifest:
-    """Implements `ManifestCache` for the backups that the texts of `key` stand for."""
+    """A `ManifestCache` that holds one manifest in a state file. `key` identifies the series of backups."""
 
     def __init__(self, *key: str) -> None:
         self._file = StateFile("manifests", *key)
 
     def get(self, snapshot_id: str) -> bytes | None:
-        """The manifest with this id, if it is the one that was kept."""
+        """Return the cached manifest if it has this id, otherwise None."""
         document = self._file.read()
         return str(document.get("manifest")).encode() if document.get("id") == snapshot_id else None
 
     def put(self, snapshot_id: str, manifest: bytes) -> None:
-        """Keep this manifest instead of the last. If that fails, the next backup is only slower."""
+        """Replace the cached manifest. A failure is ignored, because it only slows the next backup down."""
         with suppress(DependencyError):
             self._file.write({"id": snapshot_id, "manifest": manifest.decode()})

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class NativeData(Result):
-    """A backup made by the database's operator. `name` is its object, `details` are those of the operator."""
+    """A backup made by the database's operator: the `name` of its object, and the reported `details`."""
 
     name: str
     method: str
@@ -80,22 +80,26 @@ class BackupData(Result):
 
     @property
     def status(self) -> ExitCode:
-        """PARTIAL if a database is incomplete, data is lost, or the backup much smaller than usual."""
+        """The exit status: PARTIAL if a database is incomplete, data is lost, or the size has collapsed."""
         return ExitCode.PARTIAL if self.errors_within else ExitCode.OK
 
     @property
     def errors_within(self) -> tuple[ErrorData, ...]:
-        """Why it is PARTIAL."""
-        grave = (gap for gap in self.gaps if not gap.accepted and (gap.lost or gap.code == SHRUNK))
-        return (*self.incomplete_errors(), *map(self._gap_error, grave), *self._unrecorded_collapse())
+        """The reasons for the status PARTIAL: incomplete databases, lost data, and a much smaller size."""
+        errors = self.incomplete_errors()
+        for gap in self.gaps:
+            if not gap.accepted and (gap.lost or gap.code == SHRUNK):
+                errors.append(self._gap_error(gap))
+        errors.extend(self._legacy_size_errors())
+        return tuple(errors)
 
     def incomplete_errors(self) -> list[ErrorData]:
-        """Those of the incomplete databases whose gap is not accepted."""
+        """Return an error for each incomplete database whose gap has not been accepted."""
         accepted = {gap.subject for gap in self.gaps if gap.accepted and gap.code == INCOMPLETE}
         return [self.incomplete_error(name) for name in self.incomplete if name not in accepted]
 
     def incomplete_error(self, database: str) -> ErrorData:
-        """That this database is incomplete, with the ways out."""
+        """Return the error that explains why this database is incomplete and how to fix that."""
         flags = ClusterRef(self.cluster.engine, self.cluster.namespace, self.cluster.name).flags
         if database in self.left_out:
             text = (
@@ -125,14 +129,17 @@ class BackupData(Result):
             return error_data(RunFailed(text, hint=hint, code="backup.shrunk"))
         return error_data(RunFailed(text, hint=hint, code="backup.gap"))
 
-    def _unrecorded_collapse(self) -> Iterator[ErrorData]:
-        """A claim's Job of an earlier release reports only the size."""
+    def _legacy_size_errors(self) -> Iterator[ErrorData]:
+        """Yield an error if the backup is much smaller than usual but has no gap for that.
+
+        This happens when a PVC's Job runs an earlier release, which reports only the size.
+        """
         if self.shrunk_from is not None and not self.gaps:
             text = f"snapshot {self.snapshot[:8]} is saved, but has only {size(self.size)}"
             yield error_data(RunFailed(f"{text}; {size(self.shrunk_from)} are usual", code="backup.shrunk"))
 
     def summarize(self) -> dict[str, Any]:
-        """The facts for the operator."""
+        """Return the summary of this result that a Job reports to the operator."""
         optional = {"gaps": gap_facts(self.gaps), "baseline": self.baseline, "dropped": some_of(self.dropped)}
         optional["accepted"] = " ".join(gap.id for gap in self.gaps if gap.accepted)
         return {key: value for key, value in optional.items() if value} | {
@@ -148,9 +155,10 @@ class BackupData(Result):
 
 @dataclass(frozen=True, slots=True)
 class BackupRequest:
-    """Back up `selection` of the cluster; or all of member number `instance`, as a snapshot of type
-    ``diverged``. `schedule` is recorded: five fields of cron, by which the job `schedule_name` repeats it.
-    `usual_size` is that of the earlier backups, if it is known.
+    """Back up `selection` of the cluster, or all of member `instance` as a snapshot of type ``diverged``.
+
+    `schedule` is the cron expression by which the job `schedule_name` repeats the backup; it is only
+    recorded. `usual_size` is the size of the earlier backups, if it is known.
     """
 
     command: ClassVar[str] = "backup"
@@ -164,29 +172,32 @@ class BackupRequest:
 
     def perform(self, run: Execution) -> BackupData:
         """Take the backup. The snapshot is saved only after all its sections were proven."""
-        return self._take(run)
+        return self._take_backup(run)
 
-    def _take(self, run: Execution, **more: Any) -> BackupData:
-        engine, cluster = run.engine(self.cluster, Capability.DUMP), self.cluster.cluster
+    def _take_backup(self, run: Execution, **extra_options: Any) -> BackupData:
+        """Check privileges, take the backup and convert its result. `extra_options` go to `BackupOptions`."""
+        engine = run.engine(self.cluster, Capability.DUMP)
+        cluster = self.cluster.cluster
         repository = run.repository(self.repository)
         if self.usual_size is None:
             repository.prefetch("snapshots")
         rights.require(run, self.cluster, engine, Capability.DUMP, repository=repository)
-        kind = SnapshotType.BACKUP if self.instance is None else SnapshotType.DIVERGED
+        snapshot_type = SnapshotType.BACKUP if self.instance is None else SnapshotType.DIVERGED
         selection = self.selection if self.instance is None else WHOLE
         options = BackupOptions(
-            kind,
+            snapshot_type,
             self.instance,
             selection=selection,
             schedule=self.schedule,
             schedule_name=self.schedule_name,
             usual_size=self.usual_size,
-            cache=LastManifest(self.repository.location, str(cluster), kind, self.schedule_name),
-            **more,
+            cache=LastManifest(self.repository.location, str(cluster), snapshot_type, self.schedule_name),
+            **extra_options,
         )
         context = run.context(self.cluster)
         if not run.dry_run:
-            remove_dead(context)  # there may never be another drill
+            # Remove the scratch servers of killed restore tests here, because no other test may follow.
+            remove_dead(context)
         pipeline = backup if self.instance is None else save_member
         result = pipeline(engine, context, cluster, repository, options)
         if not result.dry_run:
@@ -196,7 +207,7 @@ class BackupRequest:
             snapshot=result.snapshot,
             manifest=result.manifest,
             path=result.path,
-            type=kind.value,
+            type=snapshot_type.value,
             member=result.member,
             size=result.size,
             added=result.added,
@@ -217,9 +228,10 @@ class BackupRequest:
 
 @dataclass(frozen=True, slots=True)
 class ContinuedBackup(BackupRequest):
-    """The same with the `baseline` of the last backup, the ids of `accepted` gaps, the `configuration` to
-    save, and the parts that `may_shrink`. It is a class of its own, because a claim's Job of 4866807c knows
-    none of these.
+    """A backup request with the fields that were added after release 4866807c.
+
+    These are the `baseline` of the last backup, the ids of `accepted` gaps, the `configuration` to save, and
+    the parts that `may_shrink`. The class is separate because a PVC's Job of that release knows none of them.
     """
 
     baseline: str = ""
@@ -228,8 +240,8 @@ class ContinuedBackup(BackupRequest):
     may_shrink: tuple[str, ...] = ()
 
     def perform(self, run: Execution) -> BackupData:
-        """Take the backup, and record the acceptance."""
-        return self._take(
+        """Take the backup with the additional options, which also records the accepted gaps."""
+        return self._take_backup(
             run,
             baseline=self.baseline,
             accepted=self.accepted,
@@ -247,23 +259,26 @@ class NativeBackupRequest:
 
     def perform(self, run: Execution) -> BackupData:
         """Start the backup, and wait for its end."""
-        engine, cluster = run.engine(self.cluster, Capability.NATIVE), self.cluster.cluster
+        engine = run.engine(self.cluster, Capability.NATIVE)
+        cluster = self.cluster.cluster
         rights.require(run, self.cluster, engine, Capability.NATIVE)
         result = native_backup(engine, run.context(self.cluster), cluster)
-        made = result.outcome
+        outcome = result.outcome
         return BackupData(
             cluster=ClusterData.of(cluster),
             snapshot="",
             manifest="",
             path="",
             type="",
-            member=made.member,
+            member=outcome.member,
             size=0,
             added=0,
             sections=0,
             seconds=result.seconds,
-            dry_run=made.planned_only,
+            dry_run=outcome.planned_only,
             shrunk_from=None,
-            native=NativeData(made.name, made.method, made.started, made.stopped, dict(made.details)),
+            native=NativeData(
+                outcome.name, outcome.method, outcome.started, outcome.stopped, dict(outcome.details)
+            ),
             plan=run.recorder.plan,
         )

@@ -18,30 +18,22 @@ if TYPE_CHECKING:
 
 
 def backup(data: BackupData, paint: Paint, *, members: bool = True) -> Iterable[str]:
-    """The snapshot, and the command that restores it. A server or a directory has no `members`."""
+    """Yield the new snapshot, the command that restores it, and its gaps.
+
+    `members` is False for a source without members, such as a single server or a directory.
+    """
     if data.dry_run:
         yield from dry_run(data.plan, paint)
         return
     if data.native is not None:
         yield from _native(data, data.native, paint)
         return
-    how = f"{counted(data.sections, 'section')}, each proven" if data.sections else "saved file by file"
     yield f"{paint.good('Snapshot ' + data.snapshot[:8])} is saved and proven"
-    yield from facts(
-        [
-            *([("path", data.path), ("member", data.member)] if members else [("from", data.member)]),
-            ("size", f"{size(data.size)}: {how}"),
-            *([] if data.shrunk_from is None else [("usual size", paint.warn(size(data.shrunk_from)))]),
-            ("added", f"{size(data.added)} new in the repository"),
-            ("took", seconds(data.seconds)),
-        ]
-    )
-    name = data.path.rpartition("/")[2]
-    verb = "restore" if data.type == "backup" else f"export -o {name}"
-    instance = "" if data.type == "backup" else f" -i {name.partition('-')[0]}"
+    yield from facts(_snapshot_facts(data, paint, members=members))
     gaps = [gap for gap in data.gaps if not gap.accepted and gap.code != INCOMPLETE and data.type == "backup"]
-    if not any(gap.lost or gap.code == SHRUNK for gap in gaps):
-        yield f"Get it back: hasteward {verb} {flags(data.cluster)} --snapshot {data.snapshot[:8]}{instance}"
+    has_lost_data = any(gap.lost or gap.code == SHRUNK for gap in gaps)
+    if not has_lost_data:
+        yield _restore_hint(data)
     for gap in gaps:
         yield f"{paint.warn(f'Gap {gap.id}')}: {gap.text}"
         yield from ways_out(gap, flags(data.cluster))
@@ -50,17 +42,39 @@ def backup(data: BackupData, paint: Paint, *, members: bool = True) -> Iterable[
         yield from indented_hint(error.hint)
 
 
-def _native(data: BackupData, made: NativeData, paint: Paint) -> Iterable[str]:
-    """The backup that the operator has made, with the details that it reports."""
-    details = dict(made.details)
+def _snapshot_facts(data: BackupData, paint: Paint, *, members: bool) -> list[tuple[str, str]]:
+    """Return the snapshot's source, sizes and duration, as pairs of label and value."""
+    rows = [("path", data.path), ("member", data.member)] if members else [("from", data.member)]
+    layout = f"{counted(data.sections, 'section')}, each proven" if data.sections else "saved file by file"
+    rows.append(("size", f"{size(data.size)}: {layout}"))
+    if data.shrunk_from is not None:
+        rows.append(("usual size", paint.warn(size(data.shrunk_from))))
+    rows.append(("added", f"{size(data.added)} new in the repository"))
+    rows.append(("took", seconds(data.seconds)))
+    return rows
+
+
+def _restore_hint(data: BackupData) -> str:
+    """Return the line with the command that restores a backup, or exports the snapshot of one member."""
+    source = f"{flags(data.cluster)} --snapshot {data.snapshot[:8]}"
+    if data.type == "backup":
+        return f"Get it back: hasteward restore {source}"
+    file_name = data.path.rpartition("/")[2]
+    ordinal = file_name.partition("-")[0]
+    return f"Get it back: hasteward export -o {file_name} {source} -i {ordinal}"
+
+
+def _native(data: BackupData, native: NativeData, paint: Paint) -> Iterable[str]:
+    """Yield the lines for a backup that the database's operator has made, with the details it reports."""
+    details = dict(native.details)
     reporter = details.pop("reporter", "the operator")
-    yield f"{paint.good('Backup ' + made.name)} is completed (reported by {reporter}, not verified)"
+    yield f"{paint.good('Backup ' + native.name)} is completed (reported by {reporter}, not verified)"
     yield from facts(
         [
-            ("method", made.method),
+            ("method", native.method),
             ("member", data.member),
-            ("from", made.started),
-            ("to", made.stopped),
+            ("from", native.started),
+            ("to", native.stopped),
             *details.items(),
             ("took", seconds(data.seconds)),
         ]

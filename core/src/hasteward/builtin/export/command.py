@@ -29,7 +29,10 @@ RAW = per_run(
 
 
 def takes_stdout(inputs: Inputs) -> bool:
-    """Whether the file goes to standard output. Raises InvalidInput if the answer has to go there too."""
+    """Return whether the file goes to standard output.
+
+    Raises InvalidInput if a machine-readable result has to go there too.
+    """
     from hasteward.app.output_file import STDOUT
 
     settings = inputs.settings

@@ -69,21 +69,21 @@ class ExportRequest:
 
     @property
     def output_file(self) -> tuple[str, bool]:
-        """The file and `force`: they stay on this machine if a worker carries the request out."""
+        """The output file and `force`. This machine writes the file even if a worker runs the request."""
         return self.file, self.force
 
     def perform(self, run: Execution) -> ExportData:
-        """Export it. The file appears under its name only after all data has matched its checksums."""
+        """Export the snapshot. The file appears only after all data has matched its checksums."""
         # the export needs the name of the engine's dump file, which every engine that can dump has
         engine = run.engine(self.cluster, Capability.DUMP)
-        self._require_offered(engine)
+        self._require_valid_options(engine)
         run.world.output.check(self.file, force=self.force)
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
-        entry = self._chosen(run, engine, repository)
+        entry = self._choose_snapshot(run, engine, repository)
         if run.dry_run or entry is None:
             if entry is not None:
-                self._show(run, entry)
+                self._show_plan(run, entry)
             result = ExportResult("", "", 0, 0, proven=False, seconds=0.0)
         else:
             context = run.context(self.cluster)
@@ -111,7 +111,8 @@ class ExportRequest:
             plan=run.recorder.plan,
         )
 
-    def _require_offered(self, engine: Engine) -> None:
+    def _require_valid_options(self, engine: Engine) -> None:
+        """Raise if ``--database`` or ``--table`` is not supported by the engine or conflicts with a flag."""
         if not self.options:
             return
         flag = "--table" if self.options.table else "--database"
@@ -123,17 +124,26 @@ class ExportRequest:
                 f"--raw and {flag} exclude each other", hint="omit one", code="setting.conflict"
             )
 
-    def _chosen(self, run: Execution, engine: Engine, repository: Repository) -> SnapshotEntry | None:
-        """The snapshot to export: a dump, captured files, or a dump that is made from them now. None in a dry
-        run that would have to make it.
+    def _choose_snapshot(
+        self, run: Execution, engine: Engine, repository: Repository
+    ) -> SnapshotEntry | None:
+        """Return the snapshot to export: a dump, captured files, or a dump that is made from them now.
+
+        Returns None in a dry run that would have to make the dump.
         """
-        cluster, capture, instance = self.cluster.cluster, engine.info.capture, self.instance
-        if self.raw and (instance is None or capture is None):
+        cluster = self.cluster.cluster
+        capture = engine.info.capture
+        instance = self.instance
+        if self.raw and capture is None:
             raise InvalidInput(
-                "--raw is for the captured files of one member"
-                if capture is not None
-                else f"--raw: engine {engine.info.name} captures no files",
-                hint="name the member: -i N" if capture is not None else "omit --raw",
+                f"--raw: engine {engine.info.name} captures no files",
+                hint="omit --raw",
+                code="setting.conflict",
+            )
+        if self.raw and instance is None:
+            raise InvalidInput(
+                "--raw is for the captured files of one member",
+                hint="name the member: -i N",
                 code="setting.conflict",
             )
         repository.open()
@@ -164,13 +174,14 @@ class ExportRequest:
         rights.require(run, self.cluster, engine, Capability.EXTRACT)
         return extract(engine, run.context(self.cluster), cluster, repository, entry)
 
-    def _show(self, run: Execution, entry: SnapshotEntry) -> None:
+    def _show_plan(self, run: Execution, entry: SnapshotEntry) -> None:
+        """Show the plan of a dry run: which snapshot would be read, and where it would be written."""
         snapshot = entry.snapshot
-        what = f"read snapshot {snapshot.short_id} ({snapshot.path}, {size(snapshot.size)}) and check it"
-        where = "standard output" if self.file == output_file.STDOUT else self.file
+        read_step = f"read snapshot {snapshot.short_id} ({snapshot.path}, {size(snapshot.size)}) and check it"
+        destination = "standard output" if self.file == output_file.STDOUT else self.file
         part = " of ".join(filter(None, (self.options.table, ", ".join(self.options.databases))))
         steps = (
-            Step(what),
-            Step(f"write {part} to {where}" if part else f"write {where}", Reversal.REVERSIBLE),
+            Step(read_step),
+            Step(f"write {part} to {destination}" if part else f"write {destination}", Reversal.REVERSIBLE),
         )
         run.approve(Plan("export a snapshot", steps))

@@ -15,12 +15,12 @@ if TYPE_CHECKING:
 
 
 def export(data: ExportData, paint: Paint) -> Iterable[str]:
-    """The file and its snapshot."""
+    """Yield which snapshot was exported and where to, or the plan of a dry run."""
     if data.dry_run:
         yield from dry_run(data.plan, paint)
         return
-    what = paint.good("proven") if data.proven else paint.warn("unproven")
-    name = "standard output" if data.file == "-" else data.file
-    yield f"Snapshot {data.snapshot[:8]} ({what}) is in {name}"
+    proof = paint.good("proven") if data.proven else paint.warn("unproven")
+    destination = "standard output" if data.file == "-" else data.file
+    yield f"Snapshot {data.snapshot[:8]} ({proof}) is in {destination}"
     content = ("format", "tar") if data.path.endswith(".tar") else ("path", data.path)
     yield from facts([content, ("size", size(data.size)), ("took", seconds(data.seconds))])

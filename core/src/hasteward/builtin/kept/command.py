@@ -41,7 +41,7 @@ _CODES = {
 }
 
 
-def _get(inputs: Inputs) -> Work:
+def _get_kept_work(inputs: Inputs) -> Work:
     from hasteward.builtin.kept.request import KeptRequest
     from hasteward.builtin.kept.text import listing
 
@@ -49,7 +49,7 @@ def _get(inputs: Inputs) -> Work:
     return Work(KeptRequest(cluster), partial(listing, cluster=cluster))
 
 
-def _discard(inputs: Inputs) -> Work:
+def _discard_work(inputs: Inputs) -> Work:
     from hasteward.builtin.kept.request import DiscardRequest
     from hasteward.builtin.kept.text import discarded
     from hasteward.domain.kept import Unwanted
@@ -64,7 +64,7 @@ def _discard(inputs: Inputs) -> Work:
 
 
 GET = Command(
-    _get,
+    _get_kept_work,
     "Lists what restores and undos have replaced, and what killed ones have left, with size and age. It takes"
     " space in the server or directory until `hasteward discard` removes it.",
     settings=_CLUSTER,
@@ -73,7 +73,7 @@ GET = Command(
     examples=("hasteward get kept -c shop -n db", "hasteward get kept -c shop -n db --output json"),
 )
 DISCARD = Command(
-    _discard,
+    _discard_work,
     "Removes kept data for good: it may be in no backup, and its run can no longer be undone. NAME is a name"
     " or a run that `hasteward get kept` lists; without one, all kept data of the cluster is meant. What is"
     " open, or was written to after it was set aside, is skipped. Live data is never removed.",

@@ -23,8 +23,9 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class KeptRow(Result):
-    """Data that `run` has left at `time`; `of` says whose it is. `size` is in bytes. What is not known is
-    null.
+    """Data that the run `run` has set aside at `time`.
+
+    `of` names the data that it came from. `size` is in bytes. Unknown values are null.
     """
 
     name: str
@@ -60,7 +61,7 @@ class SkippedRow(Result):
 
 @dataclass(frozen=True, slots=True)
 class DiscardData(Result):
-    """`kept` is what was discarded, or would be in a dry run."""
+    """The result of `discard`. `kept` lists the data that was discarded, or would be in a dry run."""
 
     cluster: ClusterData
     kept: tuple[KeptRow, ...]
@@ -70,12 +71,12 @@ class DiscardData(Result):
 
     @property
     def status(self) -> ExitCode:
-        """PARTIAL if some data was skipped."""
+        """The exit status: PARTIAL if some data was skipped."""
         return ExitCode.PARTIAL if self.errors_within else ExitCode.OK
 
     @property
     def errors_within(self) -> tuple[ErrorData, ...]:
-        """Why data was skipped. A dry run says that in its plan."""
+        """An error for each skipped item. A dry run has none, because its plan gives the reasons."""
         if self.dry_run:
             return ()
         return tuple(error_data(still_in_use({row.name: row.reason})) for row in self.skipped)
@@ -89,8 +90,9 @@ class KeptRequest:
     cluster: ClusterRequest
 
     def perform(self, run: Execution) -> KeptListData:
-        """Ask the engine."""
-        engine, cluster = run.engine(self.cluster), self.cluster.cluster
+        """Ask the engine for the data that restores have kept in the cluster."""
+        engine = run.engine(self.cluster)
+        cluster = self.cluster.cluster
         context = run.context(self.cluster)
         if context.via is None:
             rights.connect(context.kubernetes, cluster.namespace)
@@ -109,8 +111,9 @@ class DiscardRequest:
     force: bool = False
 
     def perform(self, run: Execution) -> DiscardData:
-        """Remove it. Raises Refused unless the plan is confirmed."""
-        engine, cluster = run.engine(self.cluster), self.cluster.cluster
+        """Remove the selected kept data. Raises Refused unless the plan is confirmed."""
+        engine = run.engine(self.cluster)
+        cluster = self.cluster.cluster
         rights.require(run, self.cluster, engine, Capability.RESTORE)
         result = discard_unused(engine, run.context(self.cluster), cluster, self.unwanted, force=self.force)
         skipped = tuple(SkippedRow(name, reason) for name, reason in result.skipped.items())

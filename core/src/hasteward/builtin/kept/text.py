@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 
 def listing(data: KeptListData, paint: Paint, *, cluster: ClusterRequest) -> Iterable[str]:
-    """A table, and the commands that remove what it lists."""
+    """Yield a table of the kept data, and the commands that remove it or resolve an unfinished restore."""
     if not data.kept:
         yield "No restore has kept anything."
         return
@@ -26,7 +26,7 @@ def listing(data: KeptListData, paint: Paint, *, cluster: ClusterRequest) -> Ite
     for row in incomplete:
         yield paint.warn(f"The restore of {row.name} has not ended. Run it again, or if the data is whole:")
         yield f"next: {cluster.command('discard', '--mark', row.name)}"
-        if row.run:  # without it, an undo may take a later restore of other data
+        if row.run:  # without the run's id, `undo` might undo a later restore of other data
             yield "To take that restore back:"
             yield f"next: {cluster.command('undo', row.run)}"
     if len(incomplete) < len(data.kept):
@@ -40,16 +40,16 @@ def _cells(row: KeptRow) -> tuple[str, ...]:
 
 
 def discarded(data: DiscardData, paint: Paint, *, cluster: ClusterRequest) -> Iterable[str]:
-    """What is gone, and what was skipped."""
+    """Yield what was discarded and what was skipped, or the plan of a dry run."""
     if not data.kept:
         yield "There is nothing to discard."
     elif data.dry_run:
         yield from dry_run(data.plan, paint, token=True)
     else:
         for row in data.kept:
-            marked = row.kind is KeptKind.INCOMPLETE
-            what = f"the mark of {row.name}" if marked else f"{row.name} ({size(row.size)})"
-            yield f"{paint.good('Discarded')} {what}"
+            is_mark = row.kind is KeptKind.INCOMPLETE
+            description = f"the mark of {row.name}" if is_mark else f"{row.name} ({size(row.size)})"
+            yield f"{paint.good('Discarded')} {description}"
         for skipped in data.skipped:
             yield f"{paint.warn('Skipped')} {skipped.name}: {skipped.reason}"
         if data.skipped:

@@ -22,7 +22,9 @@ from hasteward.config.setting import Kind, Setting, lasting, per_run
 from hasteward.domain.errors import ExitCode
 
 if TYPE_CHECKING:
+    from hasteward.builtin.restore.request import RestoreRequest
     from hasteward.cli.inputs import Inputs
+    from hasteward.ports.context import RestoreOptions
 
 _FULL_ID = "[0-9a-f]{64}"
 
@@ -118,32 +120,44 @@ _REPEATED = (
 )
 
 
-def _work(inputs: Inputs) -> Work:
+def _flag_value(inputs: Inputs, setting: Setting) -> str:
+    """Return the setting's value if it was given on the command line, otherwise ""."""
+    return "".join(inputs.typed(setting.name))
+
+
+def _request_factory(inputs: Inputs) -> Callable[..., RestoreRequest]:
+    """Return the request's constructor: for a point in time if a flag asks for that, else for a snapshot."""
     from hasteward.builtin.restore.request import RestoreRequest
-    from hasteward.builtin.restore.text import restore
+
+    settings = inputs.settings
+    at = _flag_value(inputs, AT)
+    before = _flag_value(inputs, BEFORE)
+    if not (at or before or settings.flag(KEEP_SERVER.name)):
+        require_dump(settings)
+        return RestoreRequest
+
+    from hasteward.builtin.restore.point_in_time import PointInTimeRequest
+    from hasteward.ports.recovery import RecoveryTarget
+
+    return partial(
+        PointInTimeRequest,
+        target=RecoveryTarget(inputs.moment(AT.name) if at else None, before.strip()),
+        keep_server=settings.flag(KEEP_SERVER.name),
+        scratch=scratch_options(settings),
+    )
+
+
+def _restore_options(inputs: Inputs, engine: str) -> RestoreOptions:
+    """Collect the options of the restore. `engine` is the default engine of ``--from-cluster``."""
     from hasteward.domain.cluster import ClusterRef
-    from hasteward.domain.selection import WHOLE
     from hasteward.ports.context import RestoreOptions, TakeoverOptions
 
     settings = inputs.settings
-    at, before = ("".join(inputs.typed(setting.name)) for setting in (AT, BEFORE))
-    kind_of_request: Callable[..., RestoreRequest] = RestoreRequest
-    if at or before or settings.flag(KEEP_SERVER.name):
-        from hasteward.builtin.restore.point_in_time import PointInTimeRequest
-        from hasteward.ports.recovery import RecoveryTarget
-
-        kind_of_request = partial(
-            PointInTimeRequest,
-            target=RecoveryTarget(inputs.moment(AT.name) if at else None, before.strip()),
-            keep_server=settings.flag(KEEP_SERVER.name),
-            scratch=scratch_options(settings),
-        )
-    else:
-        require_dump(settings)
-    cluster = replace(inputs.cluster(), selection=inputs.configured_selection())
-    source, table, rename = ("".join(inputs.typed(one.name)) for one in (FROM_CLUSTER, TABLE, AS))
-    kind = TakeoverOptions if settings.flag(ORIGINAL_IS_GONE.name) else RestoreOptions
-    options = kind(
+    source = _flag_value(inputs, FROM_CLUSTER)
+    table = _flag_value(inputs, TABLE)
+    rename = _flag_value(inputs, AS)
+    options_class = TakeoverOptions if settings.flag(ORIGINAL_IS_GONE.name) else RestoreOptions
+    return options_class(
         instance=settings.integer("instance"),
         databases=inputs.typed(DATABASE.name),
         keep_old=settings.flag("keep_old"),
@@ -151,26 +165,42 @@ def _work(inputs: Inputs) -> Work:
         as_superuser=settings.flag("as_superuser"),
         rename=rename,
         table=table,
-        from_cluster=ClusterRef.parse(source, cluster.cluster.engine) if source else None,
+        from_cluster=ClusterRef.parse(source, engine) if source else None,
         force_is_inherited=settings.flag("force") and not inputs.typed("force"),
         skip_broken=settings.flag(SKIP_BROKEN.name),
     )
-    again = inputs.flags(*(one.name for one in _REPEATED), *([DATABASE.name] if options.databases else []))
-    # the selection in this cluster's table says nothing about the backups of another
-    selection = WHOLE if source else inputs.selection()
-    repository, ids = inputs.repository(), (settings.text("snapshot"), settings.text(MANIFEST.name))
+
+
+def _work(inputs: Inputs) -> Work:
+    """Build the request to restore a snapshot or a point in time."""
+    from hasteward.builtin.restore.text import restore
+    from hasteward.domain.selection import WHOLE
+
+    settings = inputs.settings
+    make_request = _request_factory(inputs)
+    cluster = replace(inputs.cluster(), selection=inputs.configured_selection())
+    options = _restore_options(inputs, cluster.cluster.engine)
+    repeated_names = [setting.name for setting in _REPEATED]
+    if options.databases:
+        repeated_names.append(DATABASE.name)
+    flags = inputs.flags(*repeated_names)
+    # The selection in this cluster's table says nothing about the backups of another cluster.
+    selection = WHOLE if options.from_cluster else inputs.selection()
+    repository = inputs.repository()
+    ids = (settings.text("snapshot"), settings.text(MANIFEST.name))
     if all(re.fullmatch(_FULL_ID, text) for text in ids):
+        # With both full ids, the other snapshots need not be listed.
         repository = replace(repository, needed=ids)
-    request = kind_of_request(
-        cluster,
-        repository,
-        settings.text("snapshot"),
-        options,
-        again,
-        selection,
-        settings.text(OBJECT.name),
+    request = make_request(
+        cluster=cluster,
+        repository=repository,
+        snapshot=settings.text("snapshot"),
+        options=options,
+        flags=flags,
+        selection=selection,
+        owner=settings.text(OBJECT.name),
     )
-    return Work(request, partial(restore, looks=inputs.has_triage(cluster)))
+    return Work(request, partial(restore, has_triage=inputs.has_triage(cluster)))
 
 
 COMMAND = Command(

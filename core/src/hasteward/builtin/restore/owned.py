@@ -1,4 +1,4 @@
-"""The guards of a restore or undo, and what holds for one that is run for somebody else (``--object``)."""
+"""The guards of a restore or undo, and the extra rules if it runs for a DatabaseRestore (``--object``)."""
 
 from __future__ import annotations
 
@@ -15,13 +15,17 @@ if TYPE_CHECKING:
     from hasteward.ports.context import EngineContext
     from hasteward.ports.request import ClusterRequest
 
-#: the texts of these errors tell which backups others have in the repository
+#: The messages of these errors reveal which backups other users have in the repository.
 _REVEALING = frozenset({"snapshot.none", "snapshot.other", "snapshot.unknown"})
 
 
 @contextlib.contextmanager
 def owned_by(owner: str, run: Execution, request: ClusterRequest) -> Iterator[EngineContext]:
-    """The context for a run of the object `owner`, given as ``NAME/UID``; "" if no object asks for it."""
+    """Yield an engine context whose lease check runs the plugins' restore guards.
+
+    `owner` is the DatabaseRestore that asks for the run, as ``NAME/UID``, or "". With an owner, the plan's
+    token is bound to that object, and errors that would reveal other users' backups are replaced.
+    """
     if owner:
         run.plugins.require("operator", "--object")
     guards = run.plugins.collect("restore_guard", run=run, cluster=request, owner=owner)
@@ -36,8 +40,9 @@ def owned_by(owner: str, run: Execution, request: ClusterRequest) -> Iterator[En
         return
 
     def approve(plan: Plan) -> bool:
-        # so the token of a deleted object does not confirm its successor
-        return context.approve(replace(plan, about=(owner, *(plan.about or (plan.title,)))))
+        # The token of a deleted object must not confirm a new object with the same name.
+        about = plan.about or (plan.title,)
+        return context.approve(replace(plan, about=(owner, *about)))
 
     try:
         yield replace(context, approve=approve)

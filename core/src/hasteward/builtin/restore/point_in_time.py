@@ -32,6 +32,9 @@ class PointInTimeRequest(RestoreRequest):
     scratch: DrillOptions = field(default_factory=DrillOptions)
 
     def __post_init__(self) -> None:
+        """Raise InvalidInput unless exactly one of ``--at`` and ``--before`` is given, and no other
+        source.
+        """
         if not (self.target.time or self.target.before):
             raise InvalidInput(
                 "a recovery needs a moment", hint="give --at or --before", code="setting.missing"
@@ -53,25 +56,26 @@ class PointInTimeRequest(RestoreRequest):
             )
 
     def perform(self, run: Execution) -> RestoreData:
-        """Recover it in a scratch server, and restore a dump of that."""
+        """Recover the point in time in a scratch server, and restore a dump of that server."""
         engine = run.engine(self.cluster, Capability.RECOVER, Capability.RESTORE)
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
         rights.require(
             run, self.cluster, engine, Capability.RECOVER, Capability.RESTORE, repository=repository
         )
-        asked = RecoveryOptions(
+        recovery_options = RecoveryOptions(
             self.target, keep=self.keep_server, scratch=self.scratch, force=self.options.force
         )
         with owned_by(self.owner, run, self.cluster) as context:
             history = ClusterHistory(engine, context, self.cluster.cluster, repository)
-            result = recover(history, self._parameters(run), asked)
-        last, server = result.last_commit, result.server
+            result = recover(history, self._parameters(run), recovery_options)
+        last_commit = result.last_commit
+        server = result.server
         recovery = PointInTimeData(
-            at=_exact(self.target.time) if self.target.time else None,
+            at=_exact_timestamp(self.target.time) if self.target.time else None,
             before=self.target.before,
-            last_commit=_exact(last.time) if last else None,
-            last_commit_position=last.position if last else "",
+            last_commit=_exact_timestamp(last_commit.time) if last_commit else None,
+            last_commit_position=last_commit.position if last_commit else "",
             expires=result.expires,
             server=server.name if server else "",
             connect=server.connect if server else "",
@@ -79,5 +83,6 @@ class PointInTimeRequest(RestoreRequest):
         return replace(self._data(run, engine, result.restore), recovery=recovery)
 
 
-def _exact(moment: datetime) -> str:
+def _exact_timestamp(moment: datetime) -> str:
+    """Format a time as RFC 3339 in UTC, keeping its microseconds."""
     return moment.astimezone(UTC).isoformat().replace("+00:00", "Z")

@@ -45,8 +45,8 @@ class PointInTimeData(Result):
     connect: str
 
     def summarize(self) -> dict[str, Any]:
-        """The facts for the operator."""
-        expires = self.expires and stamp(self.expires)
+        """Return the summary of this result that a Job reports to the operator."""
+        expires = stamp(self.expires) if self.expires else None
         return {
             "lastCommit": self.last_commit,
             "lastCommitPosition": self.last_commit_position,
@@ -100,12 +100,12 @@ class RestoreData(Result):
 
     @property
     def status(self) -> ExitCode:
-        """PARTIAL if an object was skipped."""
+        """The exit status: PARTIAL if an object was skipped."""
         return ExitCode.PARTIAL if self.skipped else ExitCode.OK
 
     @property
     def errors_within(self) -> tuple[ErrorData, ...]:
-        """Why the status is PARTIAL."""
+        """The error that explains the status PARTIAL, if any."""
         if not self.skipped:
             return ()
         titles = some_of([skipped.title for skipped in self.skipped])
@@ -117,19 +117,21 @@ class RestoreData(Result):
         return (error_data(error),)
 
     def summarize(self) -> dict[str, Any]:
-        """The facts for the operator."""
+        """Return the summary of this result that a Job reports to the operator."""
         if self.dry_run and self.plan:
             return {"snapshot": self.snapshot, "manifest": self.manifest, **self.plan.summarize()}
-        skipped = [f"{item.title}: {item.reason}\n{item.sql}" for item in self.skipped]
-        return {
+        summary: dict[str, Any] = {
             "snapshot": self.snapshot,
             "restored": self.restored,
             "kept": self.kept,
             "seconds": self.seconds,
             "undo": self.undo,
-            **({"skipped": skipped} if skipped else {}),
-            **(self.recovery.summarize() if self.recovery else {}),
         }
+        if self.skipped:
+            summary["skipped"] = [f"{item.title}: {item.reason}\n{item.sql}" for item in self.skipped]
+        if self.recovery:
+            summary |= self.recovery.summarize()
+        return summary
 
 
 @dataclass(frozen=True, slots=True)
@@ -150,16 +152,16 @@ class RestoreRequest:
 
     def perform(self, run: Execution) -> RestoreData:
         """Load the new data next to the live data, check it, and make it live in a single step."""
-        engine, cluster = run.engine(self.cluster, Capability.RESTORE), self.cluster.cluster
+        engine = run.engine(self.cluster, Capability.RESTORE)
+        cluster = self.cluster.cluster
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
         rights.require(run, self.cluster, engine, Capability.RESTORE, repository=repository)
         if engine.info.capture and self.options.instance is not None and not self.options.from_cluster:
-            self._allowed_to_extract(run, engine, repository)
+            self._require_extract_privileges(run, engine, repository)
         with owned_by(self.owner, run, self.cluster) as context:
-            return self._data(
-                run, engine, restore(engine, context, cluster, repository, self._parameters(run))
-            )
+            result = restore(engine, context, cluster, repository, self._parameters(run))
+            return self._data(run, engine, result)
 
     def _parameters(self, run: Execution) -> RestoreParameters:
         return RestoreParameters(
@@ -172,11 +174,14 @@ class RestoreRequest:
         )
 
     def _data(self, run: Execution, engine: Engine, result: RestoreResult) -> RestoreData:
-        added = self.options.only_adds and self.options.keep_old and not result.dry_run
-        undoes = (
-            (result.outcome.kept or added) and not result.outcome.in_place and engine.supports("put_back")
+        """Convert the pipeline's result, and add the commands to undo it or to take the original's place."""
+        has_added_data = self.options.only_adds and self.options.keep_old and not result.dry_run
+        can_undo = (
+            (result.outcome.kept or has_added_data)
+            and not result.outcome.in_place
+            and engine.supports("put_back")
         )
-        held_back = result.outcome.switched_off and self.options.is_copy and not self.options.only_adds
+        is_passive_copy = result.outcome.switched_off and self.options.is_copy and not self.options.only_adds
         command = self.cluster.command("restore", flags=self.flags)
         take_over = f"{command} --snapshot {result.snapshot[:8]} --original-is-gone"
         return RestoreData(
@@ -185,20 +190,21 @@ class RestoreRequest:
             restored=result.outcome.restored,
             kept=result.outcome.kept,
             checks=result.outcome.checks,
-            undo=self.cluster.command("undo", run.run.id) if undoes else "",
+            undo=self.cluster.command("undo", run.run.id) if can_undo else "",
             seconds=result.seconds,
             dry_run=result.dry_run,
             plan=run.recorder.plan,
             switched_off=result.outcome.switched_off,
             untriaged=result.outcome.untriaged,
             manifest=result.manifest,
-            take_over=take_over if held_back else "",
+            take_over=take_over if is_passive_copy else "",
             skipped=tuple(SkippedObjectData(**asdict(skipped)) for skipped in result.outcome.skipped),
         )
 
-    def _allowed_to_extract(self, run: Execution, engine: Engine, repository: Repository) -> None:
-        """Restoring captured files needs more rights than restoring a dump. Check them before the start."""
-        layout, instance = engine.layout(self.cluster.options), self.options.instance
+    def _require_extract_privileges(self, run: Execution, engine: Engine, repository: Repository) -> None:
+        """Check the extra privileges for converting captured files to a dump, if the snapshot needs that."""
+        layout = engine.layout(self.cluster.options)
+        instance = self.options.instance
         cluster = self.cluster.cluster
         entry = choose(engine, repository, self.snapshot, layout, cluster=cluster, instance=instance)
         if is_capture(engine, entry):

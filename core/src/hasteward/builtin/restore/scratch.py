@@ -31,19 +31,20 @@ PROGRAMS = lasting(
 
 
 def scratch_options(settings: Settings) -> DrillOptions:
-    """What these settings, and ``--as-superuser``, ask for."""
+    """Return the options of the scratch server, from this module's settings and ``--as-superuser``."""
     from hasteward.ports.drill import DrillOptions
 
     return DrillOptions(
         storage_class=settings.text(SCRATCH_STORAGE_CLASS.name),
         programs=settings.text(PROGRAMS.name),
         as_superuser="as_superuser" in settings and settings.flag("as_superuser"),
-        settings=tuple(map(_pair, settings.items(SCRATCH_SETTING.name))),
+        settings=tuple(map(_parse_scratch_setting, settings.items(SCRATCH_SETTING.name))),
     )
 
 
-def _pair(text: str) -> tuple[str, str]:
-    found = re.fullmatch(r"([A-Za-z][\w.-]*)=([^\x00-\x1f]*)", text, re.ASCII)
-    if found is None:
+def _parse_scratch_setting(text: str) -> tuple[str, str]:
+    """Split ``NAME=VALUE`` into name and value. Raises InvalidInput for any other form."""
+    match = re.fullmatch(r"([A-Za-z][\w.-]*)=([^\x00-\x1f]*)", text, re.ASCII)
+    if match is None:
         raise InvalidInput(f"--scratch-setting: {text!r} is not NAME=VALUE", code="setting.invalid")
-    return found[1], found[2]
+    return match[1], match[2]

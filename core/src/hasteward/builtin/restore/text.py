@@ -17,8 +17,8 @@ if TYPE_CHECKING:
     from hasteward.builtin.restore.request import PointInTimeData, RestoreData
 
 
-def restore(data: RestoreData, paint: Paint, *, looks: bool = True) -> Iterable[str]:
-    """What is live now. `looks` is False if the engine does not support triage."""
+def restore(data: RestoreData, paint: Paint, *, has_triage: bool = True) -> Iterable[str]:
+    """Yield what was restored, kept, checked and skipped, and the next commands; or the plan of a dry run."""
     if data.dry_run:
         yield from dry_run(data.plan, paint, token=True)
         if data.recovery and data.recovery.at:
@@ -35,17 +35,18 @@ def restore(data: RestoreData, paint: Paint, *, looks: bool = True) -> Iterable[
     yield from (f"  off:      {text}" for text in data.switched_off)
     for skipped in data.skipped:
         yield f"  skipped:  {skipped.title}: {skipped.reason}"
-        # not indented, which would change a string of several lines
+        # The SQL is not indented, because that would change its multi-line string literals.
         yield from skipped.sql.splitlines()
     if data.take_over:
         yield f"This is a copy. If the original is gone for good, take its place: {data.take_over}"
     if data.undo:
         yield f"Undo it: {data.undo}"
-    if looks and not data.untriaged:
+    if has_triage and not data.untriaged:
         yield f"Look at it: hasteward triage {flags(data.cluster)}"
 
 
 def _recovery(data: PointInTimeData, cluster: ClusterData, paint: Paint) -> Iterable[str]:
+    """Yield how far a point-in-time recovery got, and how to use and remove the server if it is kept."""
     if data.last_commit:
         time = shown(datetime.fromisoformat(data.last_commit).astimezone())
         yield f"{paint.good('Recovered')} up to the last commit, of {time}: {data.last_commit_position}"

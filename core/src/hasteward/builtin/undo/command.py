@@ -23,9 +23,12 @@ def _work(inputs: Inputs) -> Work:
         inputs.execution.warn("option.unused", "--instance has no effect on undo: it undoes the whole run")
     cluster = inputs.selected_cluster()
     request = UndoRequest(
-        cluster, inputs.word("run"), inputs.settings.text(OBJECT.name), inputs.settings.flag("force")
+        cluster,
+        run_id=inputs.word("run"),
+        owner=inputs.settings.text(OBJECT.name),
+        force=inputs.settings.flag("force"),
     )
-    return Work(request, partial(undo, looks=inputs.has_triage(cluster)))
+    return Work(request, partial(undo, has_triage=inputs.has_triage(cluster)))
 
 
 COMMAND = Command(

@@ -32,7 +32,7 @@ class UndoData(Result):
     untriaged: bool = False
 
     def summarize(self) -> dict[str, Any]:
-        """The facts for the operator."""
+        """Return the summary of this result that a Job reports to the operator."""
         if self.dry_run and self.plan:
             return self.plan.summarize()
         return {"restored": self.undone, "kept": self.kept}
@@ -51,8 +51,9 @@ class UndoRequest:
     force: bool = False
 
     def perform(self, run: Execution) -> UndoData:
-        """Undo it. Raises Refused after a step that cannot be undone."""
-        engine, cluster = run.engine(self.cluster), self.cluster.cluster
+        """Undo the repair or restore. Raises Refused if it has passed a step that cannot be undone."""
+        engine = run.engine(self.cluster)
+        cluster = self.cluster.cluster
         if not capabilities(engine):
             raise InvalidInput(
                 f"engine {engine.info.name} does not support undo: it cannot put back what a restore has"
@@ -64,12 +65,13 @@ class UndoRequest:
         if len(capabilities(engine)) > 1 and context.via is None:
             rights.connect(context.kubernetes, cluster.namespace)
         rights.require(run, self.cluster, engine, *needed(engine, context, cluster))
-        with owned_by(self.owner, run, self.cluster) as owned:
-            result = undo(engine, owned, cluster, self.run_id, force=self.force)
-        if (unseen := result.unseen) is not None:
+        with owned_by(self.owner, run, self.cluster) as guarded:
+            result = undo(engine, guarded, cluster, self.run_id, force=self.force)
+        lookup_error = result.unseen
+        if lookup_error is not None:
             # the check for a restore failed, so "nothing to undo" could be false
-            unseen.message = f"cannot tell whether there is a restore to undo: {unseen.message}"
-            raise unseen
+            lookup_error.message = f"cannot tell whether there is a restore to undo: {lookup_error.message}"
+            raise lookup_error
         if not result.run and not engine.supports("put_back"):
             run.warn("undo.not_seen", f"engine {engine.info.name} undoes only repairs, not restores")
         return UndoData(

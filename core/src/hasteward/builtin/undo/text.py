@@ -12,8 +12,8 @@ if TYPE_CHECKING:
     from hasteward.builtin.undo.request import UndoData
 
 
-def undo(data: UndoData, paint: Paint, *, looks: bool = True) -> Iterable[str]:
-    """What was undone. `looks` is False if the engine does not support triage."""
+def undo(data: UndoData, paint: Paint, *, has_triage: bool = True) -> Iterable[str]:
+    """Yield what was undone and which data is kept, or the plan of a dry run."""
     if data.dry_run:
         yield from dry_run(data.plan, paint, token=True)
     elif not data.run:
@@ -22,5 +22,5 @@ def undo(data: UndoData, paint: Paint, *, looks: bool = True) -> Iterable[str]:
         yield f"{paint.good('Undone')}: all changes of run {data.run}"
         yield from (f"  {text}" for text in data.undone)
         yield from (f"  kept: {text}" for text in data.kept)
-    if looks and not (data.dry_run or data.untriaged):
+    if has_triage and not (data.dry_run or data.untriaged):
         yield f"Look at it: hasteward triage {flags(data.cluster)}"

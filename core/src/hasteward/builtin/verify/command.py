@@ -44,7 +44,7 @@ SCRATCH_USER = lasting(
     "User that the pod of the scratch server runs as; by default that of the cluster's pods.",
     metavar="UID",
 )
-#: it has no variable, because that would also change what the Jobs of a policy verify
+#: this setting has no variable, because that would also change what the Jobs of a policy verify
 VERIFY_METHOD = Setting(
     "verify_method",
     Kind.CHOICE,
@@ -57,6 +57,7 @@ VERIFY_METHOD = Setting(
 
 
 def _text(data: VerifyData, paint: Paint) -> Iterable[str]:
+    """Yield the verdict of the restore test with any differences, then the results of the other series."""
     from hasteward.cli.human import dry_run
     from hasteward.domain.moment import shown
     from hasteward.domain.units import duration
@@ -81,18 +82,20 @@ def _text(data: VerifyData, paint: Paint) -> Iterable[str]:
 
 
 def _work(inputs: Inputs) -> Work:
+    """Build the request to test a snapshot, or with ``--method native`` the database's own archive."""
     from hasteward.builtin.verify.request import VerifyRequest
 
-    chosen = inputs.settings
+    settings = inputs.settings
     options = replace(
-        scratch_options(chosen),
-        namespace=chosen.text("scratch_namespace"),
-        image=chosen.text("scratch_image"),
-        user=chosen.integer("scratch_user"),
-        pull_secrets=chosen.items("scratch_pull_secret"),
+        scratch_options(settings),
+        namespace=settings.text("scratch_namespace"),
+        image=settings.text("scratch_image"),
+        user=settings.integer("scratch_user"),
+        pull_secrets=settings.items("scratch_pull_secret"),
     )
-    snapshot, instance = chosen.text("snapshot"), chosen.integer("instance")
-    if chosen.text(VERIFY_METHOD.name) == "native":
+    snapshot = settings.text("snapshot")
+    instance = settings.integer("instance")
+    if settings.text(VERIFY_METHOD.name) == "native":
         from hasteward.builtin.verify.native import NativeVerifyRequest
 
         if inputs.typed("snapshot") or instance is not None:
@@ -101,7 +104,7 @@ def _work(inputs: Inputs) -> Work:
                 hint="omit --snapshot and -i",
                 code="setting.conflict",
             )
-        repository = inputs.repository() if chosen.text("backups_path") else None
+        repository = inputs.repository() if settings.text("backups_path") else None
         return Work(NativeVerifyRequest(inputs.cluster(), repository, options), _text)
     request = VerifyRequest(
         inputs.cluster(), inputs.repository(), snapshot, instance, options, inputs.selection()

@@ -33,43 +33,54 @@ _MAX_MESSAGE = 600
 
 
 def remember(run: Execution, request: ClusterRequest, error: HastewardError | None) -> None:
-    """Store the verdict; `error` is None if the archive is sound. Only warns if that is not possible."""
+    """Store the failure of an archive's restore test, or clear it if `error` is None.
+
+    It goes into an annotation of the cluster's object, or else into this machine's state. If it cannot be
+    stored, that is only a warning.
+    """
     failure = {}
     if error:
         message = clipped(run.recorder.clean(error.message), _MAX_MESSAGE)
         failure = {"time": stamp(run.clock.now()), "code": error.code, "message": message}
     try:
-        if declared := _object_of(run, request):
+        if declared := _cluster_object(run, request):
             if failure or LABEL_PREFIX + FAILURE in declared.annotations:
                 annotations = {LABEL_PREFIX + FAILURE: json.dumps(failure) if failure else None}
                 change = {"metadata": {"annotations": annotations}}
                 run.kubernetes(request.access).patch(
                     declared.resource, declared.namespace, declared.name, change
                 )
-        elif failure or _file(request.cluster).read():
-            _file(request.cluster).write(failure)
+        elif failure or _state_file(request.cluster).read():
+            _state_file(request.cluster).write(failure)
     except HastewardError as unstored:
         run.warn("verify.not_stored", f"`get status` will not know of this result: {unstored.message}")
 
 
-def failure_on_object(found: FoundCluster) -> tuple[FailedRun, ...]:
-    """The failure in the annotation of a cluster, unless the operator's own test has succeeded since."""
+def failure_on_object(discovered: FoundCluster) -> tuple[FailedRun, ...]:
+    """Return the failure in the cluster's annotation, unless the operator's own test has succeeded since."""
     try:
-        document = json.loads(found.annotation(FAILURE))
+        document = json.loads(discovered.annotation(FAILURE))
     except (ValueError, RecursionError):
         return ()
-    return _facts(document, found.cluster.flags, annotated_time(found, "last-native-verify"))
+    return _parse_failure(
+        document, discovered.cluster.flags, annotated_time(discovered, "last-native-verify")
+    )
 
 
 def failure_on_machine(cluster: ClusterRef, flags: str) -> tuple[FailedRun, ...]:
-    """The failure that this machine remembers. `flags` name the cluster in a command."""
-    return _facts(_file(cluster).read(), flags, None)
+    """Return the failed archive test that this machine has stored. `flags` name the cluster in a command."""
+    return _parse_failure(_state_file(cluster).read(), flags, None)
 
 
-def _facts(document: Any, flags: str, succeeded: datetime | None) -> tuple[FailedRun, ...]:
+def _parse_failure(document: Any, flags: str, succeeded: datetime | None) -> tuple[FailedRun, ...]:
+    """Convert a stored failure, ``{"time": ..., "code": ..., "message": ...}``, to a `FailedRun`.
+
+    Returns an empty tuple if the document is invalid, or older than the last success at `succeeded`.
+    """
     try:
         time = datetime.fromisoformat(document["time"])
-        code, message = str(document["code"]), str(document["message"])
+        code = str(document["code"])
+        message = str(document["message"])
     except (KeyError, TypeError, ValueError):
         return ()
     if time.tzinfo is None or (succeeded and succeeded > time):
@@ -86,11 +97,12 @@ def _facts(document: Any, flags: str, succeeded: datetime | None) -> tuple[Faile
     return (failure,)
 
 
-def _file(cluster: ClusterRef) -> StateFile:
+def _state_file(cluster: ClusterRef) -> StateFile:
     return StateFile("archives", str(cluster))
 
 
-def _object_of(run: Execution, request: ClusterRequest) -> ClusterObject | None:
+def _cluster_object(run: Execution, request: ClusterRequest) -> ClusterObject | None:
+    """Return the Kubernetes object that declares the cluster, or None if there is no such object."""
     cluster = request.cluster
     engine = run.plugins.engine(cluster.engine)
     if request.via is not None or not engine.supports(Capability.DISCOVER):
@@ -98,7 +110,9 @@ def _object_of(run: Execution, request: ClusterRequest) -> ClusterObject | None:
     listed = Search(request.access, cluster.namespace, {}).clusters(run, engine)
     if isinstance(listed, Unread):
         raise DependencyError(listed.reason)
-    for found in listed.value if isinstance(listed, Known) else ():
-        if found.cluster == cluster:
-            return found.declared_by
+    if not isinstance(listed, Known):
+        return None
+    for discovered in listed.value:
+        if discovered.cluster == cluster:
+            return discovered.declared_by
     return None

@@ -22,7 +22,7 @@ from hasteward.ports.request import ClusterRequest, RepositoryRequest
 if TYPE_CHECKING:
     from hasteward.app.execution import Execution
 
-#: limits of the scratch server; the archive may be sound
+#: These errors come from limits of the scratch server, so the archive itself may be intact.
 _NO_VERDICT = {"recovery.space", "recovery.tablespace"}
 
 
@@ -36,7 +36,10 @@ class NativeVerifyRequest:
     options: DrillOptions = field(default_factory=DrillOptions)
 
     def perform(self, run: Execution) -> VerifyData:
-        """Raises Unproven if the archive does not lead to the present. ``get status`` then reports that."""
+        """Test the archive, and store the verdict for ``get status``.
+
+        Raises Unproven if the archive cannot be recovered up to the present.
+        """
         try:
             data = self._verify(run)
         except Unproven as error:
@@ -48,43 +51,53 @@ class NativeVerifyRequest:
         return data
 
     def _verify(self, run: Execution) -> VerifyData:
+        """Run the restore test, and turn a refused recovery into Unproven or Untried.
+
+        Untried means that the scratch server is the cause. If archiving is off, the refusal stays, and a
+        stored failure is cleared because no later test could clear it.
+        """
         try:
-            return self._drill(run)
+            return self._recover_and_read(run)
         except Refused as refusal:
             if refusal.code == "recovery.off" and not run.dry_run:
-                remember(run, self.cluster, None)  # no test can succeed without an archive
+                remember(run, self.cluster, None)
             if refusal.code == "recovery.off" or not refusal.code.startswith("recovery."):
                 raise
-            ending = Untried if refusal.code in _NO_VERDICT else Unproven
-            raise ending(refusal.message, hint=refusal.hint, code=refusal.code) from refusal
+            error_class = Untried if refusal.code in _NO_VERDICT else Unproven
+            raise error_class(refusal.message, hint=refusal.hint, code=refusal.code) from refusal
 
-    def _drill(self, run: Execution) -> VerifyData:
-        engine, cluster = run.engine(self.cluster, Capability.RECOVER), self.cluster.cluster
+    def _recover_and_read(self, run: Execution) -> VerifyData:
+        """Recover the archive in a scratch server, and dump all data to prove that it can be read."""
+        engine = run.engine(self.cluster, Capability.RECOVER)
+        cluster = self.cluster.cluster
         rights.require(run, self.cluster, engine, Capability.RECOVER)
-        context, begun = run.context(self.cluster), run.clock.monotonic()
+        context = run.context(self.cluster)
+        started_at = run.clock.monotonic()
         options = replace(up_to_now(run, self.cluster, self.repository), scratch=self.options)
         planned = engine.hooks.recover(context=context, cluster=cluster, options=options)
         steps = (*planned.plan.steps, Step("read all of its data"), Step("remove the scratch server"))
-        last_commit, recovered = None, begun
+        last_commit = None
+        recovered_at = started_at
         if context.approve(replace(planned.plan, title=f"verify the archive of {cluster}", steps=steps)):
             with planned.start() as server:
-                last_commit, recovered = server.last_commit.time, run.clock.monotonic()
+                last_commit = server.last_commit.time
+                recovered_at = run.clock.monotonic()
                 context.reporter.emit(PhaseStarted("verify", "reading the recovered data"))
-                server.dump(_Nowhere(), DumpOptions())
+                server.dump(_DiscardingSink(), DumpOptions())
         return VerifyData(
             cluster=ClusterData.of(cluster),
             snapshot="",
             verdict=VerdictResult.VERIFIED if last_commit else None,
             differences=(),
-            restore_seconds=round(recovered - begun, 3),
-            seconds=round(run.clock.monotonic() - begun, 3),
+            restore_seconds=round(recovered_at - started_at, 3),
+            seconds=round(run.clock.monotonic() - started_at, 3),
             dry_run=run.dry_run,
             plan=run.recorder.plan,
             last_commit=last_commit,
         )
 
 
-class _Nowhere:
+class _DiscardingSink:
     """A `DumpSink` that keeps nothing."""
 
     position = 0

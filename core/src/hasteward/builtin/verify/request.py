@@ -23,17 +23,20 @@ if TYPE_CHECKING:
     from hasteward.app.execution import Execution
 
 
-def _differing(snapshot: str, differences: Sequence[str]) -> ErrorData | None:
+def _difference_error(snapshot: str, differences: Sequence[str]) -> ErrorData | None:
+    """Return an error that names the snapshot's first difference, or None if nothing differs."""
     if not differences:
         return None
-    more = f", and {len(differences) - 1} more" if differences[1:] else ""
+    more = f", and {len(differences) - 1} more" if len(differences) > 1 else ""
     text = f"snapshot {snapshot[:8]} differs: {differences[0]}{more}"
     return error_data(Unproven(text, code="verify.differs"))
 
 
 @dataclass(frozen=True, slots=True)
 class SeriesDrillData(Result):
-    """The drill of another series of the cluster. `error` says why it could not be tried, else it is null."""
+    """The restore test of another series of the cluster. `error` says why it could not run, else it is
+    null.
+    """
 
     selection: tuple[str, ...]
     snapshot: str
@@ -43,8 +46,8 @@ class SeriesDrillData(Result):
 
     @property
     def failure(self) -> ErrorData | None:
-        """Its error, or that it differs."""
-        return self.error or _differing(self.snapshot, self.differences)
+        """The error that prevented the test or reports its differences; None if neither applies."""
+        return self.error or _difference_error(self.snapshot, self.differences)
 
     def __str__(self) -> str:
         ending = f"snapshot {self.snapshot[:8]} is {self.verdict or 'to be tried'}"
@@ -57,7 +60,7 @@ class VerifyData(Result):
     """`verdict` is ``verified``, ``sealed`` or ``differs``, and null in a dry run. `differences` lists what
     differs from the stored dump. `restoreSeconds` is the duration of the restore alone.
 
-    A job drills each series of the cluster. Then this is the worst drill, and `others` are the rest.
+    A job tests each series of the cluster. Then this is the worst result, and `others` are the rest.
     With ``--method native`` there is no `snapshot`, and `lastCommit` is the newest that was recovered.
     """
 
@@ -74,25 +77,28 @@ class VerifyData(Result):
 
     @property
     def status(self) -> ExitCode:
-        """UNPROVEN if the restored data differs."""
+        """The exit status: UNPROVEN if the restored data differs."""
         return ExitCode.UNPROVEN if self.verdict == VerdictResult.DIFFERS else ExitCode.OK
 
     @property
     def errors_within(self) -> tuple[ErrorData, ...]:
-        """That it differs, with the first difference; and what has failed of the others."""
-        own = _differing(self.snapshot, self.differences)
-        return tuple(filter(None, (own, *(other.failure for other in self.others))))
+        """The error for this snapshot's differences, if any, and the failures of the other series."""
+        errors = [_difference_error(self.snapshot, self.differences)]
+        errors += [other.failure for other in self.others]
+        return tuple(error for error in errors if error)
 
     def summarize(self) -> dict[str, Any]:
-        """The facts for the operator."""
-        return {
+        """Return the summary of this result that a Job reports to the operator."""
+        summary: dict[str, Any] = {
             "snapshot": self.snapshot,
             "verdict": self.verdict,
             "differences": self.differences,
             "restoreSeconds": self.restore_seconds,
             "seconds": self.seconds,
-            **({"lastCommit": stamp(self.last_commit)} if self.last_commit else {}),
         }
+        if self.last_commit:
+            summary["lastCommit"] = stamp(self.last_commit)
+        return summary
 
 
 @dataclass(frozen=True, slots=True)
@@ -110,7 +116,7 @@ class VerifyRequest:
     selection: Selection = WHOLE
 
     def perform(self, run: Execution) -> VerifyData:
-        """Verify it. The source cluster is not touched."""
+        """Restore the snapshot into a scratch server, and compare. The source cluster is not touched."""
         engine = run.engine(self.cluster, Capability.DRILL)
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
