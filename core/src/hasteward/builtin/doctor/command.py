@@ -19,7 +19,11 @@ _POLICY_STALL_SECONDS = 10.0
 
 
 def _repository(inputs: Inputs, cluster: str = "") -> RepositoryRequest | HastewardError | None:
-    """That of the settings, else that of the named `cluster`, else the first of the file."""
+    """Return the repository to check, the error if its settings are invalid, or None if there is none.
+
+    An explicit `backups_path` comes first, then the repository of the named `cluster`, then the first
+    repository of the configuration file.
+    """
     from hasteward.cli.clusters import cluster_tables, default_repository
     from hasteward.cli.repositories import named_repository
     from hasteward.config.resolve import Origin
@@ -28,8 +32,10 @@ def _repository(inputs: Inputs, cluster: str = "") -> RepositoryRequest | Hastew
     settings = inputs.settings
     try:
         if cluster and settings.resolved("backups_path").origin in {Origin.DEFAULT, Origin.TABLE}:
-            own = default_repository(settings, cluster_tables(settings.file, inputs.execution), cluster)
-            return named_repository(inputs, own) if own else None
+            default_name = default_repository(
+                settings, cluster_tables(settings.file, inputs.execution), cluster
+            )
+            return named_repository(inputs, default_name) if default_name else None
         if settings.text("backups_path"):
             return inputs.repository()
         names = tables(settings.file, "repositories")
@@ -39,6 +45,7 @@ def _repository(inputs: Inputs, cluster: str = "") -> RepositoryRequest | Hastew
 
 
 def _policy_repository(inputs: Inputs) -> RepositoryRequest | HastewardError | None:
+    """Return the repository of the cluster's policy, the error from looking it up, or None if no policy."""
     from hasteward.cli.policy_repository import find_policy
 
     try:
@@ -49,17 +56,21 @@ def _policy_repository(inputs: Inputs) -> RepositoryRequest | HastewardError | N
 
 
 def _options(inputs: Inputs) -> dict[str, dict[str, Value]]:
-    """Those of all engines. The selected one also has its flags and its cluster's table, as in a backup."""
+    """Return the options of all engines by engine name, and hide secret values in the output.
+
+    As in a backup, the selected engine also gets the values of its flags and of its cluster's table.
+    """
     options = inputs.engine_options()
-    for one in inputs.settings.all():
-        if one.setting.engine:
-            options.setdefault(one.setting.engine, {})[one.setting.name] = one.value
-            if one.setting.secret and one.value:
-                inputs.execution.recorder.hide(str(one.value))
+    for resolved in inputs.settings.all():
+        if resolved.setting.engine:
+            options.setdefault(resolved.setting.engine, {})[resolved.setting.name] = resolved.value
+            if resolved.setting.secret and resolved.value:
+                inputs.execution.recorder.hide(str(resolved.value))
     return options
 
 
 def _work(inputs: Inputs) -> Work:
+    """Build the request for what the settings select: a ``--via`` server, one cluster, or all clusters."""
     from hasteward.builtin.doctor.request import CheckData, DoctorRequest
     from hasteward.builtin.doctor.text import doctor
     from hasteward.cli.clusters import cluster_inputs, cluster_tables, uncovered_data
@@ -68,9 +79,11 @@ def _work(inputs: Inputs) -> Work:
     from hasteward.config.resolve import Origin
 
     inputs.warn_of_unread_file()
-    repository, name, file = _repository(inputs), inputs.settings.text("cluster"), inputs.settings.file
-    whole = not name or inputs.settings.resolved("cluster").origin is Origin.FILE
-    facts = uncovered_data(inputs) if whole else []
+    repository = _repository(inputs)
+    name = inputs.settings.text("cluster")
+    file = inputs.settings.file
+    checks_whole_machine = not name or inputs.settings.resolved("cluster").origin is Origin.FILE
+    facts = uncovered_data(inputs) if checks_whole_machine else []
     uncovered = tuple(CheckData("uncovered", "warning", fact.text, fact.next) for fact in facts)
     notify = tuple(CheckData("notify", "warning", problem, REMEDY) for problem in notify_problems(inputs))
     if inputs.via is not None:
@@ -82,26 +95,34 @@ def _work(inputs: Inputs) -> Work:
             doctor,
         )
     tables = [] if name else list(cluster_tables(file, inputs.execution).values())
-    named = {table.name: cluster_inputs(table, inputs.execution) for table in tables if not table.problem}
-    on_hosts = {table: own.cluster() for table, own in named.items() if own.via is not None}
+    inputs_by_table = {
+        table.name: cluster_inputs(table, inputs.execution) for table in tables if not table.problem
+    }
+    on_hosts = {
+        table: table_inputs.cluster()
+        for table, table_inputs in inputs_by_table.items()
+        if table_inputs.via is not None
+    }
     if name and inputs.without_kubernetes:
         message, hint = no_cluster(inputs, name)
         if inputs.settings.text("engine"):
-            message, hint = f"where does {name} run?", "for this host give --via '', or write via = \"\""
+            message = f"where does {name} run?"
+            hint = "for this host give --via '', or write via = \"\""
         unknown = (InvalidInput(message, hint=hint),)
         return Work(DoctorRequest(repository=repository, unreachable=unknown, kubernetes=False), doctor)
+    has_kubernetes_cluster = bool(name) or len(inputs_by_table) > len(on_hosts)
     request = DoctorRequest(
-        inputs.access,
-        repository or _policy_repository(inputs),
-        "" if inputs.without_kubernetes else inputs.namespace,
-        _options(inputs),
+        access=inputs.access,
+        repository=repository or _policy_repository(inputs),
+        namespace="" if inputs.without_kubernetes else inputs.namespace,
+        options=_options(inputs),
         clusters=tuple(on_hosts.values()),
         only=name,
-        unreachable=tuple(one.problem for one in tables if one.problem),
-        kubernetes=True if name or len(named) > len(on_hosts) else None,
+        unreachable=tuple(table.problem for table in tables if table.problem),
+        kubernetes=True if has_kubernetes_cluster else None,
         uncovered=uncovered,
         notify=notify,
-        repositories={found.cluster: _repository(inputs, table) for table, found in on_hosts.items()},
+        repositories={host.cluster: _repository(inputs, table) for table, host in on_hosts.items()},
         repository_is_assumed=repository is None,
     )
     return Work(request, doctor)

@@ -1,8 +1,9 @@
-"""Check for `doctor` whether our rights are sufficient, and whether each cluster is ready."""
+"""Check for `doctor` whether the user's privileges are sufficient, and whether each cluster is ready."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from itertools import chain
 from typing import TYPE_CHECKING
 
 from hasteward.app.clusters import Search, discovering, each
@@ -25,60 +26,73 @@ if TYPE_CHECKING:
 def check_engines(
     run: Execution, search: Search, only: str = "", repository: RepositoryRequest | None = None
 ) -> Iterator[tuple[ClusterRef | None, Check]]:
-    """Check our rights for each engine, then let it check its clusters, or `only` one. Yields None as the
-    cluster of a check that is not about a single one.
+    """Check the privileges for each engine, then let it check its clusters, or the cluster named `only`.
+
+    Yields each check with its cluster, which is None if the check is not about a single cluster.
     """
     engines = [engine for _, engine in sorted(run.plugins.engines.items())]
-    finding = discovering(run)
-    found, unread = search.all(run, finding)
-    if only and not (found := [one for one in found if one[1].cluster.name == only]):
-        text = f"no engine lists a cluster {only!r} in namespace {search.namespace}"
-        yield None, Check("cluster", text, Verdict.PROBLEM, "hasteward get status -A")
-    idle = {one.info.name for one in finding} - {one.info.name for one, _ in (*found, *unread)}
+    searched_engines = discovering(run)
+    clusters, unread = search.all(run, searched_engines)
+    if only:
+        clusters = [(engine, cluster) for engine, cluster in clusters if cluster.cluster.name == only]
+        if not clusters:
+            text = f"no engine lists a cluster {only!r} in namespace {search.namespace}"
+            yield None, Check("cluster", text, Verdict.PROBLEM, "hasteward get status -A")
+
+    may_have_clusters = {engine.info.name for engine, _ in (*clusters, *unread)}
+    without_clusters = {engine.info.name for engine in searched_engines} - may_have_clusters
     for engine in engines:
         if engine.supports(Capability.DUMP):
-            needed = engine.info.name not in idle
-            yield None, _rights(run.kubernetes(search.access), search.namespace, engine.info, needed=needed)
-    for engine, why in unread:
-        yield None, Check("clusters", f"{engine.info.name}: {why.reason}", Verdict.SKIPPED)
-    asked = [one for one in found if one[0].supports(Capability.CHECKS)]
-    answers = each(asked, lambda one: _ask(run, search, repository, *one))
-    for (_, cluster), checks in zip(asked, answers, strict=True):
+            needed = engine.info.name not in without_clusters
+            check = _check_privileges(
+                run.kubernetes(search.access), search.namespace, engine.info, needed=needed
+            )
+            yield None, check
+    for engine, failure in unread:
+        yield None, Check("clusters", f"{engine.info.name}: {failure.reason}", Verdict.SKIPPED)
+
+    checkable = [(engine, cluster) for engine, cluster in clusters if engine.supports(Capability.CHECKS)]
+    results = each(checkable, lambda pair: _check_discovered_cluster(run, search, repository, *pair))
+    for (_, cluster), checks in zip(checkable, results, strict=True):
         yield from ((cluster.cluster, check) for check in checks)
 
 
-def _rights(kubernetes: Kubernetes, namespace: str, info: EngineInfo, *, needed: bool) -> Check:
-    """Which commands our rights in `namespace` allow. If they allow none, that is a problem, unless the
-    engine has no cluster there.
+def _check_privileges(kubernetes: Kubernetes, namespace: str, info: EngineInfo, *, needed: bool) -> Check:
+    """Return a check that says which of the engine's commands the privileges in `namespace` allow.
+
+    If they allow no command, that is a problem, unless the engine has no cluster there (`needed` is False).
     """
-    wanted = {
-        verb: tuple(right for right in rights(info, *needs) if right.always)
-        for verb, needs in _verbs(info).items()
+    required = {
+        command: tuple(right for right in rights(info, *needs) if right.always)
+        for command, needs in _supported_commands(info).items()
     }
-    every = tuple(dict.fromkeys(right for needs in wanted.values() for right in needs))
+    all_required = tuple(dict.fromkeys(chain.from_iterable(required.values())))
     try:
-        missing = set(missing_rights(kubernetes, namespace, every))
+        missing = set(missing_rights(kubernetes, namespace, all_required))
     except HastewardError as error:
         return Check("rights", error.message, Verdict.PROBLEM, error.hint)
-    lacking = {verb: [str(one) for one in needs if str(one) in missing] for verb, needs in wanted.items()}
-    enough = [verb for verb, lacks in lacking.items() if wanted[verb] and not lacks]
+    lacking = {}
+    for command, needs in required.items():
+        lacking[command] = [str(right) for right in needs if str(right) in missing]
+    allowed = [command for command, lacks in lacking.items() if required[command] and not lacks]
     if not missing:
         return Check("rights", f"{info.name}: all that it needs in namespace {namespace}")
-    if not enough and not needed:
+    if not allowed and not needed:
         text = f"{info.name}: no cluster is declared in namespace {namespace}; one would need"
         return Check("rights", f"{text} {', '.join(sorted(missing))}")
-    if not enough:
+    if not allowed:
         text = f"{info.name}: missing in namespace {namespace}: {', '.join(sorted(missing))}"
         return Check("rights", text, Verdict.PROBLEM, f"{GRANT} in namespace {namespace}")
-    more = [f"{verb} would also need {', '.join(lacks)}" for verb, lacks in lacking.items() if lacks]
+    denied = [f"{command} would also need {', '.join(lacks)}" for command, lacks in lacking.items() if lacks]
     return Check(
-        "rights", f"{info.name}: enough for {', '.join(enough)} in namespace {namespace}; {'; '.join(more)}"
+        "rights",
+        f"{info.name}: enough for {', '.join(allowed)} in namespace {namespace}; {'; '.join(denied)}",
     )
 
 
-def _verbs(info: EngineInfo) -> dict[str, tuple[Capability, ...]]:
-    """The commands that the engine supports, with the capabilities that each of them uses."""
-    verbs = {
+def _supported_commands(info: EngineInfo) -> dict[str, tuple[Capability, ...]]:
+    """Return the commands that the engine supports, each with the capabilities that it uses."""
+    commands = {
         "triage": (Capability.TRIAGE,),
         "backup": (Capability.DUMP,),
         "restore": (Capability.RESTORE,),
@@ -87,32 +101,39 @@ def _verbs(info: EngineInfo) -> dict[str, tuple[Capability, ...]]:
         "restore of captured files": (Capability.RESTORE, Capability.EXTRACT),
     }
     return {
-        verb: needed
-        for verb, needed in verbs.items()
-        if all(isinstance(info.capability(one), Supported) for one in needed)
+        command: needed
+        for command, needed in commands.items()
+        if all(isinstance(info.capability(capability), Supported) for capability in needed)
     }
 
 
-def _ask(
-    run: Execution, search: Search, repository: RepositoryRequest | None, engine: Engine, found: FoundCluster
+def _check_discovered_cluster(
+    run: Execution,
+    search: Search,
+    repository: RepositoryRequest | None,
+    engine: Engine,
+    cluster: FoundCluster,
 ) -> Sequence[Check]:
-    if found.problem:
-        return (Check("cluster", found.problem, Verdict.PROBLEM),)
-    return check_with_window(run, search.request(engine, found), repository)
+    if cluster.problem:
+        return (Check("cluster", cluster.problem, Verdict.PROBLEM),)
+    return check_with_window(run, search.request(engine, cluster), repository)
 
 
 def check_with_window(
     run: Execution, request: ClusterRequest, repository: RepositoryRequest | None
 ) -> Sequence[Check]:
-    """`check_cluster`, and the recovery window unless nothing works."""
+    """Return the engine's checks of a cluster, and a check of its point-in-time recovery window.
+
+    The window is not read if the engine ran checks and none of them passed.
+    """
     checks = check_cluster(run, request)
-    answers = not checks or any(check.verdict is Verdict.OK for check in checks)
-    window = check_window(run, request, repository) if answers else None
+    is_reachable = not checks or any(check.verdict is Verdict.OK for check in checks)
+    window = check_window(run, request, repository) if is_reachable else None
     return (*checks, window) if window else checks
 
 
 def check_cluster(run: Execution, request: ClusterRequest) -> Sequence[Check]:
-    """What the engine checks in one cluster."""
+    """Return the engine's checks of one cluster. An exception becomes a failed check."""
     try:
         engine = run.engine(request)
         if not engine.supports(Capability.CHECKS):

@@ -5,6 +5,7 @@ from __future__ import annotations
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
+from itertools import chain
 from typing import TYPE_CHECKING, ClassVar
 
 from hasteward.app.clusters import Search, each
@@ -55,9 +56,9 @@ class DoctorData(Result):
 
     @property
     def status(self) -> ExitCode:
-        """DEPENDENCY if there is a problem."""
-        broken = any(one.state == "problem" for one in self.checks)
-        return ExitCode.DEPENDENCY if broken else ExitCode.OK
+        """The exit status: DEPENDENCY if there is a problem."""
+        has_problem = any(check.state == "problem" for check in self.checks)
+        return ExitCode.DEPENDENCY if has_problem else ExitCode.OK
 
 
 @dataclass(frozen=True, slots=True)
@@ -84,7 +85,7 @@ class DoctorRequest:
     unreachable: tuple[HastewardError, ...] = ()
     #: a warning for each server and mount that no backup covers
     uncovered: tuple[CheckData, ...] = ()
-    #: of the `clusters` that are not backed up to `repository`
+    #: the repositories of the `clusters` that are not backed up to `repository`
     repositories: Mapping[ClusterRef, RepositoryRequest | HastewardError | None] = field(default_factory=dict)
     #: a warning for each server of `notify` that does not answer
     notify: tuple[CheckData, ...] = ()
@@ -93,18 +94,25 @@ class DoctorRequest:
 
     def perform(self, run: Execution) -> DoctorData:
         """Run all checks. They change nothing."""
-        looks = (_machine(), self._restic(run), self._cluster(run), self._hosts(run), _engines(run))
-        checks = [self._graded(check) for look in looks for check in look]
-        return DoctorData((*checks, *self.notify, *self.uncovered))
+        checks = chain(
+            _describe_machine(),
+            self._check_repository(run),
+            self._check_kubernetes(run),
+            self._check_hosts(run),
+            _check_plugins(run),
+        )
+        graded = [self._adjust_severity(check) for check in checks]
+        return DoctorData((*graded, *self.notify, *self.uncovered))
 
-    def _graded(self, check: CheckData) -> CheckData:
-        """A problem with a repository that the user has not named is only a warning."""
+    def _adjust_severity(self, check: CheckData) -> CheckData:
+        """Return the check, with a problem lowered to a warning if only a policy named the repository."""
         of_repository = not check.cluster and check.name in {"repository", "password", "space", "protection"}
         if self.repository_is_assumed and of_repository and check.state == "problem":
             return replace(check, state="warning")
         return check
 
-    def _restic(self, run: Execution) -> Iterator[CheckData]:
+    def _check_repository(self, run: Execution) -> Iterator[CheckData]:
+        """Check that restic is installed and the repository opens, then its free space and object locks."""
         from hasteward.adapters.restic.program import find_program
 
         try:
@@ -125,14 +133,15 @@ class DoctorRequest:
             yield _problem("repository", error)
             return
         yield CheckData("repository", "ok", f"{info.id[:10]} at {info.location}", "")
-        yield from _space(run, self.repository)
+        yield from _check_space(run, self.repository)
         try:
             for protection in store_protections(run, self.repository, "checking the object locks"):
-                yield from (_said(check, None) for check in protection.checks())
+                yield from (_check_data(check, None) for check in protection.checks())
         except (HastewardError, ModuleNotFoundError) as error:
             yield _problem("protection", known(error))
 
-    def _hosts(self, run: Execution) -> Iterator[CheckData]:
+    def _check_hosts(self, run: Execution) -> Iterator[CheckData]:
+        """Check the clusters that are reached without Kubernetes, several at a time."""
         yield from (_problem("cluster", error) for error in self.unreachable)
 
         def ask(request: ClusterRequest) -> Sequence[Check]:
@@ -141,9 +150,13 @@ class DoctorRequest:
             )
 
         for request, checks in zip(self.clusters, each(self.clusters, ask), strict=True):
-            yield from (_said(check, request.cluster) for check in checks)
+            yield from (_check_data(check, request.cluster) for check in checks)
 
-    def _cluster(self, run: Execution) -> Iterator[CheckData]:
+    def _check_kubernetes(self, run: Execution) -> Iterator[CheckData]:
+        """Check the API server and its version, then the password's Secret, the privileges and the clusters.
+
+        A missing kubeconfig is no problem unless the settings ask for Kubernetes.
+        """
         if self.kubernetes is False:
             return
         try:
@@ -165,19 +178,21 @@ class DoctorRequest:
             )
         else:
             yield CheckData("kubernetes", "ok", f"the server is {version}", "")
-        yield from self._secret(run)
-        yield from self._rights(run)
+        yield from self._check_password_secret(run)
+        yield from self._check_namespace(run)
 
-    def _secret(self, run: Execution) -> Iterator[CheckData]:
-        """The right to read the one Secret that holds the repository's password, if one does."""
+    def _check_password_secret(self, run: Execution) -> Iterator[CheckData]:
+        """Check that the user may read the Secret with the repository's password, if a Secret holds it."""
         from hasteward.adapters.restic.password import secret_reference
 
-        asked = self.repository
-        if not isinstance(asked, RepositoryRequest) or not isinstance(asked.password, PasswordSecret):
+        repository = self.repository
+        if not isinstance(repository, RepositoryRequest) or not isinstance(
+            repository.password, PasswordSecret
+        ):
             return
         try:
-            namespace, name, _ = secret_reference(asked.password.reference, asked.password.source)
-            allowed = run.kubernetes(asked.access).may("get", SECRETS, namespace, name=name)
+            namespace, name, _ = secret_reference(repository.password.reference, repository.password.source)
+            allowed = run.kubernetes(repository.access).may("get", SECRETS, namespace, name=name)
         except HastewardError as error:
             yield _problem("password", error)
             return
@@ -188,7 +203,8 @@ class DoctorRequest:
             text = f"not allowed in namespace {namespace}: get secrets {name}"
             yield CheckData("password", "problem", text, f"grant: {rule}")
 
-    def _rights(self, run: Execution) -> Iterator[CheckData]:
+    def _check_namespace(self, run: Execution) -> Iterator[CheckData]:
+        """Check the user's privileges in the namespace, and the clusters there."""
         if not self.namespace:
             text = "they are given per namespace"
             yield CheckData(
@@ -196,17 +212,19 @@ class DoctorRequest:
             )
             return
         search = Search(self.access, self.namespace, self.options)
-        found = list(check_engines(run, search, self.only, _usable(self.repository)))
-        if not any(check.id == "rights" for _, check in found):
+        checks = list(check_engines(run, search, self.only, _usable(self.repository)))
+        if not any(check.id == "rights" for _, check in checks):
             yield CheckData("rights", "skipped", "no installed engine takes backups", "")
-        yield from (_said(check, cluster) for cluster, check in found)
+        yield from (_check_data(check, cluster) for cluster, check in checks)
 
 
 def _usable(repository: RepositoryRequest | HastewardError | None) -> RepositoryRequest | None:
+    """Return the repository, or None if it is missing or its settings are invalid."""
     return None if isinstance(repository, HastewardError) else repository
 
 
-def _space(run: Execution, repository: RepositoryRequest) -> Iterator[CheckData]:
+def _check_space(run: Execution, repository: RepositoryRequest) -> Iterator[CheckData]:
+    """Check that the next backups fit into the repository. Yields nothing if its free space is unknown."""
     try:
         measured = run.perform(Measuring(repository))
     except HastewardError as error:
@@ -221,7 +239,8 @@ def _space(run: Execution, repository: RepositoryRequest) -> Iterator[CheckData]
         yield CheckData("space", "ok", str(space), "")
 
 
-def _said(check: Check, cluster: ClusterRef | None) -> CheckData:
+def _check_data(check: Check, cluster: ClusterRef | None) -> CheckData:
+    """Convert a check for the result, and prefix its text with the cluster that it is about."""
     text = f"{cluster}: {check.what}" if cluster else check.what
     about = ClusterData.of(cluster) if cluster else None
     return CheckData(check.id, check.verdict.value, text, check.remedy, about)
@@ -233,14 +252,15 @@ def _problem(name: str, error: Exception) -> CheckData:
     return CheckData(name, "problem", f"{type(error).__name__}: {error}", "")
 
 
-def _machine() -> Iterator[CheckData]:
+def _describe_machine() -> Iterator[CheckData]:
     import platform
 
     yield CheckData("system", "ok", f"{platform.system()} {platform.release()}", "")
     yield CheckData("python", "ok", platform.python_version(), "")
 
 
-def _engines(run: Execution) -> Iterator[CheckData]:
+def _check_plugins(run: Execution) -> Iterator[CheckData]:
+    """Check that an engine is installed, and report plugins that are broken or clash."""
     plugins = run.plugins
     if plugins.engines:
         yield CheckData("engines", "ok", ", ".join(sorted(plugins.engines)), "")

@@ -13,28 +13,38 @@ if TYPE_CHECKING:
 
 
 def doctor(data: DoctorData, paint: Paint) -> Iterable[str]:
-    """One line per check, with the next command below each problem."""
-    marks: dict[str, Callable[[str], str]] = {
+    """Yield one line per check, with the next command below each problem, and a summary."""
+    colours: dict[str, Callable[[str], str]] = {
         "ok": paint.good,
         "problem": paint.bad,
         "warning": paint.warn,
         "skipped": paint.dim,
     }
-    widest = max(len(check.name) for check in data.checks)
+    name_width = max(len(check.name) for check in data.checks)
     for check in data.checks:
-        yield f"{marks[check.state](f'{check.state:<7}')}  {check.name:<{widest}}  {check.text}"
-        lines = [line for one in check.next.splitlines() for line in hint_lines(one)]
-        yield from (f"         {'':<{widest}}  {mark}: {text}" for mark, text in lines)
+        state = colours[check.state](f"{check.state:<7}")
+        yield f"{state}  {check.name:<{name_width}}  {check.text}"
+        for hint in check.next.splitlines():
+            for label, text in hint_lines(hint):
+                yield f"         {'':<{name_width}}  {label}: {text}"
+    yield _summary(data)
+
+
+def _summary(data: DoctorData) -> str:
+    """Return the last line: the number of problems, the important warnings, and the skipped checks."""
     problems = sum(check.state == "problem" for check in data.checks)
-    found = f"{problems or 'No'} problem{'s' if problems > 1 else ''} found"
+    noun = "problems" if problems > 1 else "problem"
+    summary = f"{problems or 'No'} {noun} found"
     if any(check.name == "uncovered" for check in data.checks):
-        found += "; some data of this machine is in no backup"
+        summary += "; some data of this machine is in no backup"
     if any(check.name == "restore" and check.state == "warning" for check in data.checks):
-        found += "; read the warning about a restore"
-    skipped = [f"{check.name} ({_why(check)})" for check in data.checks if check.state == "skipped"]
-    yield f"{found}; not checked: {', '.join(skipped)}." if skipped else f"{found}."
+        summary += "; read the warning about a restore"
+    skipped = [f"{check.name} ({_skip_reason(check)})" for check in data.checks if check.state == "skipped"]
+    if skipped:
+        summary += f"; not checked: {', '.join(skipped)}"
+    return f"{summary}."
 
 
-def _why(check: CheckData) -> str:
-    """Why a check was skipped. For a cluster, its name is enough, because its own line has the reason."""
+def _skip_reason(check: CheckData) -> str:
+    """Return why a check was skipped. For a cluster, return only its name: its own line has the reason."""
     return f"{check.cluster.namespace}/{check.cluster.name}" if check.cluster else check.text

@@ -37,7 +37,7 @@ UNPAUSE = per_run(
 )
 
 
-def _unpause(inputs: Inputs) -> Work:
+def _unpause_work(inputs: Inputs) -> Work:
     from hasteward.builtin.repair.request import UnpauseRequest
     from hasteward.builtin.repair.text import unpaused
 
@@ -52,15 +52,23 @@ def _unpause(inputs: Inputs) -> Work:
 
 
 def _work(inputs: Inputs) -> Work:
+    """Build the repair request, with the repository that data is saved to first.
+
+    Unless the repair is forced, a policy's repository is looked up only when it is needed, and a missing
+    repository is an error only then.
+    """
     from hasteward.builtin.repair.on_demand import RepairWithRepositoryOnDemand
     from hasteward.builtin.repair.request import RepairRequest
     from hasteward.builtin.repair.text import repair
     from hasteward.cli.policy_repository import find_policy
 
     if inputs.settings.flag("unpause"):
-        return _unpause(inputs)
-    settings, cluster = inputs.settings, inputs.cluster()
-    repository, unset, find_later = None, None, None
+        return _unpause_work(inputs)
+    settings = inputs.settings
+    cluster = inputs.cluster()
+    repository = None
+    repository_error = None
+    find_repository = None
     try:
         if not settings.flag("no_escrow"):
             policy = find_policy(inputs)
@@ -69,12 +77,13 @@ def _work(inputs: Inputs) -> Work:
             elif settings.flag("force"):
                 repository = policy.repository(inputs)
             else:
-                find_later = cache(partial(policy.repository, inputs))
+                find_repository = cache(partial(policy.repository, inputs))
     except InvalidInput as error:
-        # a restart, or the end of an interrupted repair, needs none; a forced repair nearly always does
+        # A restart, or finishing an interrupted repair, needs no repository. A forced repair nearly
+        # always does.
         if error.code not in {"setting.missing", "repository.no_password"} or settings.flag("force"):
             raise
-        unset = error
+        repository_error = error
     request = RepairRequest(
         cluster,
         repository,
@@ -83,10 +92,10 @@ def _work(inputs: Inputs) -> Work:
         discard_branch=settings.integer("discard_branch"),
         depth=depth_of(settings),
         promote=settings.integer("promote"),
-        unset=unset,
+        unset=repository_error,
     )
-    if find_later is not None:
-        return Work(RepairWithRepositoryOnDemand(request, find_later), repair)
+    if find_repository is not None:
+        return Work(RepairWithRepositoryOnDemand(request, find_repository), repair)
     return Work(request, repair)
 
 

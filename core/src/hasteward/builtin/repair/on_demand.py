@@ -20,7 +20,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class RepairWithRepositoryOnDemand:
-    """A restart or a bootstrap saves nothing, so it must not wait for a bucket, a Secret or a Job."""
+    """A repair that calls `find_repository` only when it has data to save.
+
+    A restart or a bootstrap saves nothing, so it must not wait for a bucket, a Secret or a Job.
+    """
 
     command: ClassVar[str] = "repair"
     repair: RepairRequest
@@ -32,7 +35,7 @@ class RepairWithRepositoryOnDemand:
         return self.repair.cluster
 
     def perform(self, run: Execution) -> RepairData:
-        """Repair from this machine; if data has to be saved on a claim, in the Job that mounts the claim."""
+        """Repair from this machine, or in the Job that mounts the PVC if data has to be saved there."""
         repository = cast("Repository", Lazy(lambda: self._repository(run)))
         try:
             return self.repair.perform(run, on_demand=repository)
@@ -43,6 +46,7 @@ class RepairWithRepositoryOnDemand:
         return cast("RepairData", run.perform(replace(self.repair, repository=self.find_repository())))
 
     def _repository(self, run: Execution) -> Repository:
+        """Look up the repository, and check that it is reachable from here and that the user may dump."""
         request = self.find_repository()
         require_in_reach(request)
         rights.require(run, self.cluster, run.engine(self.cluster), Capability.DUMP)

@@ -83,29 +83,33 @@ class RepairData(Result):
 
     @property
     def status(self) -> ExitCode:
-        """UNHEALTHY if the last triage says so. A dry run is always OK."""
-        last = self.after or self.before
-        well = self.dry_run or last is None or last.healthy
-        return ExitCode.OK if well else ExitCode.UNHEALTHY
+        """The exit status: UNHEALTHY if the last triage says so. A dry run is always OK."""
+        last_triage = self.after or self.before
+        is_ok = self.dry_run or last_triage is None or last_triage.healthy
+        return ExitCode.OK if is_ok else ExitCode.UNHEALTHY
 
     def summarize(self) -> dict[str, Any]:
-        """`treated` is the remediation of each member. `healthy` is null if there was no triage."""
-        last = self.after or self.before
+        """Return the summary that a Job reports to the operator.
+
+        `treated` has the remediation of each member. `healthy` is None if there was no triage.
+        """
+        last_triage = self.after or self.before
         return {
-            "treated": {one.member: one.remediation for one in self.treated},
+            "treated": {target.member: target.remediation for target in self.treated},
             "done": self.done,
             "waiting": self.waiting,
             "snapshots": self.snapshots,
             "settled": self.settled,
-            "healthy": last.healthy if last else None,
+            "healthy": last_triage.healthy if last_triage else None,
         }
 
 
 @dataclass(frozen=True, slots=True)
 class RepairRequest:
-    """Repair the unhealthy members, or only member number `instance`; or make the data of member `promote`
-    that of the cluster. Without a `repository`, nothing is saved first; unless `unset` says why
-    there is none, which is the error if the repair has to save something.
+    """Repair the unhealthy members or only member `instance`, or let the data of member `promote` win.
+
+    Without a `repository`, nothing is saved first. The exception is `unset`, the error that explains why no
+    repository is configured: it is raised if the repair has to save something.
     """
 
     command: ClassVar[str] = "repair"
@@ -119,7 +123,7 @@ class RepairRequest:
     unset: InvalidInput | None = None
 
     def perform(self, run: Execution, *, on_demand: Repository | None = None) -> RepairData:
-        """Repair them one after the other, the least destructive way that works.
+        """Repair the members one after the other, the least destructive way that works.
 
         `on_demand` stands in for a missing `repository`, and is opened only if something has to be saved.
         """
@@ -133,8 +137,9 @@ class RepairRequest:
         engine = run.engine(self.cluster, Capability.PLAN if run.dry_run else Capability.HEAL)
         repository = run.repository(self.repository) if self.repository else on_demand
         needed = [Capability.TRIAGE, Capability.PLAN, Capability.HEAL]
-        needed += [Capability.DUMP] if self.repository else []
-        # the repository is not asked yet: one that is away must not keep an interrupted repair from ending
+        if self.repository:
+            needed.append(Capability.DUMP)
+        # The repository is not opened yet: if it is unreachable, an interrupted repair must still finish.
         rights.require(run, self.cluster, engine, *needed)
         request = asked.RepairRequest(
             instance=self.instance,
@@ -178,12 +183,13 @@ class RepairRequest:
             after=None if result.after is None else data_of(result.after),
             dry_run=result.dry_run,
             plan=run.recorder.plan,
-            saved=tuple(SavedData(one.snapshot, one.member) for one in result.saved),
+            saved=tuple(SavedData(saved.snapshot, saved.member) for saved in result.saved),
             done=repair_sentences(result),
             branches=tuple(map(self._branch_data, branches)),
         )
 
     def _branch_data(self, branch: SavedBranch) -> SavedBranchData:
+        """Describe a branch that was given up, with the ``diff --rows`` command that shows its rows."""
         source = [branch.snapshot[:8]] if branch.snapshot else ["-i", str(branch.ordinal)]
         flags = self.cluster.flags + (self.repository.words if self.repository else ())
         command = self.cluster.command("diff", "--rows", *source, flags=flags)
@@ -198,7 +204,9 @@ class UnpauseRequest:
     cluster: ClusterRequest
 
     def perform(self, run: Execution) -> RepairData:
-        """Raises Refused if the pause has to stay."""
+        """Resume the database's operator after an interrupted repair. Raises Refused if the pause must
+        stay.
+        """
         engine = run.engine(self.cluster, Capability.HEAL)
         rights.require(run, self.cluster, engine, Capability.HEAL)
         result = unpause(engine, run.context(self.cluster), self.cluster.cluster)

@@ -16,31 +16,32 @@ if TYPE_CHECKING:
 
 
 def repair(data: RepairData, paint: Paint) -> Iterable[str]:
-    """The repaired members, the backups that were taken first, and the cluster's health now."""
+    """Yield what the repair has done, the snapshots that it saved first, and the cluster's health now."""
     for sentence in data.done:
         verb, _, rest = sentence.partition(" ")
-        mark = paint.warn if sentence.endswith(NOT_HEALTHY) else paint.good
-        yield f"{mark(verb)} {rest}"
+        colour = paint.warn if sentence.endswith(NOT_HEALTHY) else paint.good
+        yield f"{colour(verb)} {rest}"
     if data.dry_run:
         yield from dry_run(data.plan, paint, token=True)
         return
     for saved in data.saved:
-        what = f"what {saved.member} had" if saved.member else "the cluster"
-        yield f"  saved first: {what}, as snapshot {saved.snapshot[:8]}"
+        content = f"what {saved.member} had" if saved.member else "the cluster"
+        yield f"  saved first: {content}, as snapshot {saved.snapshot[:8]}"
     # The sentence about a start has already named the members that joined.
     started = any(target.remediation == Remediation.BOOTSTRAP for target in data.treated)
     skipped = () if started else data.skipped
     yield from (f"  {text}" for text in (*skipped, *data.waiting))
-    last = data.after
+    report = data.after
     if not data.treated and ONLY_WATCHED not in data.done:
         # if the cluster is unhealthy and nothing was repaired, the report says what is wrong and what helps
-        well = data.before is None or data.before.healthy
-        last = last if well else last or data.before
-        nothing = "Nothing else to repair." if data.settled else "Nothing to repair."
-        yield nothing if well else "There is nothing that a repair can do now."
-    if last is not None:
+        if data.before is not None and not data.before.healthy:
+            report = data.after or data.before
+            yield "There is nothing that a repair can do now."
+        else:
+            yield "Nothing else to repair." if data.settled else "Nothing to repair."
+    if report is not None:
         yield ""
-        yield from triage(last, paint)
+        yield from triage(report, paint)
     for branch in data.branches:
         yield ""
         yield f"The data of {branch.member} was given up. It may have rows that the cluster lacks."
@@ -48,7 +49,7 @@ def repair(data: RepairData, paint: Paint) -> Iterable[str]:
 
 
 def unpaused(data: RepairData, paint: Paint, *, repair_command: str) -> Iterable[str]:
-    """The result of ``--unpause``."""
+    """Yield what ``--unpause`` has done, and the command that finishes the repair if it is unfinished."""
     if data.dry_run:
         yield from dry_run(data.plan, paint, token=True)
     yield from data.done

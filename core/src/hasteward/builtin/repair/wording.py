@@ -22,10 +22,10 @@ def repair_sentences(result: RepairResult) -> tuple[str, ...]:
     """Return all that a repair has done, in order."""
     lines = []
     if result.finished:
-        lines.append(f"Finished {_work_of(result.finished)} that run {result.settled} had begun")
+        lines.append(f"Finished {_describe_treatments(result.finished)} that run {result.settled} had begun")
     if not result.dry_run:
         if result.undone:
-            lines.append(_undid(result.undone, result.settled))
+            lines.append(_undo_sentence(result.undone, result.settled))
         if result.settled and not lines:
             lines.append(f"Took over the journal of run {result.settled}, which had left nothing to undo")
         members = result.after.assessments if result.after else ()
@@ -41,17 +41,20 @@ def unpause_sentences(result: UnpauseResult) -> tuple[str, ...]:
     if result.dry_run:
         return ()
     if result.unpaused:
-        return (f"Resumed the database's operator; {_work_of(result.unpaused)} is still unfinished",)
+        return (
+            f"Resumed the database's operator; {_describe_treatments(result.unpaused)} is still unfinished",
+        )
     if result.undone:
-        return (_undid(result.undone, result.run),)
+        return (_undo_sentence(result.undone, result.run),)
     return ("No repair has left anything to undo",)
 
 
-def _undid(targets: Sequence[Target], run: str) -> str:
-    return f"Undid {_work_of(targets)} that run {run} had begun"
+def _undo_sentence(targets: Sequence[Target], run: str) -> str:
+    return f"Undid {_describe_treatments(targets)} that run {run} had begun"
 
 
-def _work_of(targets: Sequence[Target]) -> str:
+def _describe_treatments(targets: Sequence[Target]) -> str:
+    """Name the treatments in a phrase, such as "the promotion of pg-2 and the rewind of pg-1"."""
     parts = []
     for target in targets:
         match target.remediation:
@@ -67,7 +70,11 @@ def _work_of(targets: Sequence[Target]) -> str:
 
 
 def treatment_line(target: Target, serving: Sequence[str]) -> str:
-    """Say what was done with a target. The member that starts a cluster is not the one that was broken."""
+    """Return the sentence for one treated member. `serving` are the members that work after the repair.
+
+    A member that started the cluster or was promoted is not called "repaired", because it was not the broken
+    member.
+    """
     name = target.member
     others = ", ".join(member for member in serving if member != name)
     if target.remediation is Remediation.BOOTSTRAP:

@@ -28,7 +28,7 @@ DEEP = per_run(
 
 
 def depth_of(settings: Settings) -> Depth:
-    """How far triage may go, from ``--deep``."""
+    """Return how far triage may go to read a member, as ``--deep`` says."""
     from hasteward.ports.context import Depth
 
     return {"no": Depth.PLAIN, "yes": Depth.DEEP, "stop": Depth.STOP}[settings.text("deep")]

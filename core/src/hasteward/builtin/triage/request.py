@@ -94,14 +94,16 @@ class TriageData(Result):
 
     @property
     def status(self) -> ExitCode:
-        """UNHEALTHY unless the cluster is known to be healthy."""
+        """The exit status: UNHEALTHY unless the cluster is known to be healthy."""
         return ExitCode.OK if self.healthy else ExitCode.UNHEALTHY
 
 
 @dataclass(frozen=True, slots=True)
 class TriageRequest:
-    """Triage a cluster. `depth` limits what it may do. With `warn`, missing rights cause a warning, and
-    an unfinished repair, or the choices of a person, become a diagnosis; the recovery window is read too.
+    """Triage a cluster. `depth` limits what triage may do to read a member.
+
+    With `warn`, missing privileges cause a warning, and the recovery window is read too. An unfinished repair
+    and the choices that a person has to make are then added as diagnoses.
     """
 
     command: ClassVar[str] = "triage"
@@ -110,7 +112,7 @@ class TriageRequest:
     warn: bool = True
 
     def perform(self, run: Execution) -> TriageData:
-        """Triage it. Changes nothing, except with `Depth.STOP`."""
+        """Check the privileges and triage the cluster. This changes nothing, except with `Depth.STOP`."""
         engine = run.engine(self.cluster, Capability.TRIAGE)
         if self.depth is Depth.STOP and engine.supports("plan_stop"):
             rights.require(run, self.cluster, engine, Capability.TRIAGE, Capability.HEAL)
@@ -126,7 +128,7 @@ class TriageRequest:
 
 
 def data_of(report: TriageReport) -> TriageData:
-    """Convert a report."""
+    """Convert an engine's triage report to the command's result."""
     return TriageData(
         cluster=ClusterData.of(report.cluster),
         healthy=report.healthy,
@@ -134,22 +136,31 @@ def data_of(report: TriageReport) -> TriageData:
         authority_reason=report.authority_reason,
         members=tuple(
             MemberData(
-                member=one.member,
-                role=one.role,
-                health=one.health.value,
-                evidence=one.evidence,
-                missing=one.missing,
-                details=dict(one.details),
-                ordinal=one.ordinal,
-                remediation=one.remediation.value,
-                reason=one.reason,
-                branch=None if one.branch is None else BranchData(one.branch.text, one.branch.commits),
+                member=member.member,
+                role=member.role,
+                health=member.health.value,
+                evidence=member.evidence,
+                missing=member.missing,
+                details=dict(member.details),
+                ordinal=member.ordinal,
+                remediation=member.remediation.value,
+                reason=member.reason,
+                branch=None
+                if member.branch is None
+                else BranchData(member.branch.text, member.branch.commits),
             )
-            for one in report.assessments
+            for member in report.assessments
         ),
         diagnoses=tuple(
-            DiagnosisData(one.id, one.severity.value, one.summary, one.evidence, one.remedy, one.member)
-            for one in report.diagnoses
+            DiagnosisData(
+                id=finding.id,
+                severity=finding.severity.value,
+                summary=finding.summary,
+                evidence=finding.evidence,
+                remedy=finding.remedy,
+                member=finding.member,
+            )
+            for finding in report.diagnoses
         ),
         details=dict(report.details),
         newest=report.newest,

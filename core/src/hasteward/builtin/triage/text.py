@@ -30,7 +30,7 @@ if TYPE_CHECKING:
 _FACTS_IN_OUTAGE = 2
 #: an opening parenthesis and its clauses, up to the last clause
 _EARLIER_CLAUSES = re.compile(r"\((?:[^()]|\([^()]*\))*; ")
-_VERDICTS = {
+_AUTHORITY_PROBLEMS = {
     Authority.LEADER_NOT_PRIMARY: "the latest data is not on the primary",
     Authority.DIVERGED: "the members have diverged (split-brain)",
     Authority.MAJORITY_LOST: "a majority is lost for good",
@@ -39,7 +39,7 @@ _VERDICTS = {
 
 
 def triage(data: TriageData, paint: Paint, *, verbose: bool = False) -> Iterable[str]:
-    """The verdict with its reason, the members, and the findings."""
+    """Yield the report: one screen in an outage, otherwise or with `verbose` the full report."""
     if is_outage(data) and data.diagnoses and not verbose:
         yield from _outage_report(data, paint)
     else:
@@ -50,13 +50,13 @@ def triage(data: TriageData, paint: Paint, *, verbose: bool = False) -> Iterable
 
 
 def _full_report(data: TriageData, paint: Paint) -> Iterable[str]:
-    """All evidence and all findings. A remedy stands below the first finding that it helps with."""
+    """Yield all evidence and all findings. A remedy appears only below the first finding that it fixes."""
     findings = worst_first(data)
     headline = _title(data, paint)
     if findings and findings[0].severity == Severity.CRITICAL:
         headline += f" {findings[0].summary};"
-    yield f"{headline} {_latest(data)}"
-    yield f"  because {merge_clauses(data.authority_reason, _names(data))}"
+    yield f"{headline} {_latest_data_phrase(data)}"
+    yield f"  because {merge_clauses(data.authority_reason, _member_names(data))}"
     if data.recovery:
         yield f"  {'; '.join((data.recovery, *data.recovery_hint.splitlines()))}"
     if data.members:
@@ -73,9 +73,10 @@ def _full_report(data: TriageData, paint: Paint) -> Iterable[str]:
 
 
 def _outage_report(data: TriageData, paint: Paint) -> Iterable[str]:
-    """What is wrong, who has the latest data, and at the end what to do."""
+    """Yield one screen: what is wrong, which member has the latest data, and at the end what to do."""
     findings = worst_first(data)
-    worst, to_act_on = findings[0], finding_to_act_on(data)
+    worst = findings[0]
+    to_act_on = finding_to_act_on(data)
     headline, *others = merge_findings(replace(finding, evidence=(), remedy="") for finding in findings)
     reason = _short_reason(data)
     members = [_with_main_facts(member, reason) for member in data.members]
@@ -83,9 +84,9 @@ def _outage_report(data: TriageData, paint: Paint) -> Iterable[str]:
     yield f"{_title(data, paint)} {_summary(headline)}"
     yield from _evidence_lines(_without_repetition(data, worst, members))
     if data.recovering != headline.summary:
-        yield f"  {paint.bold(data.recovering or _latest(data))}"
+        yield f"  {paint.bold(data.recovering or _latest_data_phrase(data))}"
     if reason not in headline.summary and not data.recovering:
-        yield f"  because {merge_clauses(reason, _names(data))}"
+        yield f"  because {merge_clauses(reason, _member_names(data))}"
     yield ""
     yield from _table(_merge_members(members), paint)
     yield ""
@@ -107,11 +108,11 @@ def _outage_report(data: TriageData, paint: Paint) -> Iterable[str]:
 
 def _title(data: TriageData, paint: Paint) -> str:
     name = f"{data.cluster.namespace}/{data.cluster.name}"
-    verdict = paint.good("healthy") if data.healthy else paint.bad("not healthy")
-    return f"{paint.bold(name)} ({data.cluster.engine}): {verdict}:"
+    health = paint.good("healthy") if data.healthy else paint.bad("not healthy")
+    return f"{paint.bold(name)} ({data.cluster.engine}): {health}:"
 
 
-def _names(data: TriageData) -> list[str]:
+def _member_names(data: TriageData) -> list[str]:
     return [member.member for member in data.members]
 
 
@@ -122,16 +123,16 @@ def _short_reason(data: TriageData) -> str:
     return data.authority_reason
 
 
-def _latest(data: TriageData) -> str:
-    """Who has the latest data. If a primary has it, its replicas are not named."""
+def _latest_data_phrase(data: TriageData) -> str:
+    """Return which members have the latest data, or what is wrong. A primary is named without replicas."""
     authority = Authority(data.authority)
     if authority is not Authority.PROVABLE:
-        return _VERDICTS[authority]
-    named = [one for one in data.primaries if one in data.newest] or data.newest
-    has = "has" if len(named) == 1 else "have"
-    return (
-        f"{', '.join(named)} {has} the latest data" if named else "the member with the latest data is known"
-    )
+        return _AUTHORITY_PROBLEMS[authority]
+    names = [primary for primary in data.primaries if primary in data.newest] or data.newest
+    if not names:
+        return "the member with the latest data is known"
+    verb = "has" if len(names) == 1 else "have"
+    return f"{', '.join(names)} {verb} the latest data"
 
 
 def _health(value: str, paint: Paint) -> str:
@@ -153,7 +154,7 @@ def _merge_members(members: Iterable[MemberData]) -> list[MemberData]:
     """Merge the members whose rows in the table would differ only in the name."""
     groups: dict[tuple[str, ...], list[MemberData]] = {}
     for member in members:
-        templates = [template_of(text, member.member) for text in _cells(member)]
+        templates = [template_of(text, member.member) for text in _evidence_cells(member)]
         groups.setdefault((member.role, member.health, *templates), []).append(member)
     merged = []
     for (_, _, *templates), group in groups.items():
@@ -163,7 +164,8 @@ def _merge_members(members: Iterable[MemberData]) -> list[MemberData]:
     return merged
 
 
-def _cells(member: MemberData) -> list[str]:
+def _evidence_cells(member: MemberData) -> list[str]:
+    """Return the member's lines in the EVIDENCE column: its facts, then what is not known."""
     missing = [text.removeprefix(f"{member.member}: ") for text in member.missing]
     return [*member.evidence, *(f"not known: {text}" for text in missing)]
 
@@ -171,7 +173,7 @@ def _cells(member: MemberData) -> list[str]:
 def _table(members: Iterable[MemberData], paint: Paint) -> list[str]:
     rows = []
     for member in members:
-        first, *rest = _cells(member) or [""]
+        first, *rest = _evidence_cells(member) or [""]
         rows.append((member.member, member.role, _health(member.health, paint), first))
         rows += [("", "", "", text) for text in rest]
     return table(("MEMBER", "ROLE", "HEALTH", "EVIDENCE"), rows)
@@ -180,20 +182,24 @@ def _table(members: Iterable[MemberData], paint: Paint) -> list[str]:
 def _without_repetition(
     data: TriageData, finding: DiagnosisData, members: Sequence[MemberData]
 ) -> DiagnosisData:
-    """Remove the evidence that the finding's summary, the verdict's reason or the table of `members` has."""
+    """Return the finding without evidence that the report shows elsewhere.
+
+    That is in the finding's summary, the reason for the authority, or the table of `members`.
+    """
     shown = {finding.summary}
     for member in members:
         if finding.member in {member.member, ""}:
-            shown.update(member.evidence, member.missing, _cells(member))
+            shown.update(member.evidence, member.missing, _evidence_cells(member))
     evidence = []
     for text in finding.evidence:
         fact = text.removeprefix("unknown: ")
         if fact not in shown and fact not in data.authority_reason:
             evidence.append(text)
-    return replace(finding, evidence=tuple(merge_sentences(evidence, _names(data))))
+    return replace(finding, evidence=tuple(merge_sentences(evidence, _member_names(data))))
 
 
 def _summary(finding: DiagnosisData) -> str:
+    """Return the finding's summary and id, prefixed with its member unless the summary names it."""
     if finding.member and not first_named(finding.summary, [finding.member]):
         return f"{finding.member}: {finding.summary} [{finding.id}]"
     return f"{finding.summary} [{finding.id}]"

@@ -66,7 +66,10 @@ def _commands(finding: DiagnosisData) -> list[str]:
 
 
 def _may_explain_outage(data: TriageData, finding: DiagnosisData) -> bool:
-    """A warning about the cluster's settings can wait, unless somebody has paused the automation."""
+    """Return whether the finding may be the outage's cause: it is critical, or a warning about a member.
+
+    A warning about the cluster's settings can wait, unless somebody has paused the automation.
+    """
     if finding.severity == Severity.CRITICAL or data.maintenance:
         return True
     return finding.severity == Severity.WARNING and bool(finding.member)

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 from hasteward.domain.report import Authority, Health, Severity
 
 if TYPE_CHECKING:
-    from hasteward.builtin.triage.request import TriageData
+    from hasteward.builtin.triage.request import DiagnosisData, MemberData, TriageData
 
 
 class TriageState(StrEnum):
@@ -17,7 +17,7 @@ class TriageState(StrEnum):
     HEALTHY = "healthy"
     UNHEALTHY = "unhealthy"
     SPLIT_BRAIN = "split-brain"
-    #: triage could not determine it
+    #: triage could not determine the cluster's health
     UNKNOWN = "unknown"
     #: triage has failed
     UNREAD = "unread"
@@ -25,26 +25,29 @@ class TriageState(StrEnum):
     UNTRIAGED = "untriaged"
 
 
-def verdict(found: TriageData) -> tuple[TriageState, str]:
-    """The state and the reason, "" if the cluster is healthy. The reason is the first critical diagnosis, or
-    why the latest data could not be located, or else the unhealthy members.
+def verdict(report: TriageData) -> tuple[TriageState, str]:
+    """Return the cluster's state in one word, and the reason, which is "" for a healthy cluster.
+
+    The state is UNKNOWN if triage could not locate the latest data but saw no actual fault.
     """
-    if found.healthy:
+    if report.healthy:
         return TriageState.HEALTHY, ""
-    critical = next((one for one in found.diagnoses if one.severity == Severity.CRITICAL), None)
-    unhealthy = [one for one in found.members if one.health != Health.HEALTHY]
-    if critical:
-        reason = (
-            critical.summary
-            if critical.member in critical.summary
-            else f"{critical.member}: {critical.summary}"
-        )
-    elif found.authority != Authority.PROVABLE:
-        reason = found.authority_reason
-    else:
-        reason = "; ".join(f"{one.member} is {one.health}" for one in unhealthy)
-    if found.authority == Authority.DIVERGED:
+    critical = [finding for finding in report.diagnoses if finding.severity == Severity.CRITICAL]
+    unhealthy = [member for member in report.members if member.health != Health.HEALTHY]
+    reason = _main_reason(report, critical, unhealthy)
+    if report.authority == Authority.DIVERGED:
         return TriageState.SPLIT_BRAIN, reason
-    seen = critical or any(one.health != Health.UNDETERMINABLE for one in unhealthy)
-    known = seen or found.authority != Authority.UNDETERMINABLE
-    return TriageState.UNHEALTHY if known else TriageState.UNKNOWN, reason
+    has_seen_fault = critical or any(member.health != Health.UNDETERMINABLE for member in unhealthy)
+    if report.authority == Authority.UNDETERMINABLE and not has_seen_fault:
+        return TriageState.UNKNOWN, reason
+    return TriageState.UNHEALTHY, reason
+
+
+def _main_reason(report: TriageData, critical: list[DiagnosisData], unhealthy: list[MemberData]) -> str:
+    """Return the first critical finding, else the problem with the latest data, else the members' health."""
+    if critical:
+        first = critical[0]
+        return first.summary if first.member in first.summary else f"{first.member}: {first.summary}"
+    if report.authority != Authority.PROVABLE:
+        return report.authority_reason
+    return "; ".join(f"{member.member} is {member.health}" for member in unhealthy)
