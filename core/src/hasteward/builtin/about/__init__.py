@@ -7,7 +7,7 @@ from hasteward.hookspecs import CommandSpec, hookimpl
 
 @hookimpl
 def commands() -> tuple[CommandSpec, ...]:
-    """Its commands."""
+    """Register the commands ``config show``, ``get file``, ``schema``, ``completion`` and ``version``."""
     return (
         CommandSpec(
             "config show",

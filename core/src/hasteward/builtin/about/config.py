@@ -16,28 +16,29 @@ def _answer(inputs: Inputs) -> Answer:
 
     rows = tuple(
         SettingData(
-            name=one.setting.name,
-            flag=one.setting.flag,
-            env=one.setting.env,
-            value=one.shown,
-            origin=one.origin.value,
-            place=one.place,
+            name=resolved.setting.name,
+            flag=resolved.setting.flag,
+            env=resolved.setting.env,
+            value=resolved.shown,
+            origin=resolved.origin.value,
+            place=resolved.place,
         )
-        for one in inputs.settings.all()
+        for resolved in inputs.settings.all()
     )
     inputs.warn_of_unread_file()
     file = inputs.settings.file.path
-    return Answer(ConfigData(str(file) if file else "", rows, _password(inputs)), config)
+    return Answer(ConfigData(str(file) if file else "", rows, _password_source(inputs)), config)
 
 
-def _password(inputs: Inputs) -> str:
+def _password_source(inputs: Inputs) -> str:
+    """Return the setting that supplies the repository's password, or the reason why no setting does."""
     from hasteward.config.password import chosen
 
     try:
-        found = chosen(inputs.settings)
+        source = chosen(inputs.settings)
     except InvalidInput as error:
         return f"none ({error.message})"
-    return f"{found.setting.name} ({found.place})"
+    return f"{source.setting.name} ({source.place})"
 
 
 COMMAND = Command(

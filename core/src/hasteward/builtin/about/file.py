@@ -16,22 +16,27 @@ if TYPE_CHECKING:
     from hasteward.plugins import Plugins
 
 
-def _files(plugins: Plugins) -> dict[str, Path]:
-    """By the names that they have in a checkout: ``deploy/PLUGIN/FILE``."""
-    found = {}
+def _bundled_files(plugins: Plugins) -> dict[str, Path]:
+    """Return the files that the plugins ship, keyed by their name in a checkout: ``deploy/PLUGIN/FILE``."""
+    files = {}
     for plugin in plugins.loaded:
-        if module := getattr(sys.modules.get(plugin.origin.partition(":")[0]), "__file__", None):
-            for path in Path(module).with_name("deploy").glob("*.*"):
-                found[f"deploy/{plugin.name}/{path.name}"] = path
-    return dict(sorted(found.items()))
+        module_name = plugin.origin.partition(":")[0]
+        module_file = getattr(sys.modules.get(module_name), "__file__", None)
+        if not module_file:
+            continue
+        for path in Path(module_file).with_name("deploy").glob("*.*"):
+            files[f"deploy/{plugin.name}/{path.name}"] = path
+    return dict(sorted(files.items()))
 
 
 def _text(data: Any, _paint: Paint) -> Iterable[str]:
+    """Yield the lines of the requested file, or the names of all files if no file was requested."""
     yield from data["text"].splitlines() if "text" in data else data["files"]
 
 
 def _answer(inputs: Inputs) -> Answer:
-    files, name = _files(inputs.execution.plugins), inputs.word("name")
+    files = _bundled_files(inputs.execution.plugins)
+    name = inputs.word("name")
     if not name:
         return Answer({"files": list(files)}, _text)
     if name not in files:

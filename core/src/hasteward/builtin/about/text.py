@@ -47,17 +47,17 @@ class VersionData(Result):
 
 
 def config(data: ConfigData, paint: Paint) -> Iterable[str]:
-    """All settings with their values and origins."""
+    """Yield a table of all settings with their values and origins."""
     yield f"file: {data.file or 'none'}"
     rows = []
-    for one in data.settings:
-        value = paint.dim("-") if one.value in (None, "", ()) else _shown(one.value)
-        rows.append((one.name, value, one.origin, one.place))
+    for setting in data.settings:
+        value = paint.dim("-") if setting.value in (None, "", ()) else _format_value(setting.value)
+        rows.append((setting.name, value, setting.origin, setting.place))
     yield from table(("SETTING", "VALUE", "FROM", "WHERE"), rows)
     yield f"password of the repository: {data.password}"
 
 
-def _shown(value: object) -> str:
+def _format_value(value: object) -> str:
     if isinstance(value, bool):
         return "true" if value else "false"
     if isinstance(value, float) and value.is_integer():
@@ -66,5 +66,5 @@ def _shown(value: object) -> str:
 
 
 def version(data: VersionData, _paint: Paint) -> Iterable[str]:
-    """One line."""
+    """Yield one line with the versions of hasteward and Python, and the system."""
     yield f"hasteward {data.version} (Python {data.python}, {data.system})"

@@ -19,41 +19,47 @@ if TYPE_CHECKING:
 
 
 def _repository(inputs: Inputs) -> RepositoryRequest:
-    """That of the settings; else the only one that a plugin knows, such as a BackupRepository."""
+    """Return the repository of the settings, or else the only repository that a plugin declares.
+
+    A BackupRepository is such a declaration. Raises InvalidInput if there are several to choose from.
+    """
     from hasteward.cli.inputs import Inputs
     from hasteward.cli.missing import require_all
     from hasteward.cli.repositories import declared_repositories
     from hasteward.config.resolve import Origin, Settings
 
-    settings, run, names = inputs.settings, inputs.execution, declared_repositories(inputs)
-    place = settings.resolved("backups_path")
+    settings = inputs.settings
+    run = inputs.execution
+    names = declared_repositories(inputs)
+    backups_path = settings.resolved("backups_path")
     if not names:
         require_all(replace(COMMAND, repository_on_demand=False), inputs)
         return inputs.repository()
-    if names[1:]:
+    if len(names) > 1:
         raise InvalidInput(
             f"--backups-path is required, because there are several repositories: {', '.join(names)}",
-            hint=shlex.join(["hasteward", "get", "backups", place.setting.flag, names[0]]),
+            hint=shlex.join(["hasteward", "get", "backups", backups_path.setting.flag, names[0]]),
             code="setting.missing",
         )
-    place = replace(place, value=names[0], origin=Origin.FLAG)
-    return Inputs(Settings((*settings.all(), place), settings.file), run).repository()
+    backups_path = replace(backups_path, value=names[0], origin=Origin.FLAG)
+    return Inputs(Settings((*settings.all(), backups_path), settings.file), run).repository()
 
 
 def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.backups.request import BackupsRequest
     from hasteward.builtin.backups.text import backups
 
-    chosen, namespace = inputs.settings, inputs.listed_namespace()
-    kind = chosen.text("type")
+    settings = inputs.settings
+    namespace = inputs.listed_namespace()
+    kind = settings.text("type")
     request = BackupsRequest(
         _repository(inputs),
-        engine=chosen.text("engine"),
+        engine=settings.text("engine"),
         namespace=namespace,
-        cluster=chosen.text("cluster"),
+        cluster=settings.text("cluster"),
         type="" if kind == "all" else kind,
     )
-    flag = "" if chosen.text("backups_path") else f" --backups-path {request.repository.name}"
+    flag = "" if settings.text("backups_path") else f" --backups-path {request.repository.name}"
     return Work(request, partial(backups, flag=flag))
 
 

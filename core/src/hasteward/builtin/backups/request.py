@@ -70,7 +70,7 @@ class BackupsData(Result):
 
     @property
     def matches_nothing(self) -> bool:
-        """The command line then names the backups nearby."""
+        """Whether no backup matched the filter. The command line then suggests other backups."""
         return not self.backups
 
 
@@ -86,13 +86,14 @@ class BackupsRequest:
     type: str = ""
 
     def perform(self, run: Execution) -> BackupsData:
-        """List them, including those of other tools."""
+        """List the matching snapshots, including snapshots that other tools have made."""
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
         wanted = SnapshotFilter(self._engine(run), self.namespace, self.cluster, self.type)
-        info, snapshots = repository.open(), repository.snapshots()
+        info = repository.open()
+        snapshots = repository.snapshots()
         damage = known_damage(snapshots)
-        found = [entry for entry in entries(snapshots, run.clock.now()) if wanted.matches(entry.snapshot)]
+        matching = [entry for entry in entries(snapshots, run.clock.now()) if wanted.matches(entry.snapshot)]
         rows = tuple(
             SnapshotData(
                 id=entry.snapshot.id,
@@ -118,12 +119,12 @@ class BackupsRequest:
                 gaps=gaps_data(entry.gaps),
                 expires=entry.snapshot.expires,
             )
-            for entry in found
+            for entry in matching
         )
-        still_open = tuple(gap.id for gap in open_gaps(found))
+        still_open = tuple(gap.id for gap in open_gaps(matching))
         return BackupsData(info.id, info.location, rows, damage.found if damage else None, still_open)
 
     def _engine(self, run: Execution) -> str:
-        """The engine in lower case, unless an installed engine has exactly this name."""
+        """Return the engine filter in lower case, unless an installed engine has exactly the given name."""
         name = self.engine
         return name if name == name.lower() or name in run.plugins.engines else name.lower()

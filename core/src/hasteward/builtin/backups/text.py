@@ -15,107 +15,141 @@ from hasteward.domain.units import counted, size
 from hasteward.domain.verdict import VerdictResult
 
 if TYPE_CHECKING:
+    from hasteward.app.gaps import GapData
     from hasteward.builtin.backups.request import BackupsData, SnapshotData
 
 
 def backups(data: BackupsData, paint: Paint, flag: str = "") -> Iterable[str]:
-    """One line per snapshot, newest first. `flag` leads to the repository if no setting does."""
+    """Yield one line per snapshot, newest first, then the notes, open gaps and known damage.
+
+    `flag` is appended to suggested commands. It names the repository if no setting does.
+    """
     if not data.backups:
         yield "No snapshot matches."
     else:
         yield from _table(data, paint)
-    identities = {backup.id: backup.identity for backup in data.backups}
-    for last, first in {backup.predecessor: backup for backup in data.backups if backup.predecessor}.items():
-        what = "are of a new cluster that is empty or much smaller; the last of the one before"
-        if first.identity == identities.get(last):
-            what = f"of {first.cluster} hold no data; the last with data"
-        yield f"{paint.warn('note')}: from {first.id[:8]} on, the backups {what} is {last[:8]}"
-    newest = {gap.id: (backup, gap) for backup in reversed(data.backups) for gap in backup.gaps}
-    for backup, gap in (newest[name] for name in data.open_gaps):
-        whose = f"of {backup.namespace}/{backup.cluster}, since {moment(gap.since)}"
-        yield f"{paint.warn(f'Gap {gap.id}')} {whose}: {gap.text}"
-        yield from ways_out(gap, ClusterRef(backup.engine, backup.namespace, backup.cluster).flags + flag)
+    yield from _successor_notes(data, paint)
+    yield from _open_gap_lines(data, paint, flag)
     if data.damage_found:
-        since = "backups that are newer than the last check may be hurt too"
-        yield f"{paint.bad('Damage')} was found at {moment(data.damage_found)}; {since}"
+        caveat = "backups that are newer than the last check may be hurt too"
+        yield f"{paint.bad('Damage')} was found at {moment(data.damage_found)}; {caveat}"
         yield f"  next: hasteward check{flag}"
 
 
+def _successor_notes(data: BackupsData, paint: Paint) -> Iterator[str]:
+    """Yield a note for each cluster that was emptied or recreated, naming its last backup with data."""
+    identities = {backup.id: backup.identity for backup in data.backups}
+    # The backups are sorted newest first, so the oldest successor remains.
+    first_successors = {backup.predecessor: backup for backup in data.backups if backup.predecessor}
+    for predecessor, first in first_successors.items():
+        if first.identity == identities.get(predecessor):
+            change = f"of {first.cluster} hold no data; the last with data"
+        else:
+            change = "are of a new cluster that is empty or much smaller; the last of the one before"
+        yield f"{paint.warn('note')}: from {first.id[:8]} on, the backups {change} is {predecessor[:8]}"
+
+
+def _open_gap_lines(data: BackupsData, paint: Paint, flag: str) -> Iterator[str]:
+    """Yield each open gap as its newest backup describes it, with the commands that resolve it."""
+    newest = {}
+    for backup in reversed(data.backups):
+        for gap in backup.gaps:
+            newest[gap.id] = (backup, gap)
+    for gap_id in data.open_gaps:
+        backup, gap = newest[gap_id]
+        origin = f"of {backup.namespace}/{backup.cluster}, since {moment(gap.since)}"
+        yield f"{paint.warn(f'Gap {gap.id}')} {origin}: {gap.text}"
+        yield from ways_out(gap, ClusterRef(backup.engine, backup.namespace, backup.cluster).flags + flag)
+
+
 def _table(data: BackupsData, paint: Paint) -> Iterable[str]:
-    selected = any(one.selection for one in data.backups)
-    rows = [
-        (
-            one.id[:8],
-            moment(one.time),
-            _type(one),
-            one.namespace,
-            one.cluster,
-            one.engine,
-            size(one.size),
-            _proof(one, paint),
-            _verified(one, paint),
-            *((", ".join(one.selection),) if selected else ()),
-        )
-        for one in data.backups
-    ]
-    header = ("ID", "TIME", "TYPE", "NAMESPACE", "CLUSTER", "ENGINE", "SIZE", "PROOF", "VERIFIED")
-    yield from table((*header, "SELECTION") if selected else header, rows, right=("SIZE",))
+    """Yield the table of snapshots. The column SELECTION appears only if a snapshot has a selection."""
+    header = ["ID", "TIME", "TYPE", "NAMESPACE", "CLUSTER", "ENGINE", "SIZE", "PROOF", "VERIFIED"]
+    has_selections = any(snapshot.selection for snapshot in data.backups)
+    if has_selections:
+        header.append("SELECTION")
+    rows = []
+    for snapshot in data.backups:
+        row = [
+            snapshot.id[:8],
+            moment(snapshot.time),
+            _type_cell(snapshot),
+            snapshot.namespace,
+            snapshot.cluster,
+            snapshot.engine,
+            size(snapshot.size),
+            _proof_cell(snapshot, paint),
+            _verified_cell(snapshot, paint),
+        ]
+        if has_selections:
+            row.append(", ".join(snapshot.selection))
+        rows.append(row)
+    yield from table(header, rows, right=("SIZE",))
 
 
-def _type(snapshot: SnapshotData) -> str:
+def _type_cell(snapshot: SnapshotData) -> str:
     if snapshot.expires:
         return f"{snapshot.type}, expires {snapshot.expires:%Y-%m-%d}"
-    # a member can have a dump and captured files; the file name says which member and which of them
-    return (
-        snapshot.type if snapshot.type == "backup" else f"{snapshot.type} {snapshot.path.rpartition('/')[2]}"
-    )
+    if snapshot.type == "backup":
+        return snapshot.type
+    # The file name tells the member, and whether this is its dump or its captured files.
+    file_name = snapshot.path.rpartition("/")[2]
+    return f"{snapshot.type} {file_name}"
 
 
-def _proof(one: SnapshotData, paint: Paint) -> str:
-    if one.damaged:
+def _proof_cell(snapshot: SnapshotData, paint: Paint) -> str:
+    """Return "damaged", "unproven", or "proven" followed by any incomplete databases and gaps."""
+    if snapshot.damaged:
         return paint.bad("damaged")
-    flaws = [f"incomplete: {', '.join(one.incomplete)}"] if one.incomplete else []
-    gaps = [gap for gap in one.gaps if gap.code != INCOMPLETE]
+    if not snapshot.proven:
+        return paint.warn("unproven")
+    flaws = [f"incomplete: {', '.join(snapshot.incomplete)}"] if snapshot.incomplete else []
+    gaps = [gap for gap in snapshot.gaps if gap.code != INCOMPLETE]
     for label, accepted in (("gap", False), ("accepted gap", True)):
-        names = [
-            f"{gap.subject} shrunk".lstrip() if gap.code == SHRUNK else gap.subject or gap.code
-            for gap in gaps
-            if gap.accepted is accepted
-        ]
-        if names:
-            flaws.append(
-                f"{label}: {clipped(names[0], 40)}" if len(names) == 1 else counted(len(names), label)
-            )
-    if one.proven and flaws:
+        names = [_gap_name(gap) for gap in gaps if gap.accepted is accepted]
+        if len(names) == 1:
+            flaws.append(f"{label}: {clipped(names[0], 40)}")
+        elif names:
+            flaws.append(counted(len(names), label))
+    if flaws:
         return paint.warn(", ".join(("proven", *flaws)))
-    return paint.good("proven") if one.proven else paint.warn("unproven")
+    return paint.good("proven")
 
 
-def _verified(one: SnapshotData, paint: Paint) -> str:
-    """The date of the last drill if the snapshot has passed it, else the verdict. Damage outdates both."""
-    if one.verdict is None or one.verdict_time is None or one.damaged:
+def _gap_name(gap: GapData) -> str:
+    if gap.code == SHRUNK:
+        return f"{gap.subject} shrunk".lstrip()
+    return gap.subject or gap.code
+
+
+def _verified_cell(snapshot: SnapshotData, paint: Paint) -> str:
+    """Return the date of the last restore test if the snapshot passed it, otherwise its verdict.
+
+    An untested snapshot gets "-". So does a damaged snapshot, because its verdict no longer holds.
+    """
+    if snapshot.verdict is None or snapshot.verdict_time is None or snapshot.damaged:
         return paint.dim("-")
-    if one.verdict == VerdictResult.VERIFIED:
-        return paint.good(f"{one.verdict_time:%Y-%m-%d}")
-    return paint.warn("sealed") if one.verdict == VerdictResult.SEALED else paint.bad("differs")
+    if snapshot.verdict == VerdictResult.VERIFIED:
+        return paint.good(f"{snapshot.verdict_time:%Y-%m-%d}")
+    return paint.warn("sealed") if snapshot.verdict == VerdictResult.SEALED else paint.bad("differs")
 
 
 def metrics(data: BackupsData) -> Iterator[str]:
-    """The newest proven backup of each cluster that is not known to be damaged."""
+    """Yield Prometheus gauges for each cluster's newest proven, undamaged backup, and for known damage."""
     newest: dict[tuple[str, str, str], SnapshotData] = {}
-    for one in data.backups:
-        if one.proven and not one.damaged and one.type == "backup":
-            newest.setdefault((one.engine, one.namespace, one.cluster), one)
-    named = [(cluster_labels(one, data.location), one) for one in newest.values()]
+    for backup in data.backups:
+        if backup.proven and not backup.damaged and backup.type == "backup":
+            newest.setdefault((backup.engine, backup.namespace, backup.cluster), backup)
+    labelled = [(cluster_labels(backup, data.location), backup) for backup in newest.values()]
     yield from gauge(
         "backup_last_success_timestamp",
         "Time of the newest proven backup.",
-        [(labels, one.time.timestamp()) for labels, one in named],
+        [(labels, backup.time.timestamp()) for labels, backup in labelled],
     )
     yield from gauge(
         "backup_size_bytes",
         "Size of the newest proven backup.",
-        [(labels, one.size) for labels, one in named if one.size is not None],
+        [(labels, backup.size) for labels, backup in labelled if backup.size is not None],
     )
     yield from gauge(
         "repository_damage_known",

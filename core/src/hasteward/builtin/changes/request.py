@@ -17,7 +17,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class LoggedChangeData(Result):
-    """`id` is for ``restore --before``. `subject` is the table or database; `rows` is null if not logged."""
+    """A transaction in the database's logs.
+
+    `id` is for ``restore --before``. `subject` is the table or database; `rows` is null if not logged.
+    """
 
     id: str
     time: datetime
@@ -28,7 +31,7 @@ class LoggedChangeData(Result):
 
 @dataclass(frozen=True, slots=True)
 class ChangesData(Result):
-    """The changes `since` then, oldest first."""
+    """The changes after the time `since`, oldest first."""
 
     cluster: ClusterData
     since: datetime
@@ -37,7 +40,7 @@ class ChangesData(Result):
 
 @dataclass(frozen=True, slots=True)
 class ChangesRequest:
-    """List the transactions `since` then that dropped or truncated something, or changed so many `rows`."""
+    """List the transactions after `since` that dropped, truncated, or changed at least `rows` rows."""
 
     command: ClassVar[str] = "get changes"
     cluster: ClusterRequest
@@ -45,8 +48,9 @@ class ChangesRequest:
     rows: int
 
     def perform(self, run: Execution) -> ChangesData:
-        """Read the database's logs."""
-        engine, cluster = run.engine(self.cluster), self.cluster.cluster
+        """Let the engine find the transactions in the database's logs."""
+        engine = run.engine(self.cluster)
+        cluster = self.cluster.cluster
         if not engine.supports("changes"):
             raise InvalidInput(f"engine {engine.info.name} cannot list changes", code="engine.unsupported")
         context = run.context(self.cluster)

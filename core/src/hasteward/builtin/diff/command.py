@@ -44,24 +44,25 @@ TRUST_KEY = per_run(
     " May be repeated.",
     metavar="TABLE",
 )
-#: because the messages about the choice of a snapshot are those of ``restore``, and name this flag
+#: This flag exists because the messages about choosing a snapshot, shared with ``restore``, name it.
 SNAPSHOT_IDS = per_run(
     "snapshot_ids", Kind.LIST, "With --rows: the same as SNAPSHOT.", metavar="ID", spelled="--snapshot"
 )
 
 
-def _work(inputs: Inputs) -> Work:
+def _manifests_work(inputs: Inputs) -> Work:
     from hasteward.builtin.diff.request import DiffRequest
     from hasteward.builtin.diff.text import diff
     from hasteward.domain.snapshot import SnapshotFilter
 
-    chosen = inputs.settings
-    engine, namespace, cluster = (chosen.text(name) for name in ("engine", "namespace", "cluster"))
+    settings = inputs.settings
+    engine, namespace, cluster = (settings.text(name) for name in ("engine", "namespace", "cluster"))
     wanted = SnapshotFilter(engine.lower(), namespace, cluster)
     return Work(DiffRequest(inputs.repository(), inputs.words("snapshot"), wanted), diff)
 
 
-def _moment(inputs: Inputs) -> RecoveryTarget | None:
+def _recovery_target(inputs: Inputs) -> RecoveryTarget | None:
+    """Return the point in time that ``--at`` or ``--before`` names, or None if neither is given."""
     from hasteward.ports.recovery import RecoveryTarget
 
     time = inputs.moment(AT.name) if inputs.typed(AT.name) else None
@@ -83,7 +84,7 @@ def _rows_work(inputs: Inputs) -> Work:
         # Variables that were set for a repair must neither choose the source nor replace a reviewed file.
         instance=settings.integer("instance") if inputs.typed("instance") else None,
         force=bool(inputs.typed("force")),
-        moment=_moment(inputs),
+        moment=_recovery_target(inputs),
         scratch=scratch_options(settings),
         databases=inputs.typed("database"),
         tables=inputs.typed(TABLES.name),
@@ -96,12 +97,12 @@ def _rows_work(inputs: Inputs) -> Work:
     return Work(request, row_diff, to_stderr=takes_stdout(inputs))
 
 
-def _either_work(inputs: Inputs) -> Work:
-    return _rows_work(inputs) if inputs.settings.flag(ROWS.name) else _work(inputs)
+def _work(inputs: Inputs) -> Work:
+    return _rows_work(inputs) if inputs.settings.flag(ROWS.name) else _manifests_work(inputs)
 
 
 _MANIFESTS = Command(
-    _work,
+    _manifests_work,
     "Takes the ids of two snapshots. A single one is compared with the backup before it. Without ids, it"
     " compares the last two backups of the cluster. Reads only manifests, and of directories that were"
     " saved file by file, the lists of files.",
@@ -112,7 +113,7 @@ _MANIFESTS = Command(
     data="hasteward.builtin.diff.request:DiffData",
 )
 COMMAND = Command(
-    _either_work,
+    _work,
     f"{_MANIFESTS.details} With --rows, it compares a snapshot, by default the latest backup, with the live"
     " data or a second snapshot. The live server is only read.",
     settings=(

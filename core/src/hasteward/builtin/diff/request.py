@@ -68,7 +68,7 @@ class DiffData(Result):
 
 @dataclass(frozen=True, slots=True)
 class DiffRequest:
-    """Compare two `snapshots`, a single one with the backup before it, or without any, the last two."""
+    """Compare two `snapshots`, one snapshot with the backup before it, or by default the last two backups."""
 
     command: ClassVar[str] = "diff"
     repository: RepositoryRequest
@@ -76,69 +76,94 @@ class DiffRequest:
     wanted: SnapshotFilter = field(default_factory=SnapshotFilter)
 
     def perform(self, run: Execution) -> DiffData:
-        """Compare them. Only the manifests are read, and the lists of files."""
+        """Compare the two backups. Only their manifests and file lists are read."""
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
         repository.open()
-        pair = self._pair(entries(repository.snapshots(), run.clock.now()))
-        older, newer = sorted(pair, key=lambda one: one.position)
-        before, after = manifest_of(repository, older), manifest_of(repository, newer)
-        tables = recorded(before, "sizes"), recorded(after, "sizes")
+        pair = self._choose_pair(entries(repository.snapshots(), run.clock.now()))
+        older, newer = sorted(pair, key=lambda entry: entry.position)
+        before = manifest_of(repository, older)
+        after = manifest_of(repository, newer)
+        sizes_before = recorded(before, "sizes")
+        sizes_after = recorded(after, "sizes")
+        has_table_sizes = bool(sizes_before and sizes_after)
         return DiffData(
-            older=_compared(older, before.size),
-            newer=_compared(newer, after.size),
-            sections=_data(changes(sections(before), sections(after))),
-            tables=_data(changes(*tables)) if all(tables) else (),
-            objects=_data(changes(recorded(before, "counts"), recorded(after, "counts"))),
-            recorded=all(tables),
-            files=_files(repository, (older, newer), (before, after)),
+            older=_compared_data(older, before.size),
+            newer=_compared_data(newer, after.size),
+            sections=_changes_data(changes(sections(before), sections(after))),
+            tables=_changes_data(changes(sizes_before, sizes_after)) if has_table_sizes else (),
+            objects=_changes_data(changes(recorded(before, "counts"), recorded(after, "counts"))),
+            recorded=has_table_sizes,
+            files=_file_changes(repository, (older, newer), (before, after)),
         )
 
-    def _pair(self, found: Sequence[SnapshotEntry]) -> Sequence[SnapshotEntry]:
+    def _choose_pair(self, listed: Sequence[SnapshotEntry]) -> Sequence[SnapshotEntry]:
+        """Return the two snapshots to compare. `listed` is sorted newest first.
+
+        Unless two are named, the named or newest snapshot is paired with the previous proven backup of the
+        same data.
+        """
         if len(self.snapshots) > 2:  # noqa: PLR2004 (two are compared)
             raise InvalidInput("only two snapshots can be compared", code="snapshot.many")
-        chosen = [called(found, reference) for reference in self.snapshots]
-        found = [entry for entry in found if not entry.snapshot.is_recovered]
-        chosen = chosen or [self._newest(found)]
-        if len(chosen) == 2:  # noqa: PLR2004 (as above)
-            return chosen
-        newest = chosen[0].snapshot
-        for one in found:
-            same = one.snapshot.path == newest.path and one.snapshot.tags.engine == newest.tags.engine
-            # a backup from before selections were recorded may be of any
-            same = same and one.snapshot.tags.selection in {"", newest.tags.selection}
-            if one.proven and same and one.position < chosen[0].position:
-                return [one, chosen[0]]
-        raise _too_few(f"there is no proven backup of {newest.path} before {newest.short_id}")
+        named_entries = [called(listed, reference) for reference in self.snapshots]
+        if len(named_entries) > 1:
+            return named_entries
+        backups = [entry for entry in listed if not entry.snapshot.is_recovered]
+        newer_entry = named_entries[0] if named_entries else self._newest(backups)
+        newer = newer_entry.snapshot
+        for entry in backups:
+            is_same_source = (
+                entry.snapshot.path == newer.path and entry.snapshot.tags.engine == newer.tags.engine
+            )
+            # A backup from before selections were recorded may have any selection.
+            is_same_selection = entry.snapshot.tags.selection in {"", newer.tags.selection}
+            if (
+                entry.proven
+                and is_same_source
+                and is_same_selection
+                and entry.position < newer_entry.position
+            ):
+                return [entry, newer_entry]
+        raise _too_few_backups(f"there is no proven backup of {newer.path} before {newer.short_id}")
 
-    def _newest(self, found: Sequence[SnapshotEntry]) -> SnapshotEntry:
-        """The newest that matches. Raises InvalidInput if there are several clusters."""
-        proven = [one for one in found if one.proven and self.wanted.matches(one.snapshot)]
+    def _newest(self, backups: Sequence[SnapshotEntry]) -> SnapshotEntry:
+        """Return the newest matching proven backup. Raises InvalidInput unless exactly one cluster
+        matches.
+        """
+        proven = [entry for entry in backups if entry.proven and self.wanted.matches(entry.snapshot)]
         if not proven:
-            raise _too_few("the repository holds no proven backup that matches")
+            raise _too_few_backups("the repository holds no proven backup that matches")
         require_one_cluster(proven, self.wanted)
         return proven[0]
 
 
-def _files(
+def _file_changes(
     repository: Repository, pair: Sequence[SnapshotEntry], manifests: Sequence[Manifest]
 ) -> tuple[FileData, ...] | None:
+    """Return the files that differ, or None unless both backups were saved file by file."""
     from hasteward.app.execution import launcher_of
     from hasteward.builtin.diff.restic import changed_files
 
     if not all(manifest.tree for manifest in manifests):
         return None
-    found = changed_files(launcher_of(repository), *(entry.snapshot.id for entry in pair))
-    return tuple(FileData(name, change) for path, change in found if (name := named(path, manifests)))
+    older, newer = pair
+    files = []
+    for path, change in changed_files(launcher_of(repository), older.snapshot.id, newer.snapshot.id):
+        name = named(path, manifests)
+        if name:
+            files.append(FileData(name, change))
+    return tuple(files)
 
 
-def _too_few(message: str) -> InvalidInput:
+def _too_few_backups(message: str) -> InvalidInput:
     return InvalidInput(message, hint="hasteward get backups", code="snapshot.none")
 
 
-def _compared(entry: SnapshotEntry, size: int) -> ComparedData:
+def _compared_data(entry: SnapshotEntry, size: int) -> ComparedData:
     return ComparedData(entry.snapshot.id, entry.snapshot.time, entry.snapshot.path, size)
 
 
-def _data(found: Iterable[Change]) -> tuple[ChangeData, ...]:
-    return tuple(ChangeData(one.within, one.name, one.before, one.after) for one in found)
+def _changes_data(differences: Iterable[Change]) -> tuple[ChangeData, ...]:
+    return tuple(
+        ChangeData(change.within, change.name, change.before, change.after) for change in differences
+    )

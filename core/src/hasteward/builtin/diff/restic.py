@@ -7,13 +7,20 @@ from collections.abc import Iterator
 
 from hasteward.adapters.restic.process import Launcher
 
-#: by restic's mark
+#: the kind of change for each "modifier" of ``restic diff``
 _CHANGES = {"+": "added", "-": "removed"}
 
 
 def changed_files(launcher: Launcher, older: str, newer: str) -> Iterator[tuple[str, str]]:
-    """Each path, with ``added``, ``removed`` or ``changed``. A directory has a slash at its end."""
-    answer = launcher.run(["diff", "--json", "--no-lock", older, newer], doing="comparing the files")
-    for line in answer.splitlines():
-        if line.startswith(b"{") and (message := json.loads(line)).get("message_type") == "change":
+    """Yield each path that differs between two snapshots, with ``added``, ``removed`` or ``changed``.
+
+    A directory ends in a slash. restic prints lines such as
+    ``{"message_type":"change","path":"/srv/a.txt","modifier":"+"}``.
+    """
+    output = launcher.run(["diff", "--json", "--no-lock", older, newer], doing="comparing the files")
+    for line in output.splitlines():
+        if not line.startswith(b"{"):
+            continue
+        message = json.loads(line)
+        if message.get("message_type") == "change":
             yield message["path"], _CHANGES.get(message["modifier"], "changed")

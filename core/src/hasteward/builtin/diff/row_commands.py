@@ -34,7 +34,9 @@ def next_commands(
     if not has_file:
         return replace(commands, write=writing.command_line(command))
     pager = "zless" if compressed(file) else "less"
-    return replace(commands, review=f"{pager} {shell_word(file)}", apply=_apply(comparison.client, file))
+    return replace(
+        commands, review=f"{pager} {shell_word(file)}", apply=_apply_command(comparison.client, file)
+    )
 
 
 def _file_name(database: str, snapshot_id: str) -> str:
@@ -51,7 +53,8 @@ def _most_changed_column(comparison: RowComparison) -> str:
     return max(rows_by_column, key=lambda column: rows_by_column[column], default="")
 
 
-def _apply(client: tuple[str, ...], file: str) -> str:
+def _apply_command(client: tuple[str, ...], file: str) -> str:
+    """Return the shell command that feeds the script to the database's client, or "" without a client."""
     if not client:
         return ""
     client_command = " ".join(map(shell_word, client))

@@ -133,12 +133,12 @@ class RowDiffData(Result):
 
     @property
     def status(self) -> ExitCode:
-        """PARTIAL if something was not compared. Differences are no failure."""
+        """The exit status: PARTIAL if something was not compared. Differences are no failure."""
         return ExitCode.PARTIAL if self.errors_within else ExitCode.OK
 
     @property
     def errors_within(self) -> tuple[ErrorData, ...]:
-        """Why the status is PARTIAL."""
+        """The error that explains the status PARTIAL, if any."""
         names = [database.name for database in self.databases if database.partial]
         if not names:
             return ()

@@ -25,7 +25,7 @@ _NUMBERS = ("MISSING", "CHANGED", "NEW", "CONFLICTS")
 
 
 def row_diff(data: RowDiffData, paint: Paint) -> Iterator[str]:
-    """For each database: the tables that differ, the notes, what the script does, and the next commands."""
+    """Yield for each database the differing tables, notes, what the script does, and the next commands."""
     if data.dry_run or data.source is None:
         yield from dry_run(data.plan, paint)
         return
@@ -71,7 +71,9 @@ def _may_have_lost_rows(database: ComparedDatabaseData) -> bool:
 
 
 def _tables(database: ComparedDatabaseData) -> Iterator[str]:
-    counts, rows = _counts(database), []
+    """Yield the row counts of the tables that differ, and the number of equal tables."""
+    counts = _counts(database)
+    rows = []
     for name, count in counts.items():
         numbers = (count.missing, count.changed, count.new, count.conflicts)
         if any(numbers):
@@ -95,7 +97,9 @@ def _notes(database: ComparedDatabaseData, paint: Paint) -> Iterator[str]:
 
 
 def _script(data: RowDiffData, database: ComparedDatabaseData) -> Iterator[str]:
-    counts, commands = _counts(database).values(), database.commands
+    """Yield what the SQL script does or would do, and the commands that write, review and apply it."""
+    counts = _counts(database).values()
+    commands = database.commands
     inserts = sum(count.inserts for count in counts)
     updates = sum(count.updates for count in counts)
     left_out = sum(count.missing for count in counts) - inserts
@@ -117,6 +121,7 @@ def _script(data: RowDiffData, database: ComparedDatabaseData) -> Iterator[str]:
 
 
 def _deleted_on_purpose(data: RowDiffData) -> str:
+    """Return the warning that the script also brings back rows that were deleted on purpose."""
     if data.source and data.source.instance is not None:
         return "Rows that the other branch has deleted on purpose count as missing, and come back too."
     if data.against:
@@ -128,6 +133,7 @@ def _deleted_on_purpose(data: RowDiffData) -> str:
 
 
 def _choices(database: ComparedDatabaseData) -> Iterator[str]:
+    """Yield the suggestions for ``--trust-key`` and ``--changed``, each with its risk."""
     commands = database.commands
     if commands.trust_keys:
         tables = printable(some_of(database.doubted_keys))

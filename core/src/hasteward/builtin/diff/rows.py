@@ -46,9 +46,11 @@ class _ScriptSink:
 
 @dataclass(frozen=True, slots=True)
 class RowDiffRequest(CompareParameters):
-    """Compare rows: of the latest backup, or of one of `snapshots`, a `moment` and member `instance`, with
-    the live data; or of two of them with each other. `file` receives the script that puts the missing rows
-    back. `flags` lead to the cluster and the repository, for suggested commands.
+    """Compare the rows of one source with the live data, or of two sources with each other.
+
+    A source is one of `snapshots`, a `moment` or member `instance`; the default is the latest backup. `file`
+    receives the script that puts the missing rows back. `flags` name the cluster and the repository in
+    suggested commands.
     """
 
     command: ClassVar[str] = "diff"
@@ -60,11 +62,11 @@ class RowDiffRequest(CompareParameters):
 
     @property
     def output_file(self) -> tuple[str, bool]:
-        """The file and `force`: they stay on this machine if a worker carries the request out."""
+        """The output file and `force`. This machine writes the file even if a worker runs the request."""
         return self.file, self.force
 
     def perform(self, run: Execution) -> RowDiffData:
-        """Compare them. The file appears under its name only when it is complete."""
+        """Compare the rows. The script file appears under its name only when it is complete."""
         engine = run.engine(self.cluster)
         require_valid(engine, self.cluster.options, self)
         if self.file:
@@ -90,6 +92,7 @@ class RowDiffRequest(CompareParameters):
             return self._data(run, comparison.run())
 
     def _require(self, run: Execution, capability: Capability) -> None:
+        """Raise unless the engine has the capability and the user has the privileges that it needs."""
         engine = run.engine(self.cluster, capability)
         rights.require(run, self.cluster, engine, capability, leased=False)
 
@@ -98,14 +101,15 @@ class RowDiffRequest(CompareParameters):
         return self.cluster.command("diff", "--rows", flags=flags)
 
     def _data(self, run: Execution, result: CompareResult) -> RowDiffData:
-        again = by_ids(self, result.snapshots)
+        """Convert the comparison's result, and add the suggested commands for each database."""
+        pinned_parameters = by_ids(self, result.snapshots)
         databases = []
         for database in result.databases:
             comparison = database.comparison
             commands = next_commands(
                 comparison,
                 database=database.name,
-                asked=again,
+                asked=pinned_parameters,
                 command=self._base_command(),
                 is_branch=is_branch(result.snapshots[0]),
             )

@@ -8,13 +8,15 @@ from typing import Any
 
 from hasteward.domain.manifest import Manifest
 
+#: sizes or counts, keyed by database ("" for a section) and name
 Numbers = Mapping[tuple[str, str], int]
 
 
 @dataclass(frozen=True, slots=True)
 class Change:
-    """A number that differs; None if the item does not exist in that backup. `within` is the database, if
-    any.
+    """A size or count that differs between two backups.
+
+    `before` or `after` is None if the item does not exist in that backup. `within` is the database, if any.
     """
 
     within: str
@@ -24,41 +26,51 @@ class Change:
 
     @property
     def by(self) -> int:
-        """The difference."""
+        """The growth, negative for a decrease. A missing item counts as 0."""
         return (self.after or 0) - (self.before or 0)
 
 
 def changes(before: Numbers, after: Numbers) -> tuple[Change, ...]:
-    """The numbers that differ, largest difference first."""
-    found = [Change(*key, before.get(key), after.get(key)) for key in sorted(before.keys() | after.keys())]
-    return tuple(sorted((one for one in found if one.before != one.after), key=lambda one: -abs(one.by)))
+    """Return the numbers that differ, largest difference first."""
+    differences = []
+    for key in sorted(before.keys() | after.keys()):
+        if before.get(key) != after.get(key):
+            database, name = key
+            differences.append(Change(database, name, before.get(key), after.get(key)))
+    return tuple(sorted(differences, key=lambda change: -abs(change.by)))
 
 
 def sections(manifest: Manifest) -> Numbers:
-    """The size of each section of the dump in bytes. Each database is a section."""
+    """Return the size of each section of the dump in bytes. Each database is a section."""
     return {("", section.key): section.length for section in manifest.sections}
 
 
-def recorded(manifest: Manifest, what: str) -> Numbers:
-    """``sizes`` (bytes on disk, by table) or ``counts`` (objects, by kind) of each database."""
-    return {
-        (database, name): int(number)
-        for database, entry in _databases(manifest)
-        for name, number in (entry.get(what) or {}).items()
-    }
+def recorded(manifest: Manifest, statistic: str) -> Numbers:
+    """Return a statistic of all databases: ``sizes`` (bytes by table) or ``counts`` (objects by kind)."""
+    numbers = {}
+    for database, entry in _databases(manifest):
+        for name, number in (entry.get(statistic) or {}).items():
+            numbers[database, name] = int(number)
+    return numbers
 
 
 def named(path: str, manifests: Iterable[Manifest]) -> str:
-    """A path of a tree, below the name of its directory; "" if it is in none of the directories."""
+    """Translate a path in a snapshot to a path that starts with the name of its backed-up directory.
+
+    Returns "" if the path is in none of the manifests' directories.
+    """
     for manifest in manifests:
-        for name, saved in (manifest.catalog.get("directories") or {}).items():
-            if path.startswith(f"{saved}/"):
-                return str(name) + path.removeprefix(saved)
+        for name, stored_path in (manifest.catalog.get("directories") or {}).items():
+            if path.startswith(f"{stored_path}/"):
+                return str(name) + path.removeprefix(stored_path)
     return ""
 
 
 def _databases(manifest: Manifest) -> Iterator[tuple[str, Mapping[str, Any]]]:
-    """The databases in the catalog, whose key is different for each engine."""
+    """Yield the name and catalog entry of each database.
+
+    All groups of the catalog are searched, because each engine lists its databases under another key.
+    """
     for group in manifest.catalog.values():
         if isinstance(group, Mapping):
             for name, entry in group.items():

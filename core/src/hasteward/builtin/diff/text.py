@@ -12,44 +12,48 @@ if TYPE_CHECKING:
     from hasteward.builtin.diff.request import ChangeData, DiffData
     from hasteward.cli.paint import Paint
 
-_SHOWN = 20
+_MAX_ROWS = 20
 
 
 def diff(data: DiffData, paint: Paint) -> Iterable[str]:
-    """The two backups, then the sections, tables and numbers of objects, or the files that have changed."""
-    for one in (data.older, data.newer):
-        yield f"{paint.bold(one.id[:8])}  {moment(one.time)}  {size(one.size)}  {one.path}"
+    """Yield the two backups, then the changed files, or the changed sections, tables and object counts."""
+    for backup in (data.older, data.newer):
+        yield f"{paint.bold(backup.id[:8])}  {moment(backup.time)}  {size(backup.size)}  {backup.path}"
     if data.files is not None:
         yield ""
-        yield from [f"{one.change:7}  {one.path}" for one in data.files] or ["No file has changed."]
+        for file in data.files:
+            yield f"{file.change:7}  {file.path}"
+        if not data.files:
+            yield "No file has changed."
         return
     if not (data.sections or data.tables or data.objects):
         yield "The manifests show no changes."
-    yield from _sizes("SECTION", data.sections)
-    yield from _sizes("TABLE, ON DISK", data.tables)
+    yield from _size_table("SECTION", data.sections)
+    yield from _size_table("TABLE, ON DISK", data.tables)
     if not data.recorded:
         yield ""
         yield "Table sizes are not compared, because they are not recorded in both backups."
     if data.objects:
         yield ""
-    for kind in data.objects[:_SHOWN]:
-        more = (kind.after or 0) - (kind.before or 0)
-        yield f"{kind.database}: {more:+d} {kind.name.replace('_', ' ')} ({kind.after or 0})"
+    for kind in data.objects[:_MAX_ROWS]:
+        difference = (kind.after or 0) - (kind.before or 0)
+        yield f"{kind.database}: {difference:+d} {kind.name.replace('_', ' ')} ({kind.after or 0})"
 
 
-def _sizes(what: str, found: Sequence[ChangeData]) -> Iterable[str]:
-    if not found:
+def _size_table(heading: str, changes: Sequence[ChangeData]) -> Iterable[str]:
+    """Yield a table of the largest size changes, and the number of changes left out."""
+    if not changes:
         return
     rows = [
         (
-            f"{one.database} {one.name}".strip(),
-            "-" if one.before is None else size(one.before),
-            "-" if one.after is None else size(one.after),
-            signed((one.after or 0) - (one.before or 0)),
+            f"{change.database} {change.name}".strip(),
+            "-" if change.before is None else size(change.before),
+            "-" if change.after is None else size(change.after),
+            signed((change.after or 0) - (change.before or 0)),
         )
-        for one in found[:_SHOWN]
+        for change in changes[:_MAX_ROWS]
     ]
     yield ""
-    yield from table((what, "BEFORE", "AFTER", "CHANGE"), rows, right=("BEFORE", "AFTER", "CHANGE"))
-    if len(found) > _SHOWN:
-        yield f"... and {len(found) - _SHOWN} with smaller changes (--output json has them all)"
+    yield from table((heading, "BEFORE", "AFTER", "CHANGE"), rows, right=("BEFORE", "AFTER", "CHANGE"))
+    if len(changes) > _MAX_ROWS:
+        yield f"... and {len(changes) - _MAX_ROWS} with smaller changes (--output json has them all)"

@@ -7,7 +7,7 @@ from hasteward.hookspecs import CommandSpec, hookimpl
 
 @hookimpl
 def commands() -> tuple[CommandSpec, ...]:
-    """Its commands."""
+    """Register the commands ``engines`` and ``plugins``."""
     return (
         CommandSpec(
             "engines",

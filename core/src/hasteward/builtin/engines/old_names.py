@@ -25,8 +25,8 @@ _SUSPECT = re.compile(
 def old_names(module: str) -> dict[str, str]:
     """Return the old names that the package of `module` uses, each with its new name."""
     used_names: set[str] = set()
-    for path in _files(module):
-        used_names.update(_used(path.read_text(encoding="utf-8")))
+    for path in _source_files(module):
+        used_names.update(_used_names(path.read_text(encoding="utf-8")))
     new_names = {}
     for name in sorted(used_names):
         new_name = RENAMED.get(name) or _public_name(name)
@@ -48,8 +48,8 @@ def _public_name(full_name: str) -> str | None:
     return f"hasteward.{name}" if value is getattr(hasteward, name) else None
 
 
-def _files(module: str) -> Iterator[Path]:
-    """The source files of a package, or the file of a single module."""
+def _source_files(module: str) -> Iterator[Path]:
+    """Yield the source files of the top-level package of `module`, or its only file if it is no package."""
     top = sys.modules.get(module.partition(".")[0])
     for folder in getattr(top, "__path__", ()):
         yield from Path(folder).rglob("*.py")
@@ -57,17 +57,17 @@ def _files(module: str) -> Iterator[Path]:
         yield Path(str(getattr(top, "__file__", "")))
 
 
-def _used(source: str) -> Iterator[str]:
-    """The full names that the source imports, or uses through an imported module."""
+def _used_names(source: str) -> Iterator[str]:
+    """Yield the full names that the source imports, or uses through an imported module."""
     if not _SUSPECT.search(source):
         return
     tree = ast.parse(source)
     modules: dict[str, str] = {}
     for node in ast.walk(tree):
         if isinstance(node, ast.ImportFrom) and not node.level:
-            modules |= {each.asname or each.name: f"{node.module}.{each.name}" for each in node.names}
+            modules |= {alias.asname or alias.name: f"{node.module}.{alias.name}" for alias in node.names}
         elif isinstance(node, ast.Import):
-            modules |= {each.asname: each.name for each in node.names if each.asname}
+            modules |= {alias.asname: alias.name for alias in node.names if alias.asname}
     yield from modules.values()
     for node in ast.walk(tree):
         if isinstance(node, ast.Attribute):

@@ -38,7 +38,10 @@ class PluginsData(Result):
 def _text(data: PluginsData, paint: Paint) -> Iterable[str]:
     from hasteward.cli.render.units import table
 
-    rows = [(one.name, one.kind, ", ".join(one.commands), ", ".join(one.hooks)) for one in data.plugins]
+    rows = [
+        (plugin.name, plugin.kind, ", ".join(plugin.commands), ", ".join(plugin.hooks))
+        for plugin in data.plugins
+    ]
     yield from table(("PLUGIN", "KIND", "COMMANDS", "HOOKS"), rows)
     yield from (f"{paint.bad('problem:')} {text}" for text in data.problems)
     if data.switched_off:
@@ -46,25 +49,28 @@ def _text(data: PluginsData, paint: Paint) -> Iterable[str]:
 
 
 def _answer(inputs: Inputs) -> Answer:
+    """List the loaded plugins, the broken or clashing plugins, and the plugins that are switched off."""
     plugins = inputs.execution.plugins
-    rows = tuple(
-        PluginData(
-            one.name,
-            "built-in" if one.is_built_in else "engine" if one.is_engine else "plugin",
-            one.origin,
-            one.hooks,
-            tuple(
-                spec.name
-                for spec in one.commands
-                if spec.mode is not None or any(spec is kept for kept in plugins.commands)
-            ),
-            tuple(option.name for option in one.options),
+    rows = []
+    for plugin in plugins.loaded:
+        if plugin.is_built_in:
+            kind = "built-in"
+        elif plugin.is_engine:
+            kind = "engine"
+        else:
+            kind = "plugin"
+        # A command whose name was taken by another plugin is left out.
+        commands = tuple(
+            spec.name
+            for spec in plugin.commands
+            if spec.mode is not None or any(spec is registered for registered in plugins.commands)
         )
-        for one in plugins.loaded
-    )
-    problems = [f"{one.name} cannot be loaded: {one.reason}" for one in plugins.broken]
-    problems += [f"{one.name}: {one.reason}" for one in plugins.clashes]
-    return Answer(PluginsData(rows, tuple(problems), tuple(entry.name for entry in plugins.off)), _text)
+        options = tuple(option.name for option in plugin.options)
+        rows.append(PluginData(plugin.name, kind, plugin.origin, plugin.hooks, commands, options))
+    problems = [f"{broken.name} cannot be loaded: {broken.reason}" for broken in plugins.broken]
+    problems += [f"{clash.name}: {clash.reason}" for clash in plugins.clashes]
+    switched_off = tuple(entry.name for entry in plugins.off)
+    return Answer(PluginsData(tuple(rows), tuple(problems), switched_off), _text)
 
 
 COMMAND = Command(

@@ -66,15 +66,16 @@ class EnginesRequest:
     command: ClassVar[str] = "engines"
 
     def perform(self, run: Execution) -> EnginesData:
-        """List them, and also the broken ones."""
+        """List the engines, and the plugins that could not be loaded."""
         plugins = run.plugins
-        engines = tuple(_engine(plugins.engines[name]) for name in sorted(plugins.engines))
-        broken = tuple(BrokenData(one.name, one.origin, one.reason) for one in plugins.broken)
+        engines = tuple(_engine_data(plugins.engines[name]) for name in sorted(plugins.engines))
+        broken = tuple(BrokenData(plugin.name, plugin.origin, plugin.reason) for plugin in plugins.broken)
         return EnginesData(engines, broken)
 
 
-def _engine(engine: Engine) -> EngineData:
-    found = []
+def _engine_data(engine: Engine) -> EngineData:
+    """Describe an engine. A capability counts as supported only if it is both declared and implemented."""
+    capabilities = []
     for capability in Capability:
         declared = engine.info.capability(capability)
         reason = declared.reason if isinstance(declared, Unsupported) else ""
@@ -83,6 +84,6 @@ def _engine(engine: Engine) -> EngineData:
                 engine.require(capability)
             except InvalidInput:
                 reason = "it is declared, but not implemented"
-        found.append(CapabilityData(capability.value, not reason, reason))
+        capabilities.append(CapabilityData(capability.value, not reason, reason))
     old = tuple(OldNameData(name, now) for name, now in old_names(engine.module).items())
-    return EngineData(engine.info.name, engine.info.title, tuple(found), old)
+    return EngineData(engine.info.name, engine.info.title, tuple(capabilities), old)

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 
 def engines(data: EnginesData, paint: Paint) -> Iterable[str]:
-    """The installed engines and their capabilities."""
+    """Yield a table of engines and capabilities, the reasons for missing capabilities, and broken plugins."""
     if not data.engines and not data.broken:
         yield "No engine is installed."
         yield f"  hint: {INSTALL_AN_ENGINE}"
@@ -34,19 +34,22 @@ def engines(data: EnginesData, paint: Paint) -> Iterable[str]:
             for capability in engine.capabilities:
                 if not capability.supported:
                     reasons.setdefault(capability.reason, []).append(capability.name)
-            yield from (f"{engine.name}: no {', '.join(what)}: {why}" for why, what in reasons.items())
+            yield from (
+                f"{engine.name}: no {', '.join(unsupported)}: {reason}"
+                for reason, unsupported in reasons.items()
+            )
             yield from _old_names(engine)
     for broken in data.broken:
         yield f"{paint.bad('broken')} {broken.name} ({broken.origin}): {broken.reason}"
 
 
 def _old_names(engine: EngineData) -> Iterable[str]:
-    """The new names as import statements, which can be pasted into the engine."""
+    """Yield import statements that replace the engine's outdated names and can be pasted into its code."""
     modules: dict[str, list[str]] = {}
     for old in engine.old_names:
         module, _, name = old.now.rpartition(".")
-        was = old.name.rpartition(".")[2]
-        modules.setdefault(module, []).append(name if name == was else f"{name} as {was}")
+        old_name = old.name.rpartition(".")[2]
+        modules.setdefault(module, []).append(name if name == old_name else f"{name} as {old_name}")
     if modules:
         yield f"{engine.name}: uses {len(engine.old_names)} old names of hasteward, which still work; now:"
         yield from (f"  from {module} import {', '.join(sorted(names))}" for module, names in modules.items())

@@ -18,12 +18,15 @@ class InitAnew:
     """Carry out `request`, and write the new id to the BackupRepository."""
 
     command: ClassVar[str] = "init"
-    #: the Job for a claim may not change a BackupRepository
+    #: the Job for a PVC may not change a BackupRepository
     on_this_machine: ClassVar[bool] = True
     request: InitRequest
 
     def perform(self, run: Execution) -> InitData:
-        """Whoever may not change the object gets a warning with the command for that."""
+        """Create or accept the repository, and annotate the BackupRepository to accept its new id.
+
+        A user who may not change that object gets a warning with the command for an administrator.
+        """
         repository = self.request.repository
         data: InitData = run.perform(replace(self.request, repository=replace(repository, expected_ids=())))
         if data.dry_run or data.id in repository.expected_ids:

@@ -34,8 +34,12 @@ def _work(inputs: Inputs) -> Work:
 
     name = inputs.settings.text("from")
     like = named_repository(inputs, name) if name else None
-    flag = inputs.settings.flag
-    request = InitRequest(inputs.repository(), flag("force"), like, flag("if_missing"))
+    request = InitRequest(
+        inputs.repository(),
+        force=inputs.settings.flag("force"),
+        like=like,
+        if_missing=inputs.settings.flag("if_missing"),
+    )
     # A deployment runs --if-missing at every sync; only a person may replace a repository.
     is_deliberate = request.force or not request.if_missing
     if request.repository.expected_ids and is_deliberate:

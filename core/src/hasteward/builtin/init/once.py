@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     from hasteward.app.execution import Execution
     from hasteward.ports.request import RepositoryRequest
 
-#: not imported from the operator, which is optional
+#: The prefix that names a BackupRepository. It is not imported from the operator, which is optional.
 DECLARED = "kubernetes:"
 REPOSITORIES = Resource("clinic.hasteward.prplanit.com", "v1alpha1", "backuprepositories")
 #: the annotation of a BackupRepository that accepts a repository with another id than the one in its status
@@ -29,34 +29,43 @@ ACCEPTED_ID = "clinic.hasteward.prplanit.com/accept-id"
 
 
 class CreationRecord:
-    """What Kubernetes remembers of the repository ``kubernetes:NAME``. Raises the Api* errors."""
+    """The ConfigMap entry that records that the repository ``kubernetes:NAME`` was created.
+
+    The methods raise the Api* errors.
+    """
 
     def __init__(self, run: Execution, request: RepositoryRequest) -> None:
-        self._run, self._access, self._api = run, request.access, run.kubernetes(request.access)
+        self._run = run
+        self._access = request.access
+        self._api = run.kubernetes(request.access)
         name = request.name.removeprefix(DECLARED)
         self._declared = self._api.get(REPOSITORIES, "", name)
         restic = self._declared["spec"]["restic"]
-        self._namespace, self._name = restic["passwordSecretRef"]["namespace"], f"hasteward-repository-{name}"
+        self._namespace = restic["passwordSecretRef"]["namespace"]
+        self._name = f"hasteward-repository-{name}"
         self._key = hashlib.sha256(restic["repository"].encode()).hexdigest()
 
     def has_existed(self) -> bool:
-        """Whether a repository was at this location."""
+        """Return whether a repository has ever existed at this location."""
         try:
-            return self._key in (self._api.get(CONFIG_MAPS, self._namespace, self._name).get("data") or {})
+            record = self._api.get(CONFIG_MAPS, self._namespace, self._name)
         except (ApiNotFound, ApiForbidden):
-            # it or the account's role is older than such records, or the namespace went with the volume
+            # The repository or the account's role predates these records, or the namespace was deleted
+            # with the volume. The BackupRepository's status shows whether it was ever opened.
             return "snapshotCount" in (self._declared.get("status") or {})
+        return self._key in (record.get("data") or {})
 
     def write(self) -> None:
-        """Record that it exists. Who may only open the repository gets a warning."""
+        """Record that the repository exists. Without the privilege to write the ConfigMap, only warn."""
         try:
             self._add()
-        except ApiConflict:  # with the other Job of an installation
+        except ApiConflict:  # the installation's other Job wrote at the same time
             self._add()
         except ApiForbidden as error:
             self._run.warn("repository.unrecorded", f"the repository is not recorded: {error.message}")
 
     def _add(self) -> None:
+        """Add this location to the ConfigMap, and create the ConfigMap if it is missing."""
         entry = {self._key: "created"}
         try:
             record = self._api.get(CONFIG_MAPS, self._namespace, self._name)
@@ -64,12 +73,17 @@ class CreationRecord:
             record = {"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"name": self._name}}
             self._api.create(CONFIG_MAPS, self._namespace, record | {"data": entry})
             return
-        if self._key not in (data := record.get("data") or {}):
+        data = record.get("data") or {}
+        if self._key not in data:
             self._api.replace(CONFIG_MAPS, self._namespace, self._name, record | {"data": data | entry})
 
     @contextmanager
     def locked(self) -> Iterator[None]:
-        """Wait for our turn. Two restics that create a repository at once leave keys that do not fit it."""
+        """Hold a Lease for this location during the block, waiting for it if necessary.
+
+        Two restic processes that create a repository at once leave keys that do not fit it. An account that
+        may not take Leases goes on without the lock.
+        """
         context = self._run.reading(self._access, {})
         subject = ClusterRef("init", self._namespace, self._key[:12])
         deadline = context.clock.monotonic() + 2 * lease.DURATION_SECONDS

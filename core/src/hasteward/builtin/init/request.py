@@ -21,10 +21,11 @@ if TYPE_CHECKING:
     from hasteward.app.execution import Execution
     from hasteward.ports.repository import Repository
 
-_ACCEPT = Plan("accept the repository that is there", (Step("remember its id on this machine"),))
+_ACCEPT_PLAN = Plan("accept the repository that is there", (Step("remember its id on this machine"),))
 
 
-def _plan(like: str) -> Plan:
+def _creation_plan(like: str) -> Plan:
+    """Return the plan to create a repository. `like` is the repository whose chunker is copied, or ""."""
     chunker = f" with the chunker of {without_passwords(like)}" if like else ""
     create = f"create it{chunker} and remember its id on this machine"
     return Plan(
@@ -45,9 +46,11 @@ class InitData(Result):
 
 @dataclass(frozen=True, slots=True)
 class InitRequest:
-    """Create a repository. `force` forgets the id of the one that was at this location before. With the
-    chunker parameters of `like`, copies between the two repositories share data. With `if_missing`, one that
-    is there already is accepted, unless another was there before.
+    """Create a repository.
+
+    `force` forgets the id of the repository that was at this location before. With the chunker parameters of
+    `like`, copies between the two repositories share data. With `if_missing`, an existing repository is
+    accepted, unless a different repository was there before.
     """
 
     command: ClassVar[str] = "init"
@@ -57,7 +60,7 @@ class InitRequest:
     if_missing: bool = False
 
     def perform(self, run: Execution) -> InitData:
-        """Create it. No other request does."""
+        """Create the repository, or accept the existing one. No other request creates a repository."""
         like = run.repository(self.like, beside=self.repository) if self.like else None
         if like is not None:
             like.open()
@@ -69,34 +72,48 @@ class InitRequest:
         return self._create(run, repository, like)
 
     def _create_once(self, run: Execution, repository: Repository, like: Repository | None) -> InitData:
+        """Create the repository of a BackupRepository, or raise Refused if it has existed and is gone.
+
+        A deployment repeats `init` at every sync, and must not hide lost backups behind an empty repository.
+        """
         record = CreationRecord(run, self.repository)
-        with nullcontext() if run.dry_run or self._would_accept(repository) else record.locked():
+        will_create = not run.dry_run and not self._would_accept(repository)
+        lock = record.locked() if will_create else nullcontext()
+        with lock:
+            # Look again: another Job may have created the repository while this run waited for the lock.
             if not self._would_accept(repository) and record.has_existed():
-                anew = command_for(self.repository.location, self.repository.words, "init", "--force")
+                force_command = command_for(
+                    self.repository.location, self.repository.words, "init", "--force"
+                )
                 raise Refused(
                     f"the repository of {self.repository.name} is lost: it has existed, and now there is"
                     f" none at {without_passwords(self.repository.location)}",
-                    hint=f"bring its volume or bucket back; to give up its backups and begin anew: {anew}",
+                    hint="bring its volume or bucket back; to give up its backups and begin anew:"
+                    f" {force_command}",
                     code="repository.gone",
                 )
             data = self._create(run, repository, like)
-            # afterwards, or a run that is killed would leave the record of a repository that never was
+            # Record it last. Otherwise a killed run would leave a record without a repository.
             if not run.dry_run:
                 record.write()
             return data
 
     def _create(self, run: Execution, repository: Repository, like: Repository | None) -> InitData:
-        location, plan = self.repository.location, _plan(self.like.location if self.like else "")
+        """Create the repository. With `force` or `if_missing`, accept an existing repository instead."""
+        location = self.repository.location
+        plan = _creation_plan(self.like.location if self.like else "")
         if run.dry_run:
             accepted = self._would_accept(repository)
-            plan = _ACCEPT if accepted else plan
+            plan = _ACCEPT_PLAN if accepted else plan
             run.approve(plan)
             return InitData("", location, dry_run=True, plan=plan_data(plan), accepted=accepted)
         if self.force:
             run.world.forget(location)
         if self.if_missing and self._would_accept(repository):
             info = repository.open()
-            return InitData(info.id, info.location, dry_run=False, plan=plan_data(_ACCEPT), accepted=True)
+            return InitData(
+                info.id, info.location, dry_run=False, plan=plan_data(_ACCEPT_PLAN), accepted=True
+            )
         try:
             info = repository.init(like)
         except InvalidInput as error:
@@ -108,33 +125,42 @@ class InitRequest:
                 "repository.accepted",
                 f"there is already a repository: {info.id[:10]} is accepted from now on",
             )
-            return InitData(info.id, info.location, dry_run=False, plan=plan_data(_ACCEPT), accepted=True)
+            return InitData(
+                info.id, info.location, dry_run=False, plan=plan_data(_ACCEPT_PLAN), accepted=True
+            )
         return InitData(info.id, info.location, dry_run=False, plan=plan_data(plan), accepted=False)
 
     def _require_not_lost(self, run: Execution, repository: Repository) -> None:
-        """Refuse to bury a deleted repository that can be restored, also if this machine never knew it."""
+        """Raise Refused if the bucket holds a deleted repository that can still be recovered.
+
+        A new repository would be written over it. The check works even if this machine never used it.
+        """
         try:
             store_protections(run, self.repository, "looking for a deleted repository in the bucket")
         except (HastewardError, ModuleNotFoundError):
-            # nobody can tell whether one was deleted, which matters only if none is there
+            # It is unknown whether a repository was deleted. That matters only if none exists now.
             if not self._would_accept(repository):
                 raise
-        if not getattr(repository, "way_back", str)():
+        recovery_hint = getattr(repository, "way_back", None)
+        if recovery_hint is None or not recovery_hint():
             return
         try:
             repository.open()
         except RepositoryMissing as error:
-            anew = command_for(self.repository.location, self.repository.words, "init", "--force")
+            force_command = command_for(self.repository.location, self.repository.words, "init", "--force")
             raise Refused(
                 f"the repository at {without_passwords(self.repository.location)} was deleted",
-                hint=f"{error.hint}; to give it up and begin anew: {anew}",
+                hint=f"{error.hint}; to give it up and begin anew: {force_command}",
                 code="repository.gone",
             ) from error
 
     def _would_accept(self, repository: Repository) -> bool:
-        """Whether one is there already. Without `force` or `if_missing`, that is an error."""
+        """Return whether a repository exists already and can be accepted.
+
+        Raises InvalidInput if it exists and neither `force` nor `if_missing` is set.
+        """
         try:
-            found = repository.open()
+            existing = repository.open()
         except RepositoryMissing:
             return False
         except Refused as refusal:
@@ -144,7 +170,7 @@ class InitRequest:
         if self.force or self.if_missing:
             return True
         raise InvalidInput(
-            f"there is already a repository at {found.location}",
+            f"there is already a repository at {existing.location}",
             hint="use it as it is, or choose another --backups-path",
             code="repository.exists",
         )

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 
 def init(data: InitData, paint: Paint) -> Iterable[str]:
-    """The new repository."""
+    """Yield the repository's location and id with a reminder about the password, or the plan of a dry run."""
     if data.dry_run:
         yield from dry_run(data.plan, paint)
         return

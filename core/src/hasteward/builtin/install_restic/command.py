@@ -34,21 +34,25 @@ SELF_UPDATE = per_run(
 
 
 def _source(inputs: Inputs) -> Source:
+    """Return where to get restic: from ``--from``, the distribution's archive, or restic's self-update."""
     from hasteward.builtin.install_restic import sources
 
-    given, digest = "".join(inputs.typed("from")), inputs.settings.text("sha256").lower()
-    update = inputs.settings.flag("self_update")
-    if not given and not digest:
-        return sources.Archive() if sources.has_archive() and not update else sources.SelfUpdate.on_path()
-    if update:
+    location = "".join(inputs.typed("from"))
+    digest = inputs.settings.text("sha256").lower()
+    self_update = inputs.settings.flag("self_update")
+    if not location and not digest:
+        return (
+            sources.Archive() if sources.has_archive() and not self_update else sources.SelfUpdate.on_path()
+        )
+    if self_update:
         raise InvalidInput("--self-update takes no --from and no --sha256", code="setting.conflict")
-    if not given or not re.fullmatch("[0-9a-f]{64}", digest):
+    if not location or not re.fullmatch("[0-9a-f]{64}", digest):
         raise InvalidInput(
             "--from and --sha256 go together, and a checksum has 64 hexadecimal digits",
             hint="take it from the file SHA256SUMS of restic's release",
             code="setting.invalid",
         )
-    return sources.Checked(given, digest)
+    return sources.Checked(location, digest)
 
 
 def _text(data: InstalledResticData, paint: Paint) -> Iterable[str]:

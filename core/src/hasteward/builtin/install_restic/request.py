@@ -1,4 +1,4 @@
-"""Fetch a restic, try it, and only then put it in the place of the one before."""
+"""Download restic, test it, and only then replace the previously installed binary."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ class InstallResticRequest:
     source: Source
 
     def perform(self, run: Execution) -> InstalledResticData:
-        """A run that fails or is killed leaves the earlier restic in use."""
+        """Install restic. A run that fails or is killed leaves the earlier restic in use."""
         path = own_path()
         if path is None:
             raise InvalidInput("there is no data folder", hint="set HOME", code="setting.missing")
@@ -59,16 +59,17 @@ class InstallResticRequest:
         return InstalledResticData(str(path), version, run.dry_run, plan_data(plan))
 
     def _install(self, path: Path) -> str:
+        """Fetch restic, check that it runs, move it to `path` atomically, and return its version."""
         path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
-        # beside its place, because a rename is atomic only within one file system
+        # next to the destination, because a rename is atomic only within one file system
         with tempfile.TemporaryDirectory(dir=path.parent, prefix=".restic-") as folder:
             fetched = self.source.fetch(Path(folder))
             fetched.chmod(0o755)
             try:
                 version = find_program(str(fetched)).version
             except DependencyError as error:
-                why = error.message.replace(str(fetched), "what was fetched")
-                raise DependencyError(why, hint=BY_HAND, code=error.code) from error
+                reason = error.message.replace(str(fetched), "what was fetched")
+                raise DependencyError(reason, hint=BY_HAND, code=error.code) from error
             sync(fetched)
             publish(fetched, path)
         return version

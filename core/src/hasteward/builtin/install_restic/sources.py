@@ -16,16 +16,16 @@ from hasteward.domain.errors import DependencyError, InvalidInput, Unproven
 from hasteward.domain.saved import without_passwords
 
 BY_HAND = "give a file of restic's releases, 0.17 or newer and not 0.18.0, with --from and --sha256"
-_SECONDS = 900
+_TIMEOUT_SECONDS = 900
 _STALL_SECONDS = 60
 #: restic has about 30 MiB
-_LIMIT = 256 * 1024 * 1024
-#: what a download needs of our environment, which may also hold passwords
-_PASSED = re.compile(r"PATH|HOME|TMPDIR|SSL_CERT_(FILE|DIR)|(?i:(https?|no)_proxy)")
+_MAX_BYTES = 256 * 1024 * 1024
+#: Only these variables are passed to a download, because the others may hold passwords.
+_PASSED_VARIABLES = re.compile(r"PATH|HOME|TMPDIR|SSL_CERT_(FILE|DIR)|(?i:(https?|no)_proxy)")
 
 
 def has_archive() -> bool:
-    """Whether this is Debian, Ubuntu or one of their kind."""
+    """Return whether this system has apt and dpkg, like Debian and Ubuntu."""
     return bool(shutil.which("apt-get") and shutil.which("dpkg"))
 
 
@@ -37,22 +37,26 @@ class Archive:
         return "download the distribution's newest package of restic; apt checks its signature"
 
     def fetch(self, folder: Path) -> Path:
-        """The program, somewhere in `folder`."""
+        """Download and unpack the package in `folder`, and return the path of the restic binary."""
         script = Path(__file__).with_name("fetch-restic")
         update = "let the restic on PATH download its newest release: hasteward install-restic --self-update"
         hint = f"{update}\nor {BY_HAND}" if shutil.which("restic") else BY_HAND
-        return _made(folder / "bin" / "restic", ["sh", str(script), str(folder)], "the download by apt", hint)
+        return _run_download(
+            folder / "bin" / "restic", ["sh", str(script), str(folder)], "the download by apt", hint
+        )
 
 
 @dataclass(frozen=True, slots=True)
 class SelfUpdate:
-    """The newest release, as the restic `old` downloads it."""
+    """The newest release, downloaded by ``self-update`` of the restic binary at the path `old`."""
 
     old: str
 
     @classmethod
     def on_path(cls) -> SelfUpdate:
-        """With the restic on PATH, of any version."""
+        """Return a source that uses the restic on PATH, of any version. Raises DependencyError without
+        one.
+        """
         old = shutil.which("restic")
         if old is None:
             raise DependencyError(
@@ -64,9 +68,11 @@ class SelfUpdate:
         return f"let {self.old} download the newest release; it checks the signature"
 
     def fetch(self, folder: Path) -> Path:
-        """The program, somewhere in `folder`."""
+        """Let the old restic download the newest release into `folder`, and return the new binary's path."""
         new = folder / "restic"
-        return _made(new, [self.old, "self-update", "--output", str(new)], f"{self.old} self-update", BY_HAND)
+        return _run_download(
+            new, [self.old, "self-update", "--output", str(new)], f"{self.old} self-update", BY_HAND
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,19 +83,20 @@ class Checked:
     digest: str
 
     def __str__(self) -> str:
-        return f"read {self._shown}, and compare its checksum"
+        return f"read {self._redacted_place}, and compare its checksum"
 
     @property
-    def _shown(self) -> str:
+    def _redacted_place(self) -> str:
         # the query of a URL may be a signature that grants access
         return without_passwords(self.place.partition("?")[0])
 
     def fetch(self, folder: Path) -> Path:
-        """The program, somewhere in `folder`."""
-        content = self._downloaded() if re.match("https?://", self.place) else self._read()
-        if (found := hashlib.sha256(content).hexdigest()) != self.digest:
+        """Read the file, verify its checksum, unpack it into `folder`, and return the binary's path."""
+        content = self._download() if re.match("https?://", self.place) else self._read()
+        actual = hashlib.sha256(content).hexdigest()
+        if actual != self.digest:
             raise Unproven(
-                f"{self._shown} has the checksum {found}, not {self.digest}",
+                f"{self._redacted_place} has the checksum {actual}, not {self.digest}",
                 hint="download it again, and take the line of this very file from SHA256SUMS",
                 code="restic.checksum",
             )
@@ -99,46 +106,54 @@ class Checked:
 
                 content = bz2.decompress(content)
         except (OSError, ValueError, ImportError) as error:
-            raise InvalidInput(f"{self._shown} cannot be unpacked: {error}", code="restic.file") from error
+            raise InvalidInput(
+                f"{self._redacted_place} cannot be unpacked: {error}", code="restic.file"
+            ) from error
         (folder / "restic").write_bytes(content)
         return folder / "restic"
 
     def _read(self) -> bytes:
         try:
             with Path(self.place).expanduser().open("rb") as file:
-                return file.read(_LIMIT)
+                return file.read(_MAX_BYTES)
         except OSError as error:
             raise InvalidInput(
-                f"{self._shown} cannot be read: {error.strerror}", code="restic.file"
+                f"{self._redacted_place} cannot be read: {error.strerror}", code="restic.file"
             ) from error
 
-    def _downloaded(self) -> bytes:
+    def _download(self) -> bytes:
         try:
             with urllib.request.urlopen(self.place, timeout=_STALL_SECONDS) as answer:  # noqa: S310 (http or https)
-                return bytes(answer.read(_LIMIT))
+                return bytes(answer.read(_MAX_BYTES))
         except (OSError, http.client.HTTPException, ValueError) as error:
             if isinstance(error, urllib.request.HTTPError):
                 error.close()
             # the text of the other errors may quote the URL
-            why = getattr(error, "reason", error) if isinstance(error, OSError) else type(error).__name__
-            raise DependencyError(f"{self._shown} cannot be downloaded: {why}", code="restic.fetch") from None
+            reason = getattr(error, "reason", error) if isinstance(error, OSError) else type(error).__name__
+            raise DependencyError(
+                f"{self._redacted_place} cannot be downloaded: {reason}", code="restic.fetch"
+            ) from None
 
 
 Source = Archive | SelfUpdate | Checked
 
 
-def _made(file: Path, argv: list[str], what: str, hint: str) -> Path:
-    """`file`, after the program `argv` has written it."""
-    environment = {name: value for name, value in os.environ.items() if _PASSED.fullmatch(name)}
+def _run_download(file: Path, argv: list[str], description: str, hint: str) -> Path:
+    """Run the download command `argv`, and return `file`, which the command must create.
+
+    Raises DependencyError with the last lines of its output if it fails.
+    """
+    environment = {name: value for name, value in os.environ.items() if _PASSED_VARIABLES.fullmatch(name)}
     try:
-        done = run_program(argv, environment, seconds=_SECONDS, with_stderr=True)
+        result = run_program(argv, environment, seconds=_TIMEOUT_SECONDS, with_stderr=True)
     except OSError as error:
         raise DependencyError(
-            f"{what} cannot start: {error.strerror}", hint=hint, code="restic.fetch"
+            f"{description} cannot start: {error.strerror}", hint=hint, code="restic.fetch"
         ) from error
-    if done.status != 0 or not file.is_file():
-        said = without_passwords(" ".join(done.output.decode(errors="replace").splitlines()[-3:]))
+    if result.status != 0 or not file.is_file():
+        last_lines = result.output.decode(errors="replace").splitlines()[-3:]
+        output = without_passwords(" ".join(last_lines))
         raise DependencyError(
-            f"{what} {done.ending} and gave no restic: {said}", hint=hint, code="restic.fetch"
+            f"{description} {result.ending} and gave no restic: {output}", hint=hint, code="restic.fetch"
         )
     return file

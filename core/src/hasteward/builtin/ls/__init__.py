@@ -7,6 +7,6 @@ from hasteward.hookspecs import CommandSpec, hookimpl
 
 @hookimpl
 def commands() -> tuple[CommandSpec, ...]:
-    """Its command."""
+    """Register the command ``ls``."""
     text = "List the databases, tables or files in a backup."
     return (CommandSpec("ls", text, f"{__name__}.command:COMMAND", section="Look around"),)

@@ -18,7 +18,7 @@ if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
     from hasteward.domain.snapshot import SnapshotFilter
 
-_OWN = (
+_LISTING_SETTINGS = (
     per_run("recursive", Kind.BOOLEAN, "List all levels below it.", short="-R"),
     per_run("match", Kind.TEXT, "Only names that contain this text, in upper or lower case.", metavar="TEXT"),
     per_run("offset", Kind.INTEGER, "Skip the first N entries.", metavar="N"),
@@ -26,32 +26,43 @@ _OWN = (
 )
 
 
-def _wanted(inputs: Inputs) -> SnapshotFilter:
-    """The backups that a restore with these settings would choose from, as far as they are given."""
+def _snapshot_filter(inputs: Inputs) -> SnapshotFilter:
+    """Return a filter for the backups that a restore with these settings would choose from.
+
+    Settings that are not given do not narrow the filter.
+    """
     from hasteward.domain.capability import Capability
     from hasteward.domain.cluster import ClusterRef
     from hasteward.domain.snapshot import SnapshotFilter, SnapshotType
     from hasteward.pipelines.dump_choice import wanted_snapshot
 
-    name, namespace, cluster = (inputs.settings.text(setting.name) for setting in (ENGINE, NAMESPACE, NAME))
-    wanted = SnapshotFilter(name.lower(), namespace, cluster, SnapshotType.BACKUP)
-    if engine := inputs.execution.plugins.engines.get(name):
+    engine_name, namespace, cluster = (
+        inputs.settings.text(setting.name) for setting in (ENGINE, NAMESPACE, NAME)
+    )
+    wanted = SnapshotFilter(engine_name.lower(), namespace, cluster, SnapshotType.BACKUP)
+    if engine := inputs.execution.plugins.engines.get(engine_name):
         engine.require(Capability.DUMP)
     if engine and namespace and cluster:
         with contextlib.suppress(InvalidInput):  # the options leave the kind of data open
             layout = engine.layout(inputs.settings.options())
-            wanted = wanted_snapshot(layout, ClusterRef(name, namespace, cluster), None)
+            wanted = wanted_snapshot(layout, ClusterRef(engine_name, namespace, cluster), None)
     return replace(wanted, selected=inputs.selection())
 
 
-def _completed(inputs: Inputs, repository: tuple[str, ...], restore: str) -> str:
-    """A cluster that was only taken from the snapshot's id is left out: a restore checks its own target."""
+def _complete_command(inputs: Inputs, repository_flags: tuple[str, ...], restore: str) -> str:
+    """Append this run's flags to the suggested `restore` command.
+
+    If the cluster was only inferred from the snapshot's id, just the repository and configuration flags are
+    added, because a restore checks its own target.
+    """
     from hasteward.cli.session import Session
 
     if isinstance(inputs, Session) and inputs.assumed.isdisjoint({NAME.name, NAMESPACE.name, VIA.name}):
         return inputs.console.complete(restore)
-    config = (word for file in inputs.typed("config") for word in ("--config", file))
-    return " ".join([restore, *map(shlex.quote, (*repository, *config))])
+    words = list(repository_flags)
+    for file in inputs.typed("config"):
+        words += ["--config", file]
+    return " ".join([restore, *map(shlex.quote, words)])
 
 
 def _work(inputs: Inputs) -> Work:
@@ -60,7 +71,7 @@ def _work(inputs: Inputs) -> Work:
 
     settings = inputs.settings
     request = LsRequest(
-        wanted=_wanted(inputs),
+        wanted=_snapshot_filter(inputs),
         repository=inputs.repository(),
         snapshot=settings.text("snapshot"),
         place=(*inputs.typed("database"), *inputs.words("name")),
@@ -69,7 +80,7 @@ def _work(inputs: Inputs) -> Work:
         offset=settings.integer("offset") or 0,
         limit=settings.integer("limit"),
     )
-    complete = partial(_completed, inputs, request.repository.words)
+    complete = partial(_complete_command, inputs, request.repository.words)
     return Work(request, partial(listing, asked=request, complete=complete))
 
 
@@ -77,7 +88,7 @@ COMMAND = Command(
     _work,
     "NAME is a database, a database and a table, or the full path of a directory or file. The last line is"
     " the command that restores it. Needs only the repository, and prints no content.",
-    settings=(SNAPSHOT, *_OWN, *PART, ENGINE, NAME, NAMESPACE, VIA, *REPOSITORY),
+    settings=(SNAPSHOT, *_LISTING_SETTINGS, *PART, ENGINE, NAME, NAMESPACE, VIA, *REPOSITORY),
     arguments=(Argument("name", required=False, several=True),),
     exit_codes={**STORE_CODES, ExitCode.UNPROVEN: "the stored data does not match its checksums"},
     notes={**SELECTING, "database": "The same as the first NAME."},

@@ -8,7 +8,7 @@ from collections import deque
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
-from typing import TYPE_CHECKING, ClassVar
+from typing import TYPE_CHECKING, ClassVar, NamedTuple
 
 from hasteward.app.document import Result
 from hasteward.app.results import ClusterData
@@ -30,7 +30,7 @@ if TYPE_CHECKING:
     from hasteward.plugins import Engine
     from hasteward.ports.repository import Repository
 
-_PAGE = 1000
+_PAGE_SIZE = 1000
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,9 +56,20 @@ class LsData(Result):
     notes: tuple[str, ...]
 
 
+class _Page(NamedTuple):
+    #: the listed item and its parents, outermost first
+    trail: list[Item]
+    items: list[Item]
+    #: the number of matching items on all pages
+    total: int
+
+
 @dataclass(frozen=True, slots=True)
 class LsRequest:
-    """List what is at `place` in a snapshot. A `limit` of 0 is none; the default warns if there is more."""
+    """List the entries at `place` in a snapshot.
+
+    A `limit` of 0 lists all entries. None lists one page, and warns if there are more.
+    """
 
     command: ClassVar[str] = "ls"
     repository: RepositoryRequest
@@ -71,15 +82,19 @@ class LsRequest:
     limit: int | None = None
 
     def perform(self, run: Execution) -> LsData:
-        """List it. Nothing is written, not even a lock."""
+        """List one page of entries, with the settings that restore each. Nothing is written, not even a
+        lock.
+        """
         repository = run.repository(self.repository)
-        chosen = self._chosen(run, repository)
-        snapshot, engine = chosen.snapshot, run.plugins.engines.get(chosen.snapshot.tags.engine)
+        chosen = self._choose_snapshot(run, repository)
+        snapshot = chosen.snapshot
+        engine = run.plugins.engines.get(chosen.snapshot.tags.engine)
         contents = self._contents(run, repository, chosen, engine)
-        limit = _PAGE if self.limit is None else self.limit
+        limit = _PAGE_SIZE if self.limit is None else self.limit
         trail, page, total = self._page(contents, limit)
         offers = ("into",) if "into" in contents.offers else ()
-        trail.insert(0, Item("", "backup", (), snapshot.size, "dump", opens=True, restore={}, offers=offers))
+        root = Item("", "backup", (), snapshot.size, "dump", opens=True, restore={}, offers=offers)
+        trail.insert(0, root)
         if trail[-1].place != contents.place:
             raise InvalidInput(
                 f"snapshot {snapshot.short_id} has no {' '.join(map(repr, self.place))}",
@@ -89,8 +104,10 @@ class LsRequest:
             )
         if self.limit is None and total > self.offset + limit:
             run.warn("ls.more", f"only {limit} of {total} entries are listed; --limit 0 lists all")
-        if (whole := _whole_restore(engine, chosen)) != {}:
-            trail, page = ([_within(whole, item) for item in items] for items in (trail, page))
+        common_settings = _common_restore_settings(engine, chosen)
+        if common_settings != {}:  # None also changes the items: it marks them as not restorable
+            trail = [_with_restore_settings(common_settings, item) for item in trail]
+            page = [_with_restore_settings(common_settings, item) for item in page]
         left_out = (f"the backup leaves out {name}" for name in SnapshotFilter().misses(snapshot))
         gaps = (f"gap: {gap.text}" for gap in chosen.gaps)
         return LsData(
@@ -109,24 +126,27 @@ class LsRequest:
             notes=tuple(filter(None, (contents.incomplete, *left_out, *gaps))),
         )
 
-    def _chosen(self, run: Execution, repository: Repository) -> SnapshotEntry:
+    def _choose_snapshot(self, run: Execution, repository: Repository) -> SnapshotEntry:
+        """Return the snapshot with the given id, or the latest backup of the only matching cluster."""
         repository.prefetch("snapshots")
         repository.open()
-        now, wanted, tell = run.clock.now(), self.wanted, run.recorder.emit
+        now = run.clock.now()
+        wanted = self.wanted
+        emit = run.recorder.emit
         listed = entries(repository.snapshots(), now)
         if self.snapshot not in {LATEST, LATEST_VERIFIED}:
             return find(
-                repository, self.snapshot, replace(wanted, type="", path=""), tell=tell, listed=listed
+                repository, self.snapshot, replace(wanted, type="", path=""), tell=emit, listed=listed
             )
         require_one_cluster(listed, wanted)
         if not (wanted.path or wanted.selected) and (newest := newest_proven(listed, wanted)):
             # the cluster's settings are unknown, so what its last backup leaves out is taken as intended
-            held = Selection.of(newest.snapshot.selection)
-            wanted = replace(wanted, excluded=newest.snapshot.excluded, selected=held)
+            selection = Selection.of(newest.snapshot.selection)
+            wanted = replace(wanted, excluded=newest.snapshot.excluded, selected=selection)
         engine = run.plugins.engines.get(wanted.engine)
         selections = engine.info.selections if engine else None
         entry = find(
-            repository, self.snapshot, wanted, selections=selections, tell=tell, now=now, listed=listed
+            repository, self.snapshot, wanted, selections=selections, tell=emit, now=now, listed=listed
         )
         if entry.predecessor:
             run.warn("snapshot.successor", succession(entry.snapshot, entry.predecessor))
@@ -135,7 +155,7 @@ class LsRequest:
     def _contents(
         self, run: Execution, repository: Repository, chosen: SnapshotEntry, engine: Engine | None
     ) -> Contents:
-        """What the engine lists, or else the sections of the dump."""
+        """Return the snapshot's contents as the engine lists them, or else the sections of the dump."""
         manifest = manifest_of(repository, chosen)
         if engine and engine.supports("contents"):
             tuning = Tuning(stall_seconds=self.repository.stall_seconds)
@@ -149,45 +169,67 @@ class LsRequest:
             for section in manifest.sections
             if self.place in {(), (section.key,)}
         )
-        why = "is not installed" if engine is None else "does not list its files" if manifest.tree else ""
-        return Contents("sections", self.place, items, incomplete=why and f"engine {manifest.engine} {why}")
+        incomplete = ""
+        if engine is None:
+            incomplete = f"engine {manifest.engine} is not installed"
+        elif manifest.tree:
+            incomplete = f"engine {manifest.engine} does not list its files"
+        return Contents("sections", self.place, items, incomplete=incomplete)
 
-    def _page(self, contents: Contents, limit: int) -> tuple[list[Item], list[Item], int]:
-        """The items down to the place, the page, and the total."""
-        trail, total, text = [], 0, self.match.casefold()
+    def _page(self, contents: Contents, limit: int) -> _Page:
+        """Return the requested page of the items that match, in sorted order. A `limit` of 0 means all.
+
+        The items are read in a single pass, and those behind the page are only counted.
+        """
+        trail = []
+        total = 0
+        search_text = self.match.casefold()
 
         def matching() -> Iterator[Item]:
             nonlocal total
             for item in contents.items:
                 if item.place <= contents.place:
                     trail.append(item)
-                elif text in item.name.casefold():
+                elif search_text in item.name.casefold():
                     total += 1
                     yield item
 
-        items, end = matching(), self.offset + limit if limit else None
-        if not contents.ordered:
-            items = iter(heapq.nsmallest(end, items, key=_order) if end else sorted(items, key=_order))
+        end = self.offset + limit if limit else None
+        if contents.ordered:
+            items = matching()
+        elif end:
+            items = iter(heapq.nsmallest(end, matching(), key=_sort_key))
+        else:
+            items = iter(sorted(matching(), key=_sort_key))
         page = list(itertools.islice(items, self.offset, end))
-        deque(items, maxlen=0)
-        return sorted(trail, key=_order), page, total
+        deque(items, maxlen=0)  # consume the rest, to complete `total`
+        return _Page(sorted(trail, key=_sort_key), page, total)
 
 
-def _order(item: Item) -> str:
-    """What is in a directory follows it at once."""
+def _sort_key(item: Item) -> str:
+    """Return a sort key by which a directory is followed directly by its contents."""
     return "\0".join(item.place).replace("/", "\0")
 
 
-def _whole_restore(engine: Engine | None, chosen: SnapshotEntry) -> Mapping[str, int] | None:
-    """The settings that every restore of this snapshot needs; None if there is no such restore."""
+def _common_restore_settings(engine: Engine | None, chosen: SnapshotEntry) -> Mapping[str, int] | None:
+    """Return the settings that every restore of this snapshot needs, or None if it cannot be restored.
+
+    Only the snapshot of a diverged member needs a setting: the member's number, which starts its file name.
+    """
     if engine is None or not engine.supports(Capability.RESTORE):
         return None
     if chosen.snapshot.tags.type != SnapshotType.DIVERGED:
         return {}
     ordinal, _, file = chosen.snapshot.path.rpartition("/")[2].partition("-")
-    extracted = is_capture(engine, chosen) and engine.supports(Capability.EXTRACT)
-    return {"instance": int(ordinal)} if extracted or file == engine.info.dump_file != "" else None
+    can_be_extracted = is_capture(engine, chosen) and engine.supports(Capability.EXTRACT)
+    is_dump = bool(file) and file == engine.info.dump_file
+    if can_be_extracted or is_dump:
+        return {"instance": int(ordinal)}
+    return None
 
 
-def _within(whole: Mapping[str, int] | None, item: Item) -> Item:
-    return replace(item, restore=None if whole is None or item.restore is None else {**whole, **item.restore})
+def _with_restore_settings(common_settings: Mapping[str, int] | None, item: Item) -> Item:
+    """Add the snapshot's restore settings to the item's own. None in either means it cannot be restored."""
+    if common_settings is None or item.restore is None:
+        return replace(item, restore=None)
+    return replace(item, restore={**common_settings, **item.restore})

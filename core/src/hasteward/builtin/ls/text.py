@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING
 
 from hasteward.cli.render.units import Verbatim, moment, table
@@ -19,19 +19,22 @@ _OFFERS = {"as": "--as NAME restores it under another name.", "into": "--into DI
 
 
 def listing(data: LsData, paint: Paint, *, asked: LsRequest, complete: Callable[[str], str]) -> Iterator[str]:
-    """The snapshot, the entries, and the restore. `complete` adds the flags of this run to a command."""
-    cluster, entry = data.cluster, data.entry
+    """Yield the snapshot, its entries, and the command that restores what is listed.
+
+    `complete` adds the flags of this run to a command.
+    """
+    cluster = data.cluster
+    entry = data.entry
     yield f"{paint.bold(data.snapshot[:8])}  {moment(data.time)}  {cluster.namespace}/{cluster.name}"
-    if rows := [_row(item, full=asked.recursive) for item in (data.entries if entry.opens else [entry])]:
-        columns = zip(("KIND", "SIZE", "MODIFIED", "NAME"), *rows, strict=True)
-        header, *cells = zip(*(column for column in columns if any(column[1:])), strict=True)
-        yield from map(Verbatim, table(header, cells, right=("SIZE",)))
+    items = data.entries if entry.opens else (entry,)
+    if items:
+        yield from _item_table(items, full=asked.recursive)
     else:
         yield "No entries."
     if len(data.entries) < data.total:
         end = data.offset + len(data.entries)
-        more = f"; --offset {end} lists the next" if end < data.total else ""
-        yield f"{len(data.entries)} of {data.total} entries{more}."
+        next_page = f"; --offset {end} lists the next" if end < data.total else ""
+        yield f"{len(data.entries)} of {data.total} entries{next_page}."
     yield from (f"note: {note}" for note in data.notes)
     if entry.restore is None:
         yield "It cannot be restored by itself." if entry.place else "`hasteward export` saves it as a file."
@@ -39,20 +42,37 @@ def listing(data: LsData, paint: Paint, *, asked: LsRequest, complete: Callable[
     if asked.match and entry.opens:
         yield "This restores ALL of it, not only what matches. For one entry, give its name to hasteward ls."
     yield from (_OFFERS[name] for name in entry.offers if name in _OFFERS)
-    given = [
-        (f"--{name.replace('_', '-')}", str(value))
-        for name, values in {"snapshot": data.snapshot[:8], **entry.restore}.items()
-        for value in (values if isinstance(values, tuple) else (values,))
-    ]
-    # without the names, because one such as FILE would be taken for a placeholder
-    bare = " ".join(["hasteward restore", *(f"{flag} x" for flag, _ in given)])
-    own = " ".join(
-        f"{flag}{'=' if value.startswith('-') else ' '}{shell_word(value)}" for flag, value in given
-    )
-    yield Verbatim(f"Get it back: hasteward restore {own}{complete(bare).removeprefix(bare)}")
+    yield Verbatim(_restore_hint({"snapshot": data.snapshot[:8], **entry.restore}, complete))
+
+
+def _item_table(items: Sequence[Item], *, full: bool) -> Iterator[str]:
+    """Yield a table of the items, without the columns that are empty in every row."""
+    titles = ("KIND", "SIZE", "MODIFIED", "NAME")
+    rows = [_row(item, full=full) for item in items]
+    used_columns = [column for column in range(len(titles)) if any(row[column] for row in rows)]
+    header = [titles[column] for column in used_columns]
+    cells = [[row[column] for column in used_columns] for row in rows]
+    yield from map(Verbatim, table(header, cells, right=("SIZE",)))
+
+
+def _restore_hint(settings: Mapping[str, object], complete: Callable[[str], str]) -> str:
+    """Return the line with the restore command for `settings`, followed by the flags that `complete` adds."""
+    arguments = []
+    # `complete` sees dummy values, because it would take a real name such as FILE for a placeholder.
+    dummy_command = "hasteward restore"
+    for name, setting in settings.items():
+        flag = f"--{name.replace('_', '-')}"
+        values = setting if isinstance(setting, tuple) else (setting,)
+        for value in map(str, values):
+            separator = "=" if value.startswith("-") else " "
+            arguments.append(f"{flag}{separator}{shell_word(value)}")
+            dummy_command += f" {flag} x"
+    added_flags = complete(dummy_command).removeprefix(dummy_command)
+    return f"Get it back: hasteward restore {' '.join(arguments)}{added_flags}"
 
 
 def _row(item: Item, *, full: bool) -> tuple[str, ...]:
+    """Return the item's kind, size, modification time and name. With `full`, the name is its whole path."""
     name = " ".join(map(shell_word, item.place)) if full else shell_word(item.name)
     return (
         item.kind,

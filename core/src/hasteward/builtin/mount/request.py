@@ -35,7 +35,7 @@ class MountRequest:
     directory: str
 
     def perform(self, run: Execution) -> MountData:
-        """Mount them, and wait. An interruption is the normal end, not an error."""
+        """Mount the backups, and wait until they are unmounted. Ctrl-C is the normal end, not an error."""
         from hasteward.builtin.mount.restic import mounted, require_empty, require_fuse
 
         directory = Path(self.directory).absolute()

@@ -14,19 +14,19 @@ from hasteward.adapters.restic.process import Launcher, ResticProcess
 from hasteward.domain.errors import DependencyError, InvalidInput
 
 _DEVICE = Path("/dev/fuse")
-_LOOK_SECONDS = 0.2
+_POLL_SECONDS = 0.2
 #: timeout for our own unmount, which is needed if a file is still open when restic ends
-_PATIENCE = 5.0
+_UNMOUNT_SECONDS = 5.0
 
 
 def require_fuse() -> str:
-    """The path of fusermount. Raises DependencyError if FUSE is not available."""
+    """Return the path of fusermount. Raises DependencyError if FUSE is not available."""
     program = shutil.which("fusermount") or shutil.which("fusermount3")
     usable = os.access(_DEVICE, os.R_OK | os.W_OK)
     if program is None or not usable:
-        why = f"{_DEVICE} is missing or not accessible" if program else "the program fusermount is missing"
+        reason = f"{_DEVICE} is missing or not accessible" if program else "the program fusermount is missing"
         raise DependencyError(
-            f"nothing can be mounted on this machine: {why}",
+            f"nothing can be mounted on this machine: {reason}",
             hint="apt-get install fuse3, and in a container --device /dev/fuse; or write a backup to a file:"
             " hasteward export",
             code="mount.no_fuse",
@@ -49,14 +49,14 @@ def mounted(launcher: Launcher, directory: Path) -> Iterator[ResticProcess]:
     """Mount the backups below `directory` for the duration of the context. If somebody unmounts them, the
     returned process ends.
     """
-    program = require_fuse()
+    fusermount = require_fuse()
     require_empty(directory)
-    kinds = [word for kind in ("backup", "diverged") for word in ("--tag", f"type={kind}")]
-    ways = [word for way in ("ids/%i", "times/%T") for word in ("--path-template", way)]
-    process = launcher.start(["mount", "--no-lock", *kinds, *ways, str(directory)])
+    tag_flags = ["--tag", "type=backup", "--tag", "type=diverged"]
+    path_flags = ["--path-template", "ids/%i", "--path-template", "times/%T"]
+    process = launcher.start(["mount", "--no-lock", *tag_flags, *path_flags, str(directory)])
     try:
         while not directory.is_mount():
-            if process.wait_gone(_LOOK_SECONDS):
+            if process.wait_gone(_POLL_SECONDS):
                 if process.outcome().status == 0:
                     break  # it is unmounted already
                 raise process.failure(f"mounting the repository on {directory}", launcher.location)
@@ -65,4 +65,6 @@ def mounted(launcher: Launcher, directory: Path) -> Iterator[ResticProcess]:
         process.end(0)
         with contextlib.suppress(OSError, subprocess.SubprocessError):
             if os.path.ismount(directory):
-                subprocess.run([program, "-u", "-z", str(directory)], check=False, timeout=_PATIENCE)
+                subprocess.run(
+                    [fusermount, "-u", "-z", str(directory)], check=False, timeout=_UNMOUNT_SECONDS
+                )

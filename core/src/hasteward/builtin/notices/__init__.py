@@ -15,13 +15,13 @@ if TYPE_CHECKING:
     from hasteward.cli.inputs import Inputs
     from hasteward.domain.run import RunPart
 
-#: they belong to a machine and not to a single run, so they have only variables and keys in the file
+#: These options belong to a machine and not to a single run, so they have no command-line flags.
 _option = partial(OptionSpec, has_flag=False)
 
 
 @hookimpl
 def options() -> tuple[OptionSpec, ...]:
-    """The programs and URLs, and when they are used."""
+    """Declare the settings for hook programs and notification URLs, and for when they are used."""
     return (
         _option(
             "pre_hook",
@@ -64,13 +64,13 @@ def options() -> tuple[OptionSpec, ...]:
 
 
 def setting(name: str) -> Setting:
-    """One of the options, for a command that is not observed."""
-    return next(setting_of(one, plugin="notices") for one in options() if one.name == name)
+    """Return this plugin's option `name` as a setting, for a command that has no observers."""
+    return next(setting_of(option, plugin="notices") for option in options() if option.name == name)
 
 
 @hookimpl
 def commands() -> tuple[CommandSpec, ...]:
-    """Its command."""
+    """Register the command ``notify test``."""
     return (
         CommandSpec(
             "notify test",
@@ -83,7 +83,7 @@ def commands() -> tuple[CommandSpec, ...]:
 
 @hookimpl
 def observers(options: Mapping[str, Value], log: Callable[[str], None]) -> Mapping[str, ObserverSpec]:
-    """Those that are configured."""
+    """Return the observers that the user has configured, by name."""
     from hasteward.builtin.notices.configured import configured
 
     return dict(configured(options, log))

@@ -34,7 +34,7 @@ class NotifyRequest:
     seconds: float
 
     def perform(self, run: Execution) -> NotifyData:
-        """Try all URLs. Raises RunFailed if one has failed."""
+        """Send the test message to every URL. Raises RunFailed afterwards if any URL has failed."""
         from hasteward.app.news import Message, scheme, send
         from hasteward.builtin.notices.messages import origin
 

@@ -17,12 +17,17 @@ if TYPE_CHECKING:
 
 
 def configured(options: Mapping[str, Any], log: Callable[[str], None]) -> Iterator[tuple[str, ObserverSpec]]:
-    """The hook programs, the ping, the notice and the messages. A run that was started by a hook has none."""
-    programs = {name: argv for name in ("pre", "post", "error") if (argv := options.get(f"{name}_hook"))}
-    ping, notice = options.get("ping_url"), options.get("notice_url")
+    """Yield the name and observer of the configured hook programs, ping, notice and messages.
+
+    A run that a hook program has started gets no observers.
+    """
+    hooks = {name: options.get(f"{name}_hook") for name in ("pre", "post", "error")}
+    programs = {name: argv for name, argv in hooks.items() if argv}
+    ping = options.get("ping_url")
+    notice = options.get("notice_url")
     if "HASTEWARD_HOOK" in os.environ or not (programs or ping or notice or options.get("notify")):
         return
-    commands = _observed(options["hook_verbs"])
+    commands = _validated_commands(options["hook_verbs"])
     if programs:
         from hasteward.app.hook_programs import HookPrograms, Moment
 
@@ -33,38 +38,51 @@ def configured(options: Mapping[str, Any], log: Callable[[str], None]) -> Iterat
         from hasteward.adapters.ping import checked_url
         from hasteward.builtin.notices.http import Notice, Ping
 
-        seconds, always = options["notice_timeout"], options["notice_when"] == "always"
+        seconds = options["notice_timeout"]
+        always = options["notice_when"] == "always"
         if ping:
             yield "ping", Ping(checked_url(ping, "ping_url (HASTEWARD_PING_URL)"), seconds)
         if notice:
             url = checked_url(notice, "notice_url (HASTEWARD_NOTICE_URL)")
             yield "notice", Notice(url, commands, always, seconds)
     if options.get("notify"):
-        yield "notify", _messages(options)
+        yield "notify", _message_observer(options)
 
 
 def send_due(inputs: Inputs, standing: Collection[str], parts: Sequence[RunPart] = ()) -> None:
-    """Send the news in `parts`, the weekly reminder, and what was not delivered. A failure is a warning."""
-    run, options = inputs.execution, {value.setting.name: value.value for value in inputs.settings.all()}
+    """Send the changes in `parts`, the weekly reminder, and messages that were not delivered before.
+
+    `standing` names the jobs whose earlier alarms still count. A failure to send is only a warning.
+    """
+    run = inputs.execution
+    options = {value.setting.name: value.value for value in inputs.settings.all()}
     try:
-        if "run" in (messages := _messages(options)).verbs:
+        messages = _message_observer(options)
+        if "run" in messages.verbs:
             messages.tell(parts, standing, run.clock.now())
     except HastewardError as error:
         run.warn("observer.failed", f"notify: {error.message}")
 
 
-def _messages(options: Mapping[str, Any]) -> Messages:
+def _message_observer(options: Mapping[str, Any]) -> Messages:
+    """Return the observer for the `notify` URLs. Raises InvalidInput if no message could be sent."""
     from hasteward.app.news import checked_urls, require_sender
     from hasteward.builtin.notices.messages import Messages
 
     urls = checked_urls(options["notify"], "notify (HASTEWARD_NOTIFY)")
-    plugins, always = installed().plugins(), options["notify_when"] == "always"
+    plugins = installed().plugins()
+    always = options["notify_when"] == "always"
     require_sender(plugins, "notify (HASTEWARD_NOTIFY)")
-    return Messages(urls, _observed(options["hook_verbs"]), always, options["notice_timeout"], plugins)
+    return Messages(
+        urls, _validated_commands(options["hook_verbs"]), always, options["notice_timeout"], plugins
+    )
 
 
-def _observed(names: Iterable[str]) -> list[str]:
-    """The commands in lower case. A misspelt one is an error, since its hooks would never run."""
+def _validated_commands(names: Iterable[str]) -> list[str]:
+    """Validate the command names of `hook_verbs`, and return them in lower case.
+
+    A misspelt name raises InvalidInput, because its hooks would silently never run.
+    """
     plugins = installed().plugins()
     # the default names commands that may be switched off
     known = [spec.name for spec in (*plugins.commands, *plugins.dormant().commands) if spec.observed]

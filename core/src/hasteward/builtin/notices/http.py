@@ -28,7 +28,7 @@ class Ping(ObserverSpec):
 
     @property
     def patience(self) -> float:
-        """Enough for both pings, and for the report of their timeouts."""
+        """The seconds to wait for this observer: enough for both pings, and for reporting their timeouts."""
         return 2 * self.seconds + 5
 
     @hookimpl
@@ -45,7 +45,8 @@ class Ping(ObserverSpec):
         if run.dry_run:
             return
         with remembered(self.url, run.started) as memory:
-            memory.news = news = memory.news.after(outcome.parts).sent(run.started)
+            news = memory.news.after(outcome.parts).sent(run.started)
+            memory.news = news
         alarms = [*outcome.parts, *news.alarms((), outcome.standing, run.started)]
         unprotected = any(part.is_alarm and part.error != FULL for part in alarms)
         self._ping(run, "/fail" if unprotected or outcome.status != ExitCode.OK else "")
@@ -67,13 +68,13 @@ class Notice(ObserverSpec):
 
     @property
     def patience(self) -> float:
-        """Enough for the notice, and for the report of its timeout."""
+        """The seconds to wait for this observer: enough for the notice, and for reporting its timeout."""
         return self.seconds + 5
 
     @hookimpl
     def run_finished(self, run: RunInfo, outcome: RunOutcome) -> None:
-        """Send the report."""
-        # the report says nothing of the host's status
+        """Post the run report if the run has failed or raised an alarm, or if `always` is set."""
+        # Alarms from the host's status do not count, because the report does not contain them.
         has_alarm = any(part.is_alarm and not part.is_from_status for part in outcome.parts)
         wanted = self.always or outcome.status != ExitCode.OK or has_alarm
         if wanted and run.verb in self.verbs and not run.dry_run:

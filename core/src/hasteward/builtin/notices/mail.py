@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
 @hookimpl
 def send(url: str, message: Message, seconds: float) -> bool:
-    """Take every URL that no other plugin has taken."""
+    """Send the message through apprise. This is the fallback for URLs that no other plugin handles."""
     from hasteward.builtin.notices import services
 
     services.send(url, message, seconds)
@@ -21,7 +21,10 @@ def send(url: str, message: Message, seconds: float) -> bool:
 
 @hookimpl
 def probe(url: str, seconds: float) -> str | None:
-    """Only a mail server can be asked without sending a message."""
+    """Return the problem with the URL's mail server, "" if it answers, or None for other services.
+
+    Only a mail server can be tested without sending a message.
+    """
     if not url.lower().startswith("mailto"):
         return None
     from hasteward.builtin.notices import services

@@ -1,12 +1,13 @@
-"""What the readers of a URL know, kept on this machine."""
+"""Store on this machine which failures each notification URL has been notified of."""
 
 from __future__ import annotations
 
 import zlib
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass
 from datetime import datetime
+from pathlib import Path
 from typing import Any
 
 from hasteward.app.news import News
@@ -17,8 +18,10 @@ from hasteward.domain.run import RunPart
 
 @dataclass(slots=True)
 class NewsMemory:
-    """Its `news` are written back. A full disk takes only empty files: then the `receipt` for a message that
-    was sent becomes the name of one, and is among the `receipts` of the next runs.
+    """The notification state of one URL. Changes to `news` are written back to the state file.
+
+    On a full disk only empty files can be created. The `receipt` of a sent message then becomes the name of
+    such a file. Later runs find it in `receipts`, and do not send the message again.
     """
 
     news: News
@@ -27,48 +30,62 @@ class NewsMemory:
 
 
 def receipt_for(news: News, now: datetime) -> str:
-    """It is the same for the same news on the same day."""
+    """Return the file suffix that marks a message as sent. It is equal for the same news on the same day."""
     untold = sorted((part.key, part.error) for part in news.untold)
     return f".sent-{zlib.crc32(ascii((now.date(), untold)).encode())}"
 
 
 @contextmanager
 def remembered(url: str, now: datetime) -> Iterator[NewsMemory]:
-    """One run at a time is in this block. Without a folder for state, every failure is news."""
+    """Lock and load the notification state of a URL, and save its changes after the block.
+
+    Without a state folder nothing is remembered, so every failure is reported as new.
+    """
     file = StateFile("messages", url)
     with ExitStack() as stack:
         receipts = {}
         with suppress(DependencyError):
             stack.enter_context(file.locked())
             receipts = {path.suffix: path for path in file.path().parent.glob(f"{file.path().name}.sent-*")}
-        memory = NewsMemory(before := _news(file.read(), now), receipts)
+        stored_news = _parse_news(file.read(), now)
+        memory = NewsMemory(stored_news, receipts)
         try:
             yield memory
         finally:
-            with suppress(DependencyError, OSError):
-                try:
-                    if memory.news != before:
-                        file.write(memory.news)
-                        for path in receipts.values():
-                            path.unlink()
-                except DependencyError:
-                    if memory.receipt:
-                        file.path().with_suffix(memory.receipt).touch()
+            if memory.news != stored_news:
+                with suppress(DependencyError, OSError):
+                    _save(file, memory, receipts.values())
 
 
-def _news(stored: dict[str, Any], now: datetime) -> News:
-    """Earlier releases have stored only `told` and `untold`."""
+def _save(file: StateFile, memory: NewsMemory, old_receipts: Iterable[Path]) -> None:
+    """Write the state and remove the old receipts. On a full disk, leave an empty receipt file instead."""
+    try:
+        file.write(memory.news)
+    except DependencyError:
+        if memory.receipt:
+            file.path().with_suffix(memory.receipt).touch()
+        return
+    for path in old_receipts:
+        path.unlink()
+
+
+def _parse_news(stored: dict[str, Any], now: datetime) -> News:
+    """Parse the content of a state file. A missing or damaged state gives an empty `News`.
+
+    Earlier releases stored only `told` and `untold`, so a missing time of notification is taken as `now`.
+    """
     try:
         times = {key: datetime.fromisoformat(time) for key, time in dict(stored.get("times", {})).items()}
         return News(
             dict(stored["told"]),
-            tuple(map(_part, stored["untold"])),
-            {key: _part(part) for key, part in dict(stored.get("found", {})).items()},
+            tuple(map(_parse_part, stored["untold"])),
+            {key: _parse_part(part) for key, part in dict(stored.get("found", {})).items()},
             dict.fromkeys(stored["told"], now) | times,
         )
     except (KeyError, TypeError, ValueError):
         return News()
 
 
-def _part(stored: dict[str, Any]) -> RunPart:
-    return RunPart(**stored | {"text": tuple(stored["text"]), "covers": tuple(stored.get("covers", ()))})
+def _parse_part(stored: dict[str, Any]) -> RunPart:
+    fields = stored | {"text": tuple(stored["text"]), "covers": tuple(stored.get("covers", ()))}
+    return RunPart(**fields)

@@ -1,4 +1,4 @@
-"""Tell people of a run on this machine, if something has changed or is still wrong after a week."""
+"""Notify people of a run on this machine, if something has changed or is still wrong after a week."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ _START_SECONDS = 60
 
 
 def origin() -> str:
-    """Who sends a message, for its title."""
+    """Return the sender's name for the title of a message."""
     return f"hasteward on {platform.node()}"
 
 
@@ -36,26 +36,30 @@ class Messages(ObserverSpec):
 
     @property
     def patience(self) -> float:
-        """Enough for all URLs."""
+        """The seconds to wait for this observer: enough for every URL to time out."""
         return len(self.urls) * self.seconds + _START_SECONDS
 
     @hookimpl
     def run_finished(self, run: RunInfo, outcome: RunOutcome) -> None:
-        """Send the message."""
-        whole, within = outcome.parts[:1], outcome.parts[1:]
+        """Notify of what this run has changed; with `always`, also of how it has ended."""
         if run.dry_run:
             return
+        # The first part is the run itself. The others are its jobs and findings.
+        whole_run = outcome.parts[:1]
+        inner_parts = outcome.parts[1:]
         if run.verb not in self.verbs:
-            # else we would go on reminding of a gap that is accepted
-            if accepted := [part for part in within if part.kind == "accepted"]:
+            # Accepted gaps count for every command. Otherwise the reminders of them would go on.
+            accepted = [part for part in inner_parts if part.kind == "accepted"]
+            if accepted:
                 self.tell(accepted, (), run.started)
             return
-        if outcome.status == ExitCode.INTERRUPTED:  # it is neither "done" nor "well again"
-            whole = tuple(part for part in whole if part.error)
-        # the run as a whole says nothing if it has jobs
-        of_jobs = tuple(part for part in within if not part.is_from_status)
-        done = of_jobs if of_jobs and run.verb == "run" else whole
-        self.tell((*whole, *within), outcome.standing, run.started, done if self.always else (), run.id)
+        if outcome.status == ExitCode.INTERRUPTED:  # such a run is neither "done" nor "well again"
+            whole_run = tuple(part for part in whole_run if part.error)
+        # A run of jobs reports the result of each job instead of its own.
+        job_parts = tuple(part for part in inner_parts if not part.is_from_status)
+        results = job_parts if job_parts and run.verb == "run" else whole_run
+        anyway = results if self.always else ()
+        self.tell((*whole_run, *inner_parts), outcome.standing, run.started, anyway, run.id)
 
     def tell(
         self,
@@ -65,17 +69,24 @@ class Messages(ObserverSpec):
         anyway: Sequence[RunPart] = (),
         run_id: str = "",
     ) -> None:
-        """Send what is news, and how the parts of `anyway` have ended. Raises RunFailed."""
+        """Send each URL one message with the changes in `parts` and the reminders that are due.
+
+        The parts in `anyway` are reported even if they have not changed. `standing` names the jobs whose
+        earlier alarms still count. Raises RunFailed after all URLs were tried. An undelivered message is
+        retried by the next run, unless some of its recipients got it.
+        """
         problems = [] if all(map(scheme, self.urls)) else [NO_URL]
-        closing = [f"Run: {run_id}"] if run_id else []
+        footer = [f"Run: {run_id}"] if run_id else []
         for url in filter(scheme, self.urls):
             with remembered(url, now) as memory:
                 news = memory.news.after(parts)
                 alarms = news.alarms(parts, standing, now)
-                memory.news = news = news.reminding(alarms, now)
+                news = news.reminding(alarms, now)
+                memory.news = news
                 if not (news.untold or anyway):
                     continue
-                message, receipt = news.message(origin(), [*alarms, *anyway], closing), receipt_for(news, now)
+                message = news.message(origin(), [*alarms, *anyway], footer)
+                receipt = receipt_for(news, now)
                 try:
                     if anyway or receipt not in memory.receipts:
                         send(self.plugins, url, message, self.seconds)
@@ -83,6 +94,7 @@ class Messages(ObserverSpec):
                     problems.append(error.message)
                     if error.code != SENT_IN_PART:
                         continue
-                memory.news, memory.receipt = news.sent(now), receipt
+                memory.news = news.sent(now)
+                memory.receipt = receipt
         if problems:
             raise RunFailed("; ".join(problems))

@@ -23,7 +23,7 @@ _CAUSE = re.compile(
     r"|(timed out|(?<=\[SSL: )\w+|\w+ extension not supported|Connection unexpectedly closed)"
 )
 #: shorter parts of a URL are no tokens
-_TOKEN = 8
+_MIN_TOKEN_LENGTH = 8
 
 
 def send(url: str, message: Message, seconds: float) -> None:
@@ -31,11 +31,12 @@ def send(url: str, message: Message, seconds: float) -> None:
     import apprise  # late, because it loads all its services
 
     log = logging.getLogger("apprise")
-    log.setLevel(logging.DEBUG)  # only its log tells of causes and of single recipients
+    log.setLevel(logging.DEBUG)  # only its log has the causes, and the result for each recipient
     log.propagate = False  # it holds the URL
     services = apprise.Apprise(asset=apprise.AppriseAsset(app_id="hasteward", app_desc="hasteward"))
     if not services.add(url):
         raise RunFailed(f"apprise does not understand the {scheme(url)} URL", code="notify.url")
+    # A zero-width space keeps a chat from reading the text as markup.
     title, body = (_MARKUP.sub("\\g<0>\u200b", text) for text in (message.title, message.body))
     with services.notify(
         body,
@@ -48,14 +49,23 @@ def send(url: str, message: Message, seconds: float) -> None:
         if result:
             return
         logs = list(result.logs())
-    reasons = [one.message for one in logs if one.level in {"WARNING", "ERROR"}][:1]
-    reasons += [found[found.lastindex or 0] for one in logs if (found := _CAUSE.search(one.message))][:1]
-    why = _without_tokens(": ".join(reasons), url).replace(' to "***"', "")
-    why = why or f"no answer within {seconds:g} s"
-    way = scheme(url) + _mail_server(services[0], url)
+    reason = _failure_reason(logs, url) or f"no answer within {seconds:g} s"
+    channel = scheme(url) + _mail_server(services[0], url)
     if any(line.level == "INFO" and line.message.startswith("Sent ") for line in logs):
-        raise RunFailed(f"not all recipients of {way} got the message: {why}", code=SENT_IN_PART)
-    raise RunFailed(f"no message was sent by {way}: {why}", code="notify.failed")
+        raise RunFailed(f"not all recipients of {channel} got the message: {reason}", code=SENT_IN_PART)
+    raise RunFailed(f"no message was sent by {channel}: {reason}", code="notify.failed")
+
+
+def _failure_reason(logs: list[Any], url: str) -> str:
+    """Return the first warning and the first underlying cause in apprise's log, without the URL's secrets."""
+    warnings = [line.message for line in logs if line.level in {"WARNING", "ERROR"}]
+    reasons = warnings[:1]
+    for line in logs:
+        cause = _CAUSE.search(line.message)
+        if cause:
+            reasons.append(cause[cause.lastindex or 0])
+            break
+    return _without_tokens(": ".join(reasons), url).replace(' to "***"', "")
 
 
 def probe_mail_server(url: str, seconds: float) -> str:
@@ -74,6 +84,7 @@ def probe_mail_server(url: str, seconds: float) -> str:
 
 
 def _greeting_problem(service: Any, server: str, seconds: float) -> str:
+    """Connect to the mail server, and return why it sends no SMTP greeting, or "" if it does."""
     try:
         with socket.create_connection((service.smtp_host, service.port), seconds) as connection:
             if service.secure_mode == "ssl":
@@ -91,7 +102,7 @@ def _greeting_problem(service: Any, server: str, seconds: float) -> str:
 
 
 def _mail_server(service: Any, url: str) -> str:
-    """Its host and port; "" for other services, whose host may be a token."""
+    """Return the mail server as ``HOST:PORT``, or "" for other services, whose host may be a secret token."""
     host = getattr(service, "smtp_host", "")
     # with a / or ? in the password, apprise takes a part of the login for the server
     is_misread = re.search(r"://[^/?]*:[^/?]*[/?][^=]*@", url) and "." not in host
@@ -99,8 +110,10 @@ def _mail_server(service: Any, url: str) -> str:
 
 
 def _without_tokens(text: str, url: str) -> str:
+    """Mask in `text` the URL's password, and every part of the URL that is long enough to be a token."""
     password = re.search(r"://[^:/]*:([^/]+)@", url)
-    parts = [part for part in re.split("[/:@?&=]", url) if len(part) >= _TOKEN]
-    for part in (*(password.groups() if password else ()), *parts):
-        text = text.replace(part, "***").replace(unquote(part), "***")
+    secrets = [password[1]] if password else []
+    secrets += [part for part in re.split("[/:@?&=]", url) if len(part) >= _MIN_TOKEN_LENGTH]
+    for secret in secrets:
+        text = text.replace(secret, "***").replace(unquote(secret), "***")
     return text

@@ -17,19 +17,22 @@ if TYPE_CHECKING:
 
 
 def configured(inputs: Inputs) -> Iterator[tuple[str, RepositoryRequest | HastewardError]]:
-    """The repository of the settings, and those with a table in the configuration file."""
+    """Yield the repository of the settings, named "", and each repository of the configuration file.
+
+    A repository with invalid settings is yielded as its error.
+    """
     from hasteward.cli.repositories import named_repository
     from hasteward.config.resolve import Origin
     from hasteward.config.tables import tables
 
-    place = inputs.settings.resolved("backups_path")
-    if place.value and place.origin is not Origin.TABLE:
-        yield "", _asked(inputs.repository)
+    backups_path = inputs.settings.resolved("backups_path")
+    if backups_path.value and backups_path.origin is not Origin.TABLE:
+        yield "", _request_or_error(inputs.repository)
     for name in tables(inputs.settings.file, "repositories"):
-        yield name, _asked(partial(named_repository, inputs, name))
+        yield name, _request_or_error(partial(named_repository, inputs, name))
 
 
-def _asked(make: Callable[[], RepositoryRequest]) -> RepositoryRequest | HastewardError:
+def _request_or_error(make: Callable[[], RepositoryRequest]) -> RepositoryRequest | HastewardError:
     try:
         return make()
     except HastewardError as error:

@@ -78,8 +78,8 @@ class RepositoriesData(Result):
 
     @property
     def status(self) -> ExitCode:
-        """PARTIAL if only some of them can be opened."""
-        states = {one.state for one in self.repositories}
+        """The exit status: PARTIAL if some repositories cannot be opened, DEPENDENCY if none can."""
+        states = {repository.state for repository in self.repositories}
         if State.FAILED not in states:
             return ExitCode.OK
         return ExitCode.PARTIAL if State.READY in states else ExitCode.DEPENDENCY
@@ -87,9 +87,9 @@ class RepositoriesData(Result):
 
 @dataclass(frozen=True, slots=True)
 class RepositoriesRequest:
-    """Open each of `repositories`, a few at a time. An error stands for one whose settings are invalid.
+    """Open each of `repositories`, a few at a time. An error stands for a repository with invalid settings.
 
-    With `access`, those of plugins are listed too, such as the BackupRepositories of a Kubernetes cluster.
+    With `access`, the repositories of plugins are listed too, such as the BackupRepositories in Kubernetes.
     """
 
     command: ClassVar[str] = "get repositories"
@@ -97,34 +97,30 @@ class RepositoriesRequest:
     access: Access | None = None
 
     def perform(self, run: Execution) -> RepositoriesData:
-        """List them. Changes nothing."""
+        """List the configured and the plugins' repositories, then others that this machine has used."""
         from hasteward.adapters.restic.known import place_of
 
-        # at the same time, because the API server may not answer
-        configured, declared = each((self._configured, self._declared), lambda part: part(run))
-        used = [one.location for one in self._requests] + [one.location for one in declared]
-        places = {place_of(location) for location in used if location}
-        others = sorted((place, id_) for place, id_ in run.world.known().items() if place not in places)
-        return RepositoriesData(
-            (
-                *configured,
-                *declared,
-                *(
-                    RepositoryData("", place, id_, State.KNOWN, "it is not configured")
-                    for place, id_ in others
-                ),
-            )
-        )
+        # Both lists are read at the same time, because the API server may not answer.
+        configured, declared = each((self._list_configured, self._list_declared), lambda read: read(run))
+        locations = [request.location for request in self._valid_requests]
+        locations += [repository.location for repository in declared]
+        listed_places = {place_of(location) for location in locations if location}
+        used_before = [
+            RepositoryData("", place, repository_id, State.KNOWN, "it is not configured")
+            for place, repository_id in sorted(run.world.known().items())
+            if place not in listed_places
+        ]
+        return RepositoriesData((*configured, *declared, *used_before))
 
     @property
-    def _requests(self) -> list[RepositoryRequest]:
-        return [one for _, one in self.repositories if isinstance(one, RepositoryRequest)]
+    def _valid_requests(self) -> list[RepositoryRequest]:
+        return [request for _, request in self.repositories if isinstance(request, RepositoryRequest)]
 
-    def _configured(self, run: Execution) -> list[RepositoryData]:
-        return each(self.repositories, lambda one: _look(run, *one))
+    def _list_configured(self, run: Execution) -> list[RepositoryData]:
+        return each(self.repositories, lambda name_and_request: _inspect(run, *name_and_request))
 
-    def _declared(self, run: Execution) -> list[RepositoryData]:
-        """The repositories of plugins that are not among `repositories`."""
+    def _list_declared(self, run: Execution) -> list[RepositoryData]:
+        """Return the state of the repositories that plugins declare, unless they are among `repositories`."""
         if self.access is None:
             return []
         if run.plugins.is_off("policies"):
@@ -135,32 +131,36 @@ class RepositoriesRequest:
             try:
                 listed += plugin.call("repositories", run=run, access=self.access) or ()
             except Exception as failure:  # noqa: BLE001  it must not hide the other repositories
-                why = known(failure)
+                error = known(failure)
                 # without a Kubernetes cluster, this is normal
-                if not why.code.startswith("kubeconfig."):
-                    run.warn("repositories.unlisted", why.message)
-        configured = {request.name for request in self._requests}
+                if not error.code.startswith("kubeconfig."):
+                    run.warn("repositories.unlisted", error.message)
+        configured = {request.name for request in self._valid_requests}
         others = [named for named in listed if named.name not in configured]
-        return each(others, lambda named: named.state or _look_named(run, named))
+        return each(others, lambda named: named.state or _inspect_named(run, named))
 
 
-def _look_named(run: Execution, named: NamedRepository) -> RepositoryData:
+def _inspect_named(run: Execution, named: NamedRepository) -> RepositoryData:
+    """Return the state of a plugin's repository. If access to its Secret is forbidden, it is only "known"."""
     try:
-        return _look(run, named.name, named.request())
+        return _inspect(run, named.name, named.request())
     except ApiForbidden as error:
         return RepositoryData(named.name, redact_location(named.location), "", State.KNOWN, error.message)
     except Exception as failure:  # noqa: BLE001  a broken one must not hide the others
-        return _look(run, named.name, known(failure))
+        return _inspect(run, named.name, known(failure))
 
 
-def _look(run: Execution, name: str, asked: RepositoryRequest | HastewardError) -> RepositoryData:
-    if isinstance(asked, HastewardError):
-        return RepositoryData(name, "", "", State.FAILED, asked.message)
+def _inspect(run: Execution, name: str, request: RepositoryRequest | HastewardError) -> RepositoryData:
+    """Open a repository and return its state. Any error gives the state "failed"."""
+    if isinstance(request, HastewardError):
+        return RepositoryData(name, "", "", State.FAILED, request.message)
     try:
-        found: RepositoryData = run.perform(_Look(name, asked))
+        data: RepositoryData = run.perform(_Look(name, request))
     except Exception as failure:  # noqa: BLE001  a broken one must not hide the others
-        return RepositoryData(name, redact_location(asked.location), "", State.FAILED, known(failure).message)
-    return found
+        return RepositoryData(
+            name, redact_location(request.location), "", State.FAILED, known(failure).message
+        )
+    return data
 
 
 @dataclass(frozen=True, slots=True)
@@ -171,12 +171,15 @@ class _Look:
     repository: RepositoryRequest
 
     def perform(self, run: Execution) -> RepositoryData:
+        """Open the repository, and summarise its proven backups, last check and known damage."""
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
-        info, snapshots = repository.open(), repository.snapshots()
-        listed, damage = entries(snapshots), known_damage(snapshots)
+        info = repository.open()
+        snapshots = repository.snapshots()
+        listed = entries(snapshots)
+        damage = known_damage(snapshots)
         backups = [entry for entry in listed if entry.proven and not entry.snapshot.is_recovered]
-        checks = [one.time for one in snapshots if one.tags.type == SnapshotType.CHECK]
+        check_times = [snapshot.time for snapshot in snapshots if snapshot.tags.type == SnapshotType.CHECK]
         return RepositoryData(
             name=self.name,
             location=info.location,
@@ -186,7 +189,7 @@ class _Look:
             backups=len(backups),
             size=sum(entry.snapshot.size or 0 for entry in backups),
             newest=next((entry.snapshot.time for entry in backups if not entry.damaged), None),
-            checked=max(checks, default=None),
+            checked=max(check_times, default=None),
             damage_found=damage.found if damage else None,
-            damaged=sum(one.damaged for one in listed),
+            damaged=sum(entry.damaged for entry in listed),
         )

@@ -15,49 +15,49 @@ if TYPE_CHECKING:
 
 
 def repositories(data: RepositoriesData, paint: Paint, *, wide: bool = False) -> Iterable[str]:
-    """One line per repository, then the reasons for those that cannot be opened."""
+    """Yield a table of the repositories, then their problems. `wide` adds their ids."""
     if not data.repositories:
         yield "No repository is configured, and none was used from this machine."
         yield "  hint: give --backups-path, or write [repositories.NAME] into the configuration file"
         return
-    marks = {State.READY: paint.good, State.FAILED: paint.bad, State.KNOWN: paint.dim}
-    rows = [
-        (
-            one.name or "-",
-            one.location or "-",
-            paint.bad("damaged") if one.damage_found else marks[State(one.state)](one.state),
-            *_numbers(one),
-            _moment(one.newest),
-            _moment(one.checked),
-            *((one.id[:10] or "-",) if wide else ()),
-        )
-        for one in data.repositories
-    ]
-    header = (
-        "NAME",
-        "REPOSITORY",
-        "STATUS",
-        "BACKUPS",
-        "SIZE",
-        "NEWEST",
-        "CHECKED",
-        *(("ID",) if wide else ()),
-    )
+    header = ["NAME", "REPOSITORY", "STATUS", "BACKUPS", "SIZE", "NEWEST", "CHECKED"]
+    if wide:
+        header.append("ID")
+    rows = [_row(repository, paint, wide=wide) for repository in data.repositories]
     yield from table(header, rows, right=("BACKUPS", "SIZE"))
-    for one in data.repositories:
-        if one.state == State.FAILED:
-            yield f"{paint.bad(one.name or one.location or 'error')}: {one.reason}"
-        elif one.state == State.KNOWN and one.name:
-            yield f"{one.name}: {one.reason}"
-        if one.damage_found:
-            hurt = f"; {counted(one.damaged, 'backup')} cannot be restored" if one.damaged else ""
-            found = f"`hasteward check` found damage at {moment(one.damage_found)}"
-            yield f"{paint.bad(one.name or one.location)}: {found}{hurt}"
+    for repository in data.repositories:
+        yield from _problem_lines(repository, paint)
 
 
-def _numbers(one: RepositoryData) -> tuple[str, str]:
-    count = "-" if one.backups is None else str(one.backups)
-    return count, "-" if one.size is None else size(one.size)
+def _row(repository: RepositoryData, paint: Paint, *, wide: bool) -> list[str]:
+    colours = {State.READY: paint.good, State.FAILED: paint.bad, State.KNOWN: paint.dim}
+    colour = colours[State(repository.state)]
+    row = [
+        repository.name or "-",
+        repository.location or "-",
+        paint.bad("damaged") if repository.damage_found else colour(repository.state),
+        "-" if repository.backups is None else str(repository.backups),
+        "-" if repository.size is None else size(repository.size),
+        _moment(repository.newest),
+        _moment(repository.checked),
+    ]
+    if wide:
+        row.append(repository.id[:10] or "-")
+    return row
+
+
+def _problem_lines(repository: RepositoryData, paint: Paint) -> Iterable[str]:
+    """Yield why the repository could not be opened, and its known damage."""
+    label = repository.name or repository.location
+    if repository.state == State.FAILED:
+        yield f"{paint.bad(label or 'error')}: {repository.reason}"
+    elif repository.state == State.KNOWN and repository.name:
+        yield f"{repository.name}: {repository.reason}"
+    if repository.damage_found:
+        damage = f"`hasteward check` found damage at {moment(repository.damage_found)}"
+        if repository.damaged:
+            damage += f"; {counted(repository.damaged, 'backup')} cannot be restored"
+        yield f"{paint.bad(label)}: {damage}"
 
 
 def _moment(time: datetime | None) -> str:

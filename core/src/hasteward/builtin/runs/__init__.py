@@ -9,7 +9,7 @@ from hasteward.hookspecs import CommandSpec, ObserverSpec, hookimpl
 
 @hookimpl
 def commands() -> tuple[CommandSpec, ...]:
-    """Its command."""
+    """Register the command ``get runs``."""
     return (
         CommandSpec(
             "get runs",
@@ -23,7 +23,7 @@ def commands() -> tuple[CommandSpec, ...]:
 
 @hookimpl
 def observers() -> Mapping[str, ObserverSpec]:
-    """The one that writes the record."""
+    """Return the observer that writes the record of each run."""
     from hasteward.builtin.runs.recording import Recording
 
     return {"runs": Recording()}

@@ -11,8 +11,10 @@ from hasteward.app.document import Result
 
 @dataclass(frozen=True, slots=True)
 class RunProgress(Result):
-    """The bytes that the current `phase` has transferred. `percent` is an estimate: of the work if the engine
-    tells that, else of `about` bytes. Both are null if there is no estimate, or it was exceeded.
+    """The bytes that the current `phase` has transferred.
+
+    `percent` is the engine's own estimate if it reports one, else the share of the expected `about` bytes.
+    Both are null if there is no estimate, or it was exceeded.
     """
 
     phase: str
@@ -22,12 +24,14 @@ class RunProgress(Result):
 
 
 def progress_in(lines: Sequence[Mapping[str, Any]]) -> RunProgress | None:
-    """None if the run has gone on to a phase that counts no bytes."""
+    """Return the latest progress in a run's event lines, or None if its current phase has reported none."""
     for line in reversed(lines):
         if line.get("type") == "phase":
             break
         if line.get("type") == "progress":
-            phase, done, about = line["phase"], line["done"], line["about"]
+            phase = line["phase"]
+            done = line["done"]
+            about = line["about"]
             if share := line.get("share"):
                 return RunProgress(phase, done, None, int(100 * share))
             if about and done <= about:

@@ -7,7 +7,6 @@ import json
 import os
 import signal
 import threading
-from dataclasses import replace
 from pathlib import Path
 from typing import BinaryIO
 
@@ -17,9 +16,9 @@ from hasteward.domain.errors import DependencyError, InvalidInput
 from hasteward.domain.run import RunInfo, RunOutcome
 from hasteward.hookspecs import ObserverSpec, hookimpl
 
-#: monitoring calls it every minute, which would push out all other records
-_UNRECORDED = "triage"
-_LOOK_SECONDS = 0.2
+#: monitoring runs this command every minute, which would push out all other records
+_UNRECORDED_COMMAND = "triage"
+_POLL_SECONDS = 0.2
 
 
 class Recording(ObserverSpec):
@@ -35,24 +34,36 @@ class Recording(ObserverSpec):
 
     @hookimpl
     def before_run(self, run: RunInfo) -> None:
-        """Begin the record, unless `Runs.start` has done so."""
+        """Begin the record, unless `Runs.start` has done so, and start watching for a request to cancel."""
         runs = Runs()
-        if not run.dry_run and run.verb != _UNRECORDED and run.id not in runs:
-            about = run.engine, run.namespace, run.cluster
-            record = RunRecord(run.id, run.verb, *about, run.asked_by or user(), run.started)
-            record = replace(
-                record, jobs=dict(run.jobs), clusters=run.clusters, cancellable=self._cancellable
+        if not run.dry_run and run.verb != _UNRECORDED_COMMAND and run.id not in runs:
+            record = RunRecord(
+                id=run.id,
+                command=run.verb,
+                engine=run.engine,
+                namespace=run.namespace,
+                cluster=run.cluster,
+                asked_by=run.asked_by or user(),
+                begun=run.started,
+                jobs=dict(run.jobs),
+                clusters=run.clusters,
+                cancellable=self._cancellable,
             )
             with contextlib.suppress(DependencyError):
                 self._file = runs.create(record)
         if self._cancellable:
-            with contextlib.suppress(InvalidInput):  # it has no record
-                request = runs.cancel_file(run.id)
-                threading.Thread(target=self._stop_on, args=(request,), name="cancel", daemon=True).start()
+            with contextlib.suppress(InvalidInput):  # the run has no record
+                cancel_file = runs.cancel_file(run.id)
+                threading.Thread(
+                    target=self._watch_for_cancel, args=(cancel_file,), name="cancel", daemon=True
+                ).start()
 
-    def _stop_on(self, request: Path) -> None:
-        while not os.access(request, os.F_OK):
-            if self._ended.wait(_LOOK_SECONDS):
+    def _watch_for_cancel(self, cancel_file: Path) -> None:
+        """Wait until the cancel file appears, then send SIGTERM to the main thread. Return if the run
+        ends.
+        """
+        while not os.access(cancel_file, os.F_OK):
+            if self._ended.wait(_POLL_SECONDS):
                 return
         if can_stop():
             signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGTERM)
@@ -67,14 +78,18 @@ class Recording(ObserverSpec):
 
     @hookimpl
     def run_finished(self, run: RunInfo, outcome: RunOutcome) -> None:
-        """Append the result, with what people read about the parts that failed."""
+        """Append the result with an explanation of the failed parts, and close the record."""
         del run
         self._ended.set()
-        if self._file:
-            with self._file as file:
-                self._file = None
-                result = {name: one for name, one in json.loads(outcome.report).items() if name != "events"}
-                own_parts = (part for part in outcome.parts if not part.is_from_status)
-                failed = (part for part in own_parts if part.error and part.kind != "explained")
-                told = [line for part in failed for line in part.text]
-                file.write(f"{json.dumps({'type': 'result', **result, 'explanation': told})}\n".encode())
+        if not self._file:
+            return
+        with self._file as file:
+            self._file = None
+            report = json.loads(outcome.report)
+            report.pop("events", None)  # they are in the record already
+            explanation: list[str] = []
+            for part in outcome.parts:
+                if part.error and not part.is_from_status and part.kind != "explained":
+                    explanation += part.text
+            line = json.dumps({"type": "result", **report, "explanation": explanation})
+            file.write(f"{line}\n".encode())

@@ -36,8 +36,8 @@ from hasteward.domain.errors import DependencyError, ExitCode, InvalidInput, Ref
 
 #: the number of records that are kept
 KEPT = 1000
-_CANCEL = ".cancel"
-_BLOCK = 64 * 1024
+_CANCEL_SUFFIX = ".cancel"
+_BLOCK_BYTES = 64 * 1024
 
 
 @dataclass(frozen=True, slots=True)
@@ -46,7 +46,7 @@ class RunRecord(Result):
 
     `state` is ``running`` until it has ended. `stage` is more exact, if it is not empty: ``cancelling`` and
     ``cancelled``; for an object in Kubernetes ``pending`` or ``planning``, with what it `waitsFor`.
-    For ``run``, `jobs` has the command of each job by its name, and `clusters` the full names of theirs.
+    For ``run``, `jobs` has the command of each job by its name, and `clusters` their clusters' full names.
     """
 
     id: str
@@ -70,13 +70,13 @@ class RunRecord(Result):
 
     @property
     def title(self) -> str:
-        """What it does: ``restore``, or ``backup (job nightly), prune``."""
+        """The run's command or jobs, such as ``restore`` or ``backup (job nightly), prune``."""
         jobs = (verb if verb == name else f"{verb} (job {name})" for name, verb in self.jobs.items())
         return ", ".join(jobs) or self.command
 
 
 def user() -> str:
-    """Who has started this process, also through sudo."""
+    """Return the name of the user who started this process, or who called sudo."""
     try:
         return os.environ.get("SUDO_USER") or getpass.getuser()
     except (KeyError, OSError):
@@ -104,7 +104,7 @@ class Runs:
         record = RunRecord(secrets.token_hex(8), command, *about, asked_by or user(), datetime.now(UTC))
         if installed().is_observed(list(argv)) and not installed().plugins().is_off("runs"):
             record = replace(record, cancellable=True)
-        own = {RECORD_VARIABLE: record.id, "HASTEWARD_OUTPUT": "jsonl"}
+        run_variables = {RECORD_VARIABLE: record.id, "HASTEWARD_OUTPUT": "jsonl"}
         with self.create(record) as file:
             # the lock belongs to the open file, so it passes to the child with its standard output
             child = subprocess.Popen(
@@ -112,14 +112,17 @@ class Runs:
                 stdin=subprocess.DEVNULL,
                 stdout=file,
                 stderr=subprocess.DEVNULL,
-                env={**(os.environ if environment is None else environment), **own},
+                env={**(os.environ if environment is None else environment), **run_variables},
                 start_new_session=True,
             )
         threading.Thread(target=child.wait, name=f"run {record.id}", daemon=True).start()
         return record
 
     def create(self, record: RunRecord) -> BinaryIO:
-        """Begin a record, and remove the oldest. The run counts as running until the file is closed."""
+        """Create a record and return its open, locked file. The oldest records are removed to make room.
+
+        The run counts as running until the file is closed.
+        """
         if self._folder is None:
             raise DependencyError("there is no folder for the records of runs", hint="set HOME")
         path = self._folder / f"{record.begun.astimezone(UTC):%Y%m%dT%H%M%S.%f}-{record.id}.jsonl"
@@ -127,7 +130,7 @@ class Runs:
             self._folder.mkdir(mode=0o700, parents=True, exist_ok=True)
             for old in self._files()[KEPT - 1 :]:
                 if old.name < path.name:
-                    old.with_suffix(_CANCEL).unlink(missing_ok=True)
+                    old.with_suffix(_CANCEL_SUFFIX).unlink(missing_ok=True)
                     old.unlink(missing_ok=True)
             with contextlib.ExitStack() as stack:
                 flags = os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_APPEND
@@ -143,7 +146,8 @@ class Runs:
         """Ask a run to stop as on Ctrl-C, and do not wait for that. A second request, or one for a run that
         has ended, changes nothing. Raises Refused unless the run is `cancellable`.
         """
-        record, request = self.get(run), self.cancel_file(run)
+        record = self.get(run)
+        cancel_file = self.cancel_file(run)
         if record.state != "running" or record.cancelled_by:
             return record
         if not record.cancellable:
@@ -153,106 +157,145 @@ class Runs:
                 code="run.not_cancellable",
             )
         try:
-            request.write_bytes((asked_by or user()).encode(errors="replace"))
+            cancel_file.write_bytes((asked_by or user()).encode(errors="replace"))
         except OSError as error:
-            if not request.exists():  # on a full disk, the empty file is enough
-                raise unwritable(request.parent, error) from error
+            if not cancel_file.exists():  # on a full disk, the empty file is enough
+                raise unwritable(cancel_file.parent, error) from error
         return self.get(run)
 
     def cancel_file(self, run: str) -> Path:
-        """The file that exists once the run is asked to stop. Raises InvalidInput."""
-        return self._file(run).with_suffix(_CANCEL)
+        """Return the path of the file that asks the run to stop. Raises InvalidInput for an unknown run."""
+        return self._file(run).with_suffix(_CANCEL_SUFFIX)
 
     def __contains__(self, run: str) -> bool:
         return bool(self._files(run))
 
     def list(self, last: int = 20) -> tuple[RunRecord, ...]:
-        """The newest runs, the newest first."""
-        return tuple(islice(filter(None, map(_record, self._files())), last))
+        """Return up to `last` readable records, newest first."""
+        return tuple(islice(filter(None, map(_read_record, self._files())), last))
 
     def get(self, run: str) -> RunRecord:
-        """The run whose id begins with `run`. Raises InvalidInput."""
-        if record := _record(self._file(run)):
+        """Return the record whose id begins with `run`. Raises InvalidInput if it is unknown or
+        unreadable.
+        """
+        if record := _read_record(self._file(run)):
             return record
-        raise _unknown(f"the record of run {run} cannot be read")
+        raise _unknown_run(f"the record of run {run} cannot be read")
 
     def read(self, run: str, offset: int = 0) -> tuple[tuple[dict[str, Any], ...], int]:
-        """The lines of a run from `offset` on, and the offset of the next. Does not wait for more."""
+        """Return the run's complete lines from byte `offset` on, and the offset for the next call.
+
+        Offset 0 starts behind the header line. This does not wait for more lines.
+        """
         with contextlib.suppress(FileNotFoundError), self._file(run).open("rb") as file:
             file.seek(offset or len(file.readline()))
-            start, text = file.tell(), file.read()
-            whole = text[: text.rfind(b"\n") + 1]
-            return tuple(_documents(whole)), start + len(whole)
+            start = file.tell()
+            text = file.read()
+            complete_lines = text[: text.rfind(b"\n") + 1]
+            return tuple(_parse_lines(complete_lines)), start + len(complete_lines)
         return (), offset
 
     def _file(self, run: str) -> Path:
-        found = self._files(run) if re.fullmatch("[0-9a-f]+", run) else ()
-        if len(found) != 1:
-            raise _unknown(
-                f"the ids of several runs begin with {run}" if found else f"there is no run {run!r}"
-            )
-        return found[0]
+        """Return the only record file whose id begins with `run`, or raise InvalidInput."""
+        paths = self._files(run) if re.fullmatch("[0-9a-f]+", run) else ()
+        if not paths:
+            raise _unknown_run(f"there is no run {run!r}")
+        if len(paths) > 1:
+            raise _unknown_run(f"the ids of several runs begin with {run}")
+        return paths[0]
 
     def _files(self, run: str = "") -> Sequence[Path]:
+        """Return the record files whose id begins with `run`, newest first."""
         with contextlib.suppress(OSError):
             return sorted(self._folder.glob(f"*-{run}*.jsonl"), reverse=True) if self._folder else ()
         return ()
 
 
-def _unknown(text: str) -> InvalidInput:
+def _unknown_run(text: str) -> InvalidInput:
     return InvalidInput(text, hint="hasteward get runs", code="run.unknown")
 
 
-def _documents(text: bytes) -> Iterator[dict[str, Any]]:
+def _parse_lines(text: bytes) -> Iterator[dict[str, Any]]:
+    """Yield the JSON object of each line. Invalid lines are skipped: a full disk may have cut them."""
     for line in text.splitlines():
-        with contextlib.suppress(ValueError, RecursionError):  # a full disk may have cut it
-            if isinstance(found := json.loads(line), dict):
-                yield found
+        with contextlib.suppress(ValueError, RecursionError):
+            document = json.loads(line)
+            if isinstance(document, dict):
+                yield document
 
 
-def _record(path: Path) -> RunRecord | None:
-    """None if the file has just been created or removed, or is damaged."""
+def _read_record(path: Path) -> RunRecord | None:
+    """Read a record, and derive the run's state from the file's lock and last line.
+
+    Returns None if the file has just been created or removed, or is damaged.
+    """
     with (
         contextlib.suppress(OSError, ValueError, KeyError, TypeError, RecursionError),
         path.open("rb") as file,
     ):
-        head = json.loads(file.readline())
-        # the lock first: otherwise a run that ends between the two would seem killed
-        running = not try_lock(file, shared=True)
-        last = next(_documents(_last_line(file)), {})
-        texts = (str(head[name]) for name in ("id", "command", "engine", "namespace", "cluster", "askedBy"))
-        run, command, engine, namespace, cluster, asked_by = texts
-        begun = datetime.fromisoformat(head["begun"])
-        record = RunRecord(run, command, engine, namespace, cluster, asked_by, begun)
-        record = replace(record, jobs=dict(head.get("jobs", {})), clusters=tuple(head.get("clusters", ())))
+        header = json.loads(file.readline())
+        # Test the lock before reading the last line. Otherwise a run that ends in between would seem killed.
+        is_running = not try_lock(file, shared=True)
+        last_line = next(_parse_lines(_last_line(file)), {})
+        record = _parse_header(header)
         with contextlib.suppress(FileNotFoundError):
-            name = path.with_suffix(_CANCEL).read_text("utf-8", "replace")
+            name = path.with_suffix(_CANCEL_SUFFIX).read_text("utf-8", "replace")
             record = replace(record, cancelled_by=name or "unknown")
-        if last.get("type") != "result":
-            return _running(record, head, file) if running else replace(record, state="killed")
-        return replace(
-            record,
-            stage="cancelled" if record.cancelled_by and last["exitCode"] == ExitCode.INTERRUPTED else "",
-            state="done" if last["success"] else "failed",
-            exit_code=last["exitCode"],
-            seconds=last["durationMs"] / 1000,
-            errors=tuple(ErrorData(*(one[name] for name in ErrorData.__slots__)) for one in last["errors"]),
-        )
+        if last_line.get("type") == "result":
+            return _with_result(record, last_line)
+        if is_running:
+            return _with_progress(record, header, file)
+        return replace(record, state="killed")
     return None
 
 
-def _running(record: RunRecord, head: Mapping[str, Any], file: BinaryIO) -> RunRecord:
+def _parse_header(header: Mapping[str, Any]) -> RunRecord:
+    return RunRecord(
+        id=str(header["id"]),
+        command=str(header["command"]),
+        engine=str(header["engine"]),
+        namespace=str(header["namespace"]),
+        cluster=str(header["cluster"]),
+        asked_by=str(header["askedBy"]),
+        begun=datetime.fromisoformat(header["begun"]),
+        jobs=dict(header.get("jobs", {})),
+        clusters=tuple(header.get("clusters", ())),
+    )
+
+
+def _with_result(record: RunRecord, result: Mapping[str, Any]) -> RunRecord:
+    """Complete the record of a finished run from its result line."""
+    was_cancelled = record.cancelled_by and result["exitCode"] == ExitCode.INTERRUPTED
+    errors = []
+    for error in result["errors"]:
+        fields = {name: error[name] for name in ErrorData.__slots__}
+        errors.append(ErrorData(**fields))
+    return replace(
+        record,
+        stage="cancelled" if was_cancelled else "",
+        state="done" if result["success"] else "failed",
+        exit_code=result["exitCode"],
+        seconds=result["durationMs"] / 1000,
+        errors=tuple(errors),
+    )
+
+
+def _with_progress(record: RunRecord, header: Mapping[str, Any], file: BinaryIO) -> RunRecord:
+    """Complete the record of a running run: mark it as cancelling, or add its latest progress."""
     if record.cancelled_by:
         return replace(record, stage="cancelling")
-    file.seek(max(0, file.seek(0, os.SEEK_END) - _BLOCK))
-    progress = progress_in(list(_documents(file.read())))
-    return replace(record, progress=progress, cancellable=bool(head.get("cancellable")))
+    file_size = file.seek(0, os.SEEK_END)
+    file.seek(max(0, file_size - _BLOCK_BYTES))
+    progress = progress_in(list(_parse_lines(file.read())))
+    return replace(record, progress=progress, cancellable=bool(header.get("cancellable")))
 
 
 def _last_line(file: BinaryIO) -> bytes:
-    position, tail = file.seek(0, os.SEEK_END), b""
+    """Return the file's last line, reading backwards in blocks so that a long record is not read in full."""
+    position = file.seek(0, os.SEEK_END)
+    tail = b""
     while position and b"\n" not in tail[:-1]:
-        length = min(position, _BLOCK)
+        length = min(position, _BLOCK_BYTES)
         position = file.seek(position - length)
         tail = file.read(length) + tail
     return tail[:-1].rpartition(b"\n")[2]

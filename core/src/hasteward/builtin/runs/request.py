@@ -22,14 +22,14 @@ class RunsData(Result):
 
 @dataclass(frozen=True, slots=True)
 class RunsRequest:
-    """The run with this `id`, or without one, the `last` runs."""
+    """Show the run with this `id`, or list the `last` runs if `id` is empty."""
 
     command: ClassVar[str] = "get runs"
     id: str = ""
     last: int = 20
 
     def perform(self, run: Execution) -> RunsData:
-        """Raises InvalidInput if there is no such run."""
+        """Return the newest runs, or the named run with its log. Raises InvalidInput for an unknown id."""
         del run
         runs = Runs()
         if not self.id:

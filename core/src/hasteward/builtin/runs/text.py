@@ -15,49 +15,50 @@ if TYPE_CHECKING:
     from hasteward.builtin.runs.request import RunsData
 
 #: the length of an id in the list
-_SHORT = 8
+_SHORT_ID_LENGTH = 8
 
 
 def listed(data: RunsData, paint: Paint) -> Iterable[str]:
-    """One line for each run."""
+    """Return a table with one line for each run."""
     if not data.runs:
         return ["No run of this user is recorded on this machine."]
     rows = [
         (
-            one.id[:_SHORT],
-            moment(one.begun),
-            one_line(one.title),
-            one_line(one.cluster or some_of([name.rpartition("/")[2] for name in one.clusters])),
-            one_line(one.asked_by),
-            _state(one, paint),
-            "" if one.seconds is None else seconds(one.seconds),
+            run.id[:_SHORT_ID_LENGTH],
+            moment(run.begun),
+            one_line(run.title),
+            one_line(run.cluster or some_of([name.rpartition("/")[2] for name in run.clusters])),
+            one_line(run.asked_by),
+            _status_cell(run, paint),
+            "" if run.seconds is None else seconds(run.seconds),
         )
-        for one in data.runs
+        for run in data.runs
     ]
     return table(("RUN", "STARTED", "COMMAND", "CLUSTER", "BY", "STATUS", "TOOK"), rows, right=("TOOK",))
 
 
 def shown(data: RunsData, paint: Paint) -> Iterator[str]:
-    """The log of a run, why it failed, and its line of the list."""
+    """Yield the log of one run, why it failed, and its row of the table."""
     for line in data.lines:
-        yield from _logged(line, paint)
+        yield from _format_log_line(line, paint)
     yield from listed(data, paint)
 
 
-def _logged(line: Mapping[str, Any], paint: Paint) -> Iterator[str]:
-    time = paint.dim(str(line.get("ts"))[11:19])
+def _format_log_line(line: Mapping[str, Any], paint: Paint) -> Iterator[str]:
+    """Yield the text of one recorded line: a phase, step or warning, or the errors of the result."""
+    time = paint.dim(str(line.get("ts"))[11:19])  # HH:MM:SS of the timestamp
     match line.get("type"):
         case "phase" | "step":
             yield f"{time} {line['phase']}: {one_line(line['message'])}"
         case "warning":
             yield f"{time} {paint.warn('warning:')} {one_line(line['message'])}"
         case "result":
-            yield from line.get("explanation") or (f"error: {one['message']}" for one in line["errors"])
+            yield from line.get("explanation") or (f"error: {error['message']}" for error in line["errors"])
         case _:
             pass
 
 
-def _state(run: RunRecord, paint: Paint) -> str:
+def _status_cell(run: RunRecord, paint: Paint) -> str:
     if run.stage:
         return paint.warn(run.stage)
     if run.state == "failed":

@@ -21,13 +21,14 @@ def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.stats.request import StatsRequest
     from hasteward.builtin.stats.text import stats, total
 
-    chosen, namespace = inputs.settings, inputs.listed_namespace()
+    settings = inputs.settings
+    namespace = inputs.listed_namespace()
     request = StatsRequest(
         inputs.repository(),
-        engine=chosen.text("engine"),
+        engine=settings.text("engine"),
         namespace=namespace,
-        cluster=chosen.text("cluster"),
-        clusters=not chosen.flag("total"),
+        cluster=settings.text("cluster"),
+        clusters=not settings.flag("total"),
     )
     return Work(request, partial(stats, chart=sys.stdout.isatty()) if request.clusters else total)
 

@@ -22,7 +22,7 @@ if TYPE_CHECKING:
     from hasteward.adapters.restic.disk import Disk
 
 #: each restic process uses a CPU core
-_AT_ONCE = 4
+_MAX_RESTIC_PROCESSES = 4
 
 
 @dataclass(frozen=True, slots=True)
@@ -81,14 +81,16 @@ class StatsData(Result):
 
     @property
     def matches_nothing(self) -> bool:
-        """The command line then names the backups nearby."""
+        """Whether no backup matched the filter. The command line then suggests other backups."""
         return not self.clusters
 
     def summarize(self) -> dict[str, Any]:
-        """The facts for the operator."""
-        oldest, newest, counts = self.oldest or {}, self.newest or {}, self.counts or {}
+        """Return the summary of this result that a Job reports to the operator."""
+        oldest = self.oldest or {}
+        newest = self.newest or {}
+        counts = self.counts or {}
         spans = {cluster: Span(oldest[cluster], newest[cluster], counts[cluster]) for cluster in oldest}
-        return {
+        summary: dict[str, Any] = {
             "id": self.repository,
             "locationDigest": digest(self.location),
             "census": encode_census(spans, self.time) if self.time else None,
@@ -97,7 +99,10 @@ class StatsData(Result):
             "stored": self.stored,
             "damageFound": stamp(self.damage_found) if self.damage_found else None,
             "damaged": self.damaged,
-        } | ({"shortage": self.shortage, "free": self.free} if self.shortage else {})
+        }
+        if self.shortage:
+            summary |= {"shortage": self.shortage, "free": self.free}
+        return summary
 
 
 @dataclass(frozen=True, slots=True)
@@ -114,35 +119,38 @@ class StatsRequest:
     clusters: bool = True
 
     def perform(self, run: Execution) -> StatsData:
-        """Calculate it. Only proven snapshots count as backups."""
+        """Measure the repository and each matching cluster. Only proven snapshots count as backups."""
         from hasteward.builtin.stats.restic import stored
 
         before_listing = run.clock.now()
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
-        info, launcher = repository.open(), launcher_of(repository)
+        info = repository.open()
+        launcher = launcher_of(repository)
         snapshots = repository.snapshots()
-        listed, damage = entries(snapshots), known_damage(snapshots)
-        every = [entry.snapshot for entry in listed if entry.proven and not entry.snapshot.is_recovered]
+        listed = entries(snapshots)
+        damage = known_damage(snapshots)
+        backups = [entry.snapshot for entry in listed if entry.proven and not entry.snapshot.is_recovered]
         wanted = SnapshotFilter(self.engine.lower(), self.namespace, self.cluster)
-        found: dict[tuple[str, str, str], list[Snapshot]] = {}
-        for one in every if self.clusters else ():
-            if wanted.matches(one):
-                found.setdefault((one.tags.namespace, one.tags.cluster, one.tags.engine), []).append(one)
-        chosen = sorted(found)
-        tags = [(f"namespace={name[0]}", f"cluster={name[1]}", f"engine={name[2]}") for name in chosen]
-        with ThreadPoolExecutor(_AT_ONCE) as pool:
-            whole, *taken = pool.map(lambda one: stored(launcher, one), [(), *tags])
+        by_cluster = _group_by_cluster(filter(wanted.matches, backups)) if self.clusters else {}
+        tag_filters: list[tuple[str, ...]] = [()]  # no tags: the whole repository
+        for namespace, name, engine in by_cluster:
+            tag_filters.append((f"namespace={namespace}", f"cluster={name}", f"engine={engine}"))
+        with ThreadPoolExecutor(_MAX_RESTIC_PROCESSES) as pool:
+            repository_size, *cluster_sizes = pool.map(lambda tags: stored(launcher, tags), tag_filters)
         disk: Disk | None = getattr(repository, "disk", None)
         space = disk.space() if disk else None
-        backup_times = _backup_times(every)
+        backup_times = _backup_times(backups)
         return StatsData(
             repository=info.id,
             location=info.location,
-            backups=len(every),
-            total=_total(every),
-            stored=whole,
-            clusters=tuple(_cluster(found[name], size) for name, size in zip(chosen, taken, strict=True)),
+            backups=len(backups),
+            total=_total_size(backups),
+            stored=repository_size,
+            clusters=tuple(
+                _cluster_stats(group, size)
+                for group, size in zip(by_cluster.values(), cluster_sizes, strict=True)
+            ),
             damage_found=damage.found if damage else None,
             damaged=sum(entry.damaged for entry in listed),
             free=space.free if space else None,
@@ -154,7 +162,17 @@ class StatsRequest:
         )
 
 
+def _group_by_cluster(snapshots: Iterable[Snapshot]) -> dict[tuple[str, str, str], list[Snapshot]]:
+    """Group the snapshots by namespace, cluster and engine, and sort the groups by that key."""
+    groups: dict[tuple[str, str, str], list[Snapshot]] = {}
+    for snapshot in snapshots:
+        tags = snapshot.tags
+        groups.setdefault((tags.namespace, tags.cluster, tags.engine), []).append(snapshot)
+    return dict(sorted(groups.items()))
+
+
 def _backup_times(snapshots: Iterable[Snapshot]) -> dict[str, list[datetime]]:
+    """Return the times of each cluster's backups, keyed by ``ENGINE/NAMESPACE/CLUSTER``."""
     times: dict[str, list[datetime]] = {}
     for snapshot in snapshots:
         tags = snapshot.tags
@@ -163,15 +181,18 @@ def _backup_times(snapshots: Iterable[Snapshot]) -> dict[str, list[datetime]]:
     return times
 
 
-def _total(snapshots: Iterable[Snapshot]) -> int:
-    return sum(one.size or 0 for one in snapshots)
+def _total_size(snapshots: Iterable[Snapshot]) -> int:
+    return sum(snapshot.size or 0 for snapshot in snapshots)
 
 
-def _cluster(snapshots: Sequence[Snapshot], stored: int) -> ClusterStatsData:
-    """`snapshots` are sorted, newest first. Only backups of the whole cluster count for the growth."""
-    dumps = [one for one in snapshots if one.tags.type == SnapshotType.BACKUP]
+def _cluster_stats(snapshots: Sequence[Snapshot], stored: int) -> ClusterStatsData:
+    """Summarise one cluster's `snapshots`, which are sorted newest first and take `stored` bytes.
+
+    Only backups of the whole cluster count for the growth.
+    """
+    dumps = [snapshot for snapshot in snapshots if snapshot.tags.type == SnapshotType.BACKUP]
     newest = (dumps or snapshots)[0]
-    series = sizes(dumps)
+    daily = sizes(dumps)
     return ClusterStatsData(
         engine=newest.tags.engine,
         namespace=newest.tags.namespace,
@@ -179,8 +200,8 @@ def _cluster(snapshots: Sequence[Snapshot], stored: int) -> ClusterStatsData:
         backups=len(snapshots),
         newest=newest.time,
         size=newest.size,
-        growth=growth(series),
-        total=_total(snapshots),
+        growth=growth(daily),
+        total=_total_size(snapshots),
         stored=stored,
-        sizes=tuple(SizeData(one.time, one.size) for one in series),
+        sizes=tuple(SizeData(day.time, day.size) for day in daily),
     )

@@ -9,8 +9,8 @@ from hasteward.adapters.restic.process import Launcher
 
 
 def stored(launcher: Launcher, tags: Sequence[str] = ()) -> int:
-    """The bytes that all snapshots with these tags need together. Data that they share counts once."""
-    chosen = ["--tag", ",".join(tags)] if tags else []
-    command = ["stats", "--json", "--no-lock", "--mode", "raw-data", *chosen]
-    answer = launcher.run(command, doing="calculating the size of the snapshots")
-    return int(json.loads(answer)["total_size"])
+    """Return the bytes that the snapshots with these tags take in the repository. Shared data counts once."""
+    tag_flags = ["--tag", ",".join(tags)] if tags else []
+    command = ["stats", "--json", "--no-lock", "--mode", "raw-data", *tag_flags]
+    output = launcher.run(command, doing="calculating the size of the snapshots")
+    return int(json.loads(output)["total_size"])

@@ -22,19 +22,20 @@ class Size:
 
 
 def sizes(backups: Iterable[Snapshot]) -> list[Size]:
-    """The last backup of each day, oldest first, for the month before the newest one."""
-    days = {
-        one.time.date(): Size(one.time, one.size)
-        for one in sorted(backups, key=lambda one: one.time)
-        if one.size is not None
+    """Return the size of each day's last backup, oldest first, for the month up to the newest backup."""
+    last_of_day = {
+        backup.time.date(): Size(backup.time, backup.size)
+        for backup in sorted(backups, key=lambda backup: backup.time)
+        if backup.size is not None
     }
-    found = list(days.values())
-    return [one for one in found if one.time > found[-1].time - MONTH]
+    days = list(last_of_day.values())
+    return [day for day in days if day.time > days[-1].time - MONTH]
 
 
-def growth(found: Sequence[Size]) -> int | None:
-    """The growth in bytes per month, from the first to the last size; None for less than a week."""
-    if not found or found[-1].time - found[0].time < _WEEK:
+def growth(days: Sequence[Size]) -> int | None:
+    """Return the growth in bytes per month between the first and last size, or None for less than a week."""
+    if not days or days[-1].time - days[0].time < _WEEK:
         return None
-    first, last = found[0], found[-1]
+    first = days[0]
+    last = days[-1]
     return round((last.size - first.size) * (MONTH / (last.time - first.time)))

@@ -15,73 +15,80 @@ if TYPE_CHECKING:
 
 _BARS = "▁▂▃▄▅▆▇█"
 _PERCENT = 100
-_RIGHT = ("BACKUPS", "SIZE", "A MONTH", "ALL", "STORED", "SAVED")
+_RIGHT_ALIGNED = ("BACKUPS", "SIZE", "A MONTH", "ALL", "STORED", "SAVED")
 
 
 def stats(data: StatsData, paint: Paint, *, chart: bool = False) -> Iterable[str]:
-    """One line per cluster, and one for the repository."""
+    """Yield a row for each cluster, and the repository's total. `chart` adds the sizes of 30 days as bars."""
     if not data.clusters:
         yield "No backup matches."
         return
-    header = ["NAMESPACE", "CLUSTER", "ENGINE", "BACKUPS", "NEWEST", *_RIGHT[1:]]
-    rows = [_row(one) for one in data.clusters]
+    header = ["NAMESPACE", "CLUSTER", "ENGINE", "BACKUPS", "NEWEST", *_RIGHT_ALIGNED[1:]]
+    rows = [_row(cluster) for cluster in data.clusters]
     if chart:
         header.append("30 DAYS")
-        rows = [
-            [*row, paint.dim(bars([each.size for each in one.sizes]))]
-            for row, one in zip(rows, data.clusters, strict=True)
-        ]
-    yield from table(header, rows, right=_RIGHT)
+        for row, cluster in zip(rows, data.clusters, strict=True):
+            row.append(paint.dim(bars([day.size for day in cluster.sizes])))
+    yield from table(header, rows, right=_RIGHT_ALIGNED)
     yield from total(data, paint)
 
 
 def total(data: StatsData, _paint: Paint) -> Iterable[str]:
-    """The line for the repository."""
+    """Yield the line with the repository's number of backups, their size, and the space they take."""
     whole = f"{counted(data.backups, 'backup')} of {size(data.total)} in {size(data.stored)}"
-    yield f"{data.location}: {whole}, {_saved(data.total, data.stored)} saved"
+    yield f"{data.location}: {whole}, {_percent_saved(data.total, data.stored)} saved"
 
 
-def _row(one: ClusterStatsData) -> list[str]:
+def _row(cluster: ClusterStatsData) -> list[str]:
     return [
-        one.namespace,
-        one.cluster,
-        one.engine,
-        str(one.backups),
-        moment(one.newest),
-        size(one.size),
-        "-" if one.growth is None else signed(one.growth),
-        size(one.total),
-        size(one.stored),
-        _saved(one.total, one.stored),
+        cluster.namespace,
+        cluster.cluster,
+        cluster.engine,
+        str(cluster.backups),
+        moment(cluster.newest),
+        size(cluster.size),
+        "-" if cluster.growth is None else signed(cluster.growth),
+        size(cluster.total),
+        size(cluster.stored),
+        _percent_saved(cluster.total, cluster.stored),
     ]
 
 
-def _saved(dumped: int, stored: int) -> str:
-    """The saved space in percent; 0 if the repository's metadata is larger than what is saved."""
+def _percent_saved(dumped: int, stored: int) -> str:
+    """Return how much smaller the stored data is than the dumps, in percent.
+
+    The result is 0 % if the repository's metadata outweighs the savings.
+    """
     return f"{max(0, _PERCENT - stored * _PERCENT // dumped)} %" if dumped else "-"
 
 
 def bars(counts: Sequence[int]) -> str:
-    """A bar chart in one line. The highest bar is the largest value."""
+    """Return a bar chart with one character per value, scaled to the largest value."""
     top = max(counts, default=0)
     return "".join(_BARS[count * (len(_BARS) - 1) // top] if top else _BARS[0] for count in counts)
 
 
 def metrics(data: StatsData) -> Iterator[str]:
-    """The space that the backups need."""
-    where = {"repository": data.location}
-    yield from gauge("repository_snapshot_count", "Proven backups.", [(where, data.backups)])
-    yield from gauge("repository_total_size_bytes", "Size of all backups.", [(where, data.total)])
+    """Yield Prometheus gauges for the number and size of backups, of the repository and of each cluster."""
+    repository_labels = {"repository": data.location}
+    yield from gauge("repository_snapshot_count", "Proven backups.", [(repository_labels, data.backups)])
+    yield from gauge("repository_total_size_bytes", "Size of all backups.", [(repository_labels, data.total)])
     yield from gauge(
-        "repository_deduplicated_size_bytes", "Size of all backups as stored.", [(where, data.stored)]
+        "repository_deduplicated_size_bytes",
+        "Size of all backups as stored.",
+        [(repository_labels, data.stored)],
     )
-    named = [(cluster_labels(one, data.location), one) for one in data.clusters]
-    yield from gauge("cluster_backup_count", "Proven backups.", [(name, one.backups) for name, one in named])
+    labelled = [(cluster_labels(cluster, data.location), cluster) for cluster in data.clusters]
     yield from gauge(
-        "cluster_total_size_bytes", "Size of its backups.", [(name, one.total) for name, one in named]
+        "cluster_backup_count", "Proven backups.", [(labels, cluster.backups) for labels, cluster in labelled]
+    )
+    yield from gauge(
+        "cluster_total_size_bytes",
+        "Size of its backups.",
+        [(labels, cluster.total) for labels, cluster in labelled],
     )
     yield from gauge(
         "cluster_deduplicated_size_bytes",
         "Size of its backups as stored.",
-        [(name, one.stored) for name, one in named],
+        [(labels, cluster.stored) for labels, cluster in labelled],
     )
