@@ -1,4 +1,4 @@
-"""Descriptors from system calls that a Python lacks if it was built for old systems, as conda-forge's is."""
+"""Wrappers for memfd_create and pidfd_open, which a Python built for old systems (conda-forge's) lacks."""
 # ruff: noqa: TID251 - the one place for these calls
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ _MEMFD_CREATE = {"x86_64": 319, "aarch64": 279, "ppc64le": 360}
 
 
 def memory_descriptor(name: str) -> int:
-    """An empty file that is in no file system, and that other programs do not inherit."""
+    """Create an empty in-memory file and return its descriptor, which other programs do not inherit."""
     if hasattr(os, "memfd_create"):
         return os.memfd_create(name, _MFD_CLOEXEC)
     import ctypes
@@ -31,7 +31,10 @@ def memory_descriptor(name: str) -> int:
 
 
 def exit_descriptor(pid: int) -> int:
-    """A descriptor that wakes `poll` when this child has ended. The child is not reaped."""
+    """Return a descriptor that wakes `poll` when the child process exits. The child is not reaped.
+
+    Without pidfd_open, this is a pipe whose other end a waiting thread closes.
+    """
     with contextlib.suppress(AttributeError, OSError):  # OSError: Linux before 5.3, and some sandboxes
         return os.pidfd_open(pid)
     reader, writer = os.pipe()

@@ -1,4 +1,4 @@
-"""Files on this machine that neither a reader nor a crash finds half written, and locks on files."""
+"""Atomic writes and locks for local files. Neither a reader nor a crash finds a file half written."""
 
 from __future__ import annotations
 
@@ -17,12 +17,13 @@ _DESCRIPTORS = Path("/proc/self/fd")
 
 @contextlib.contextmanager
 def atomic_file(path: Path, *, replace: bool = True, like: Path | None = None) -> Iterator[BinaryIO]:
-    """A file that appears at `path`, complete and synced to disk, only if the block ends without an error.
+    """Yield a file that appears at `path`, complete and synced, only if the block ends without an error.
 
-    It has the owner and mode of `like`; else only we can read it, since it may hold secrets. Raises OSError.
+    The file gets the owner and mode of `like`. Without `like`, only we can read it, since it may hold
+    secrets. Raises OSError.
     """
     part = path.with_name(f".hasteward-{secrets.token_hex(8)}.part")
-    unnamed = _unnamed(path.parent)
+    unnamed = _open_unnamed_file(path.parent)
     descriptor = os.open(part, os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600) if unnamed is None else unnamed
     try:
         with os.fdopen(descriptor, "wb") as file:
@@ -41,10 +42,12 @@ def atomic_file(path: Path, *, replace: bool = True, like: Path | None = None) -
         part.unlink(missing_ok=True)
 
 
-def _unnamed(directory: Path) -> int | None:
-    """A file without a name, of which a kill leaves nothing; None where there are no such files."""
+def _open_unnamed_file(directory: Path) -> int | None:
+    """Open a file without a name, so that a kill leaves nothing behind. Return None if unsupported."""
     try:
-        return os.open(directory, os.O_WRONLY | os.O_TMPFILE, 0o600) if _DESCRIPTORS.is_dir() else None
+        if not _DESCRIPTORS.is_dir():
+            return None
+        return os.open(directory, os.O_WRONLY | os.O_TMPFILE, 0o600)
     except OSError:
         return None
 
@@ -79,7 +82,7 @@ def sync(path: Path) -> None:
 
 
 def read_json(path: Path | None) -> dict[str, Any]:
-    """The object in a file; empty if it is missing or damaged."""
+    """Return the JSON object in a file, or an empty dict if the file is missing or damaged."""
     try:
         document = json.loads(path.read_bytes()) if path else {}
     except (OSError, ValueError, RecursionError):
@@ -88,7 +91,7 @@ def read_json(path: Path | None) -> dict[str, Any]:
 
 
 def try_write(path: Path | None, content: bytes) -> None:
-    """Replace a file that a run can do without, in a private folder. A failure is ignored."""
+    """Replace a non-essential file atomically, creating a private folder for it. Failures are ignored."""
     if path is not None:
         with contextlib.suppress(OSError):
             path.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
@@ -97,7 +100,7 @@ def try_write(path: Path | None, content: bytes) -> None:
 
 
 def try_lock(file: BinaryIO | int, *, shared: bool = False) -> bool:
-    """Lock an open file until it is closed; False if somebody else's lock prevents that."""
+    """Lock an open file until it is closed. Return False, without waiting, if another lock conflicts."""
     import fcntl  # Windows has none, and needs this module to print an error
 
     try:

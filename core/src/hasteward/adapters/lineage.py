@@ -13,25 +13,30 @@ from hasteward.domain.identity import from_tag, to_tag
 
 
 class StoredLineage:
-    """Implements `hasteward.ports.lineage.Lineage` with a small JSON file. Without a file, nothing is
-    recorded.
+    """Implements `hasteward.ports.lineage.Lineage` with a small JSON file.
+
+    If `file` is None, nothing is recorded.
     """
 
     def __init__(self, file: Path | None) -> None:
         self._file = file
 
     def origin(self, cluster: Mapping[str, str]) -> dict[str, str]:
-        """The recorded origin, or nothing."""
-        return from_tag(str(read_json(self._file).get(to_tag(cluster), "")))
+        """Return the identity of the cluster that `cluster` was restored from; empty if none is recorded."""
+        origins = read_json(self._file)
+        origin_tag = origins.get(to_tag(cluster), "")
+        return from_tag(str(origin_tag))
 
     def remember(self, cluster: Mapping[str, str], origin: Mapping[str, str]) -> None:
-        """Replace the file atomically. A failure to write is ignored."""
+        """Record that `cluster` was restored from `origin`. The write is atomic, and a failure is ignored."""
         if cluster:
-            known = read_json(self._file) | {to_tag(cluster): to_tag(origin)}
-            try_write(self._file, json.dumps(known, indent=1, sort_keys=True).encode())
+            origins = read_json(self._file) | {to_tag(cluster): to_tag(origin)}
+            try_write(self._file, json.dumps(origins, indent=1, sort_keys=True).encode())
 
 
 def default_lineage() -> StoredLineage:
-    """The lineage in this user's state directory."""
-    state = default_state_file(os.environ)
-    return StoredLineage(state and state.with_name("restored.json"))
+    """Return the record of restores that is kept in this user's state directory."""
+    state_file = default_state_file(os.environ)
+    if state_file is None:
+        return StoredLineage(None)
+    return StoredLineage(state_file.with_name("restored.json"))

@@ -24,7 +24,10 @@ class _NoRedirect(urllib.request.HTTPRedirectHandler):
 
 
 def checked_url(url: str, place: str) -> str:
-    """The URL, if it is valid. The error message does not contain it."""
+    """Return the URL if it is a valid HTTP(S) URL, otherwise raise InvalidInput.
+
+    The URL is a secret, so the error names only `place`, where it was configured.
+    """
     try:
         parts = urlsplit(url)
         usable = parts.scheme in {"http", "https"} and bool(parts.hostname) and parts.port != 0
@@ -36,9 +39,7 @@ def checked_url(url: str, place: str) -> str:
 
 
 def post(url: str, body: bytes, seconds: float) -> None:
-    """Send a POST request, through the proxy that the environment sets. Raises RunFailed unless the answer is
-    2xx.
-    """
+    """Send a POST request through the environment's proxy. Raise RunFailed unless the answer is 2xx."""
     host = urlsplit(url).hostname
     request = urllib.request.Request(  # noqa: S310 (the scheme was checked when the URL was configured)
         url,
@@ -65,17 +66,18 @@ def ping(url: str, suffix: str, seconds: float) -> None:
 
 
 def with_suffix(url: str, suffix: str) -> str:
-    """The URL with `suffix` before its query."""
+    """Return the URL with `suffix` appended to its path, before the query string."""
     path, mark, query = url.partition("?")
     return f"{path.rstrip('/')}{suffix}{mark}{query}"
 
 
 def ping_url(pattern: str, cluster: ClusterRef, repository: str) -> str:
-    """The URL for one cluster. A name cannot lead out of its place in the URL."""
-    for key, name in {
-        "cluster": cluster.name,
-        "namespace": cluster.namespace,
-        "repository": repository,
-    }.items():
-        pattern = pattern.replace(f"{{{key}}}", quote(name, safe=""))
-    return pattern
+    """Fill in ``{cluster}``, ``{namespace}`` and ``{repository}`` in a URL pattern.
+
+    The names are percent-encoded, so that they cannot change other parts of the URL.
+    """
+    names = {"cluster": cluster.name, "namespace": cluster.namespace, "repository": repository}
+    url = pattern
+    for placeholder, name in names.items():
+        url = url.replace(f"{{{placeholder}}}", quote(name, safe=""))
+    return url

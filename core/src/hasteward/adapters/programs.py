@@ -28,7 +28,9 @@ class ProgramExit:
 
     @property
     def ending(self) -> str:
-        """For messages: ``ended with 3``, ``was ended by SIGSEGV``, ``did not end within 60 s``."""
+        """The outcome for messages: ``ended with 3``, ``was ended by SIGSEGV``, ``did not end within 60
+        s``.
+        """
         if self.status is None:
             return self.why
         if self.status < 0:
@@ -46,18 +48,18 @@ def run_program(
     with_stderr: bool = False,
     chatty: bool = False,
 ) -> ProgramExit:
-    """Run a program for at most `seconds`. Its stderr is discarded, unless `with_stderr` is set. A `chatty`
-    one may print any amount, of which the end is kept.
+    """Run a program for at most `seconds`. Raise OSError if it cannot be started.
 
-    Raises OSError if it cannot be started.
+    Its stderr is discarded unless `with_stderr` is set. A program that prints more than OUTPUT_LIMIT is
+    killed; with `chatty` it may print any amount, and the end of the output is kept.
     """
-    given = memory_descriptor("stdin")
+    stdin_file = memory_descriptor("stdin")
     try:
-        os.write(given, stdin)
-        os.lseek(given, 0, os.SEEK_SET)
+        os.write(stdin_file, stdin)
+        os.lseek(stdin_file, 0, os.SEEK_SET)
         child = subprocess.Popen(
             list(argv),
-            stdin=given,
+            stdin=stdin_file,
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT if with_stderr else subprocess.DEVNULL,
             env=dict(environment),
@@ -66,35 +68,38 @@ def run_program(
             process_group=0,
         )
     finally:
-        os.close(given)
-    why = "was given up"
+        os.close(stdin_file)
+    kill_reason = "was given up"
     try:
-        why, output = _read_output(child, seconds, chatty=chatty)
+        kill_reason, output = _read_output(child, seconds, chatty=chatty)
     finally:
-        if why:
+        if kill_reason:
             # the child is not reaped yet, so its process group id cannot have been reused
             with contextlib.suppress(ProcessLookupError, PermissionError):
                 os.killpg(child.pid, signal.SIGKILL)
         status = child.wait()
         if child.stdout is not None:
             child.stdout.close()
-    return ProgramExit(None if why else status, output, why)
+    return ProgramExit(None if kill_reason else status, output, kill_reason)
 
 
 def _read_output(child: subprocess.Popen[bytes], seconds: float, *, chatty: bool) -> tuple[str, bytes]:
-    """Why the program must be killed, "" if it has ended by itself; and its output."""
+    """Collect the child's output until it exits, times out or prints too much.
+
+    Return the reason to kill the child ("" if it has exited by itself) and the output.
+    """
     assert child.stdout is not None  # noqa: S101 (it was started with a pipe)
     pipe = child.stdout.fileno()
     os.set_blocking(pipe, False)
-    ended = exit_descriptor(child.pid)
+    exit_notifier = exit_descriptor(child.pid)
     poller = select.poll()
     poller.register(pipe, select.POLLIN)
-    poller.register(ended, select.POLLIN)
+    poller.register(exit_notifier, select.POLLIN)
     deadline = time.monotonic() + seconds
     output = bytearray()
     try:
-        while (left := deadline - time.monotonic()) > 0:
-            events = dict(poller.poll(left * 1000))
+        while (seconds_left := deadline - time.monotonic()) > 0:
+            events = dict(poller.poll(seconds_left * 1000))
             with contextlib.suppress(BlockingIOError):
                 # read before checking the exit, so that the last output is not lost
                 while chunk := os.read(pipe, _CHUNK):
@@ -107,8 +112,8 @@ def _read_output(child: subprocess.Popen[bytes], seconds: float, *, chatty: bool
                         return f"printed more than {OUTPUT_LIMIT // 1024} KiB", b""
                 if pipe in events:
                     poller.unregister(pipe)
-            if ended in events:
+            if exit_notifier in events:
                 return "", bytes(output)
         return f"did not end within {seconds:g} s", bytes(output)
     finally:
-        os.close(ended)
+        os.close(exit_notifier)

@@ -20,11 +20,11 @@ class SystemClock:
     """Implements `hasteward.ports.context.Clock`."""
 
     def now(self) -> datetime:
-        """The current time in UTC."""
+        """Return the current time in UTC."""
         return datetime.now(UTC)
 
     def monotonic(self) -> float:
-        """Seconds of a clock that never goes backwards."""
+        """Return the seconds of a clock that never goes backwards."""
         return time.monotonic()
 
     def sleep(self, seconds: float) -> None:
@@ -32,7 +32,10 @@ class SystemClock:
         time.sleep(seconds)
 
     def every(self, seconds: float, act: Callable[[], None]) -> Callable[[], None]:
-        """Call `act` in a daemon thread, which does not keep the process alive."""
+        """Call `act` every `seconds`, and return a function that stops the calls.
+
+        The calls run in a daemon thread, which does not keep the process alive.
+        """
         stop = threading.Event()
 
         def run() -> None:
@@ -50,19 +53,24 @@ class SystemClock:
 
 
 def zone_tag(moment: datetime, name: str = "") -> str:
-    """The time zone `name`, or else that of this machine, as a backup of `moment` records it."""
-    given = name or local_zone()
-    found = zone.named(given)
-    return zone.to_tag(moment.astimezone(found), given if found else "")
+    """Return the tag that records the time zone of a backup taken at `moment`.
+
+    The zone is `name`, or this machine's zone if `name` is empty.
+    """
+    zone_name = name or local_zone()
+    time_zone = zone.named(zone_name)
+    return zone.to_tag(moment.astimezone(time_zone), zone_name if time_zone else "")
 
 
 def local_zone() -> str:
-    """The name of this machine's time zone; "" if it has none."""
-    given = os.environ.get("TZ", "/etc/localtime").removeprefix(":")
-    if given.startswith("/"):
-        given = str(Path(given).resolve()).rpartition("/zoneinfo/")[2]
-    # a container may have the file of its host mounted over that of UTC, so this name says nothing
-    return given if not given.endswith("UTC") and zone.named(given) else ""
+    """Return the name of this machine's time zone, or "" if the name is unknown."""
+    name = os.environ.get("TZ", "/etc/localtime").removeprefix(":")
+    if name.startswith("/"):
+        name = str(Path(name).resolve()).rpartition("/zoneinfo/")[2]
+    if name.endswith("UTC"):
+        # A container may have its host's zone file mounted over the UTC file, so this name is unreliable.
+        return ""
+    return name if zone.named(name) else ""
 
 
 def leave_no_core_dump() -> None:

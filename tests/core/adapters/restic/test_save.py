@@ -178,7 +178,7 @@ def test_a_restic_that_has_nothing_to_do_yet_is_noticed_too_when_it_dies(
     repository: ResticRepository, tags: SnapshotTags, early: bool
 ) -> None:
     with repository.save(PATH, tags, NOW, stall_seconds=60) as stream:
-        while not (early or stream._listening):  # type: ignore[attr-defined]
+        while not (early or stream._is_connected):  # type: ignore[attr-defined]
             stream.write(b"")
         os.kill(stream._process.pid, signal.SIGKILL)  # type: ignore[attr-defined]
         with pytest.raises(RunFailed, match="killed by SIGKILL"):
@@ -281,7 +281,7 @@ def test_a_stall_after_the_commit_says_that_the_snapshot_may_exist(
     with repository.save(PATH, tags, NOW, stall_seconds=20) as stream:
         stream.write(b"data")
         stream.end()
-        stream._stall = 1  # type: ignore[attr-defined]
+        stream._stall_seconds = 1  # type: ignore[attr-defined]
         os.kill(stream._process.pid, signal.SIGSTOP)  # type: ignore[attr-defined]
         with pytest.raises(DependencyError, match="no progress") as told:
             stream.commit()

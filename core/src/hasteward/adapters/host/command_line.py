@@ -10,7 +10,7 @@ from hasteward.domain.prefix import command_line
 __all__ = ["child_environment", "command_line"]
 
 #: variables that docker, podman, ssh, sudo and kubectl need; no others are passed on
-_NAMES = frozenset(
+_INHERITED_NAMES = frozenset(
     {
         "PATH",
         "HOME",
@@ -28,12 +28,14 @@ _NAMES = frozenset(
         "KUBECONFIG",
     }
 )
-_PREFIXES = ("LC_", "DOCKER_")
+_INHERITED_PREFIXES = ("LC_", "DOCKER_")
 
 
 def child_environment(given: Mapping[str, str]) -> dict[str, str]:
-    """The part of our environment that the process receives, without settings of hasteward, restic or the
-    repository.
-    """
-    kept = {name: value for name, value in given.items() if name in _NAMES or name.startswith(_PREFIXES)}
+    """Return the variables that a child may inherit: no settings of hasteward, restic or the repository."""
+    kept = {
+        name: value
+        for name, value in given.items()
+        if name in _INHERITED_NAMES or name.startswith(_INHERITED_PREFIXES)
+    }
     return {"PATH": os.defpath} | kept

@@ -1,4 +1,4 @@
-"""List containers with the program of Docker or podman, which also knows where their daemon is."""
+"""List containers with the docker or podman command, which knows where its daemon is."""
 
 from __future__ import annotations
 
@@ -16,75 +16,87 @@ from hasteward.ports.kubernetes import Channel, Output
 _STALL_SECONDS = 60.0
 #: a container may be removed between two commands
 _TRIES = 3
-_ANONYMOUS = re.compile("[0-9a-f]{64}")
-#: what containers mount to work with their host, or for a while
-_OF_SYSTEM = re.compile(
+_ANONYMOUS_VOLUME = re.compile("[0-9a-f]{64}")
+#: paths that containers mount to interact with their host, or for temporary files
+_SYSTEM_PATH = re.compile(
     r"/|/(dev|proc|sys|lib/modules|var/log)(/.*)?|(/var)?/(tmp|run(?!/media/)(/.*)?)"
     r"|/etc/(localtime|timezone)|.*\.sock"
 )
 
 
 def list_containers(host: Host, program: HostRef) -> tuple[str, list[Container]]:
-    """The name of their machine, as a namespace, and all containers. Raises DependencyError."""
+    """Return the container host's name (used as a namespace) and all containers. Raises DependencyError."""
     try:
-        containers = [_container(one) for one in _inspected(host, program)]
-        info = json.loads(_ask(host, program, "info", "--format", "{{json .}}"))
+        containers = [_parse_container(description) for description in _inspect_all(host, program)]
+        info = json.loads(_run_command(host, program, "info", "--format", "{{json .}}"))
         return host_name((), info.get("Name") or info["host"]["hostname"]), containers
     except (ValueError, LookupError, TypeError, AttributeError):
         # not chained: the answer has the containers' passwords
-        raise _unlisted(program, "its answer was not understood") from None
+        raise _listing_error(program, "its answer was not understood") from None
 
 
-def _inspected(host: Host, program: HostRef, tries: int = _TRIES) -> Any:
-    ids = _ask(host, program, "ps", "--all", "--quiet", "--no-trunc").decode().split()
+def _inspect_all(host: Host, program: HostRef, tries: int = _TRIES) -> Any:
+    """Return the parsed ``container inspect`` output for all containers.
+
+    A failure is retried, because a container may be removed between listing and inspecting it.
+    """
+    ids = _run_command(host, program, "ps", "--all", "--quiet", "--no-trunc").decode().split()
     try:
-        return json.loads(_ask(host, program, "container", "inspect", *ids)) if ids else []
+        return json.loads(_run_command(host, program, "container", "inspect", *ids)) if ids else []
     except DependencyError:
         if tries == 1:
             raise
-        return _inspected(host, program, tries - 1)
+        return _inspect_all(host, program, tries - 1)
 
 
-def _container(body: Any) -> Container:
+def _parse_container(body: Any) -> Container:
+    """Convert an entry of ``container inspect``. Of its environment variables, only the names are kept."""
     config = body["Config"]
-    mounts = [
+    writable_mounts = [
         mount for mount in body.get("Mounts") or () if mount["Type"] in {"volume", "bind"} and mount["RW"]
     ]
-    volumes = (mount for mount in mounts if mount["Type"] == "volume")
-    sources = {mount["Destination"]: mount.get("Source") or "" for mount in mounts}
+    sources = {mount["Destination"]: mount.get("Source") or "" for mount in writable_mounts}
     return Container(
         name=body["Name"].removeprefix("/"),
         image=config["Image"],
         running=body["State"]["Status"] == "running",
         labels=config.get("Labels") or {},
-        variables=frozenset(one.partition("=")[0] for one in config.get("Env") or ()),
-        volumes=tuple(sorted(one["Destination"] for one in volumes if not _ANONYMOUS.fullmatch(one["Name"]))),
+        variables=frozenset(assignment.partition("=")[0] for assignment in config.get("Env") or ()),
+        volumes=tuple(sorted(mount["Destination"] for mount in writable_mounts if _is_named_volume(mount))),
         mounts={path: source for path, source in sorted(sources.items()) if _may_hold_data(path, source)},
     )
 
 
+def _is_named_volume(mount: Any) -> bool:
+    return mount["Type"] == "volume" and not _ANONYMOUS_VOLUME.fullmatch(mount["Name"])
+
+
 def _may_hold_data(path: str, source: str) -> bool:
-    """A single file is nearly always configuration, and cannot be saved as a directory."""
+    """Return whether a mount may hold data worth backing up: it is neither a system path nor a single file.
+
+    A single file is nearly always configuration, and cannot be saved as a directory.
+    """
     is_file = os.path.isfile(source)  # noqa: PTH113 (Path.is_file raises without access)
-    return not (is_file or _OF_SYSTEM.fullmatch(path) or _OF_SYSTEM.fullmatch(source))
+    return not (is_file or _SYSTEM_PATH.fullmatch(path) or _SYSTEM_PATH.fullmatch(source))
 
 
-def _ask(host: Host, program: HostRef, *argv: str) -> bytes:
-    said = {Channel.STDOUT: bytearray(), Channel.STDERR: bytearray()}
+def _run_command(host: Host, program: HostRef, *argv: str) -> bytes:
+    """Run a docker or podman subcommand and return its stdout. Raise DependencyError if it fails."""
+    output = {Channel.STDOUT: bytearray(), Channel.STDERR: bytearray()}
     try:
         with host.run(program, argv, stall_seconds=_STALL_SECONDS) as stream:
             stream.finish_input()
             while isinstance(item := stream.receive(), Output):
-                said[item.channel] += item.data
+                output[item.channel] += item.data
     except HastewardError as error:
-        raise _unlisted(program, error.message) from error
+        raise _listing_error(program, error.message) from error
     if item is None or not item.success:
-        last = said[Channel.STDERR].decode(errors="replace").strip().rpartition("\n")[2]
-        raise _unlisted(program, last or f"{argv[0]} has failed")
-    return bytes(said[Channel.STDOUT])
+        last_line = output[Channel.STDERR].decode(errors="replace").strip().rpartition("\n")[2]
+        raise _listing_error(program, last_line or f"{argv[0]} has failed")
+    return bytes(output[Channel.STDOUT])
 
 
-def _unlisted(program: HostRef, why: str) -> DependencyError:
+def _listing_error(program: HostRef, why: str) -> DependencyError:
     return DependencyError(
         f"the containers of {program} cannot be listed: {why}",
         hint=f"check that `{program} ps` works for this user; it is the setting `containers`",

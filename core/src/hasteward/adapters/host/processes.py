@@ -26,15 +26,18 @@ class HostProcesses:
 
     @contextlib.contextmanager
     def run(self, host: HostRef, argv: Sequence[str], *, stall_seconds: float) -> Iterator[ProcessStream]:
-        """Start the process in its own session, because its wrapper may kill the whole process group."""
-        words = command_line(host.prefix, argv)
-        theirs, ours = os.pipe()
+        """Run `argv` behind the host's command prefix, and yield its stream.
+
+        The process gets its own session, because its wrapper may kill the whole process group.
+        """
+        command = command_line(host.prefix, argv)
+        stdin_reader, stdin_writer = os.pipe()
         # readable for all: the process may run as another user, and open its input by name (/dev/stdin)
-        os.fchmod(theirs, 0o644)
+        os.fchmod(stdin_reader, 0o644)
         try:
             child = subprocess.Popen(
-                words,
-                stdin=theirs,
+                command,
+                stdin=stdin_reader,
                 stdout=subprocess.PIPE,
                 stderr=subprocess.PIPE,
                 bufsize=0,
@@ -42,28 +45,32 @@ class HostProcesses:
                 start_new_session=True,
             )
         except OSError as error:
-            os.close(ours)
+            os.close(stdin_writer)
             raise DependencyError(
-                f"{masked_text(words[0])} cannot be started: {error.strerror}",
+                f"{masked_text(command[0])} cannot be started: {error.strerror}",
                 hint="check the value of --via",
                 code="via.program",
             ) from error
         finally:
-            os.close(theirs)
-        with contextlib.closing(ProcessStream(child, ours, stall_seconds=stall_seconds)) as stream:
+            os.close(stdin_reader)
+        with contextlib.closing(ProcessStream(child, stdin_writer, stall_seconds=stall_seconds)) as stream:
             yield stream
 
     @contextlib.contextmanager
     def lock(self, host: HostRef) -> Iterator[None]:
-        """Lock the host that the prefix leads to. The kernel releases the lock when we exit."""
+        """Lock the host against other runs on this machine. The kernel releases the lock when we exit.
+
+        Runs that only read (`host.reader`) share the host's lock, but exclude readers of the same name.
+        """
         with contextlib.ExitStack() as stack:
-            stack.enter_context(self._locked(host, host.prefix, shared=bool(host.reader)))
+            stack.enter_context(self._hold_lock_file(host, host.prefix, shared=bool(host.reader)))
             if host.reader:
-                stack.enter_context(self._locked(host, (*host.prefix, "", host.reader), shared=False))
+                stack.enter_context(self._hold_lock_file(host, (*host.prefix, "", host.reader), shared=False))
             yield
 
     @contextlib.contextmanager
-    def _locked(self, host: HostRef, key: Sequence[str], *, shared: bool) -> Iterator[None]:
+    def _hold_lock_file(self, host: HostRef, key: Sequence[str], *, shared: bool) -> Iterator[None]:
+        """Hold the lock file for `key` during the block. Raise Refused if another run holds it."""
         name = hashlib.sha256("\0".join(key).encode()).hexdigest()[:32]
         try:
             self.locks.mkdir(parents=True, exist_ok=True, mode=0o700)

@@ -14,7 +14,7 @@ from hasteward.ports.kubernetes import Channel, ExitStatus, Output, StreamBroken
 
 _CHUNK = 256 * 1024
 _STDERR_KEPT = 256 * 1024
-_SIGNALLED = 128
+_SIGNAL_EXIT_BASE = 128
 
 
 class ProcessStream:
@@ -28,49 +28,51 @@ class ProcessStream:
         assert child.stderr is not None  # noqa: S101 - as above
         self._child = child
         self._stall_seconds = stall_seconds
-        self._input: int | None = stdin
-        self._open = {child.stdout.fileno(): Channel.STDOUT, child.stderr.fileno(): Channel.STDERR}
-        for descriptor in (self._input, *self._open):
+        self._stdin: int | None = stdin
+        self._open_pipes = {child.stdout.fileno(): Channel.STDOUT, child.stderr.fileno(): Channel.STDERR}
+        for descriptor in (self._stdin, *self._open_pipes):
             os.set_blocking(descriptor, False)
             # a larger pipe saves context switches; the user's limit may not allow it
             with contextlib.suppress(OSError):
                 fcntl.fcntl(descriptor, fcntl.F_SETPIPE_SZ, _CHUNK)
         self._buffer = bytearray(_CHUNK)
         self._stderr = bytearray()
-        self._waiting: Output | None = None
-        self._answered = False
+        self._pending_stdout: Output | None = None
+        self._status_returned = False
 
     # -- the port -------------------------------------------------------------------------------------------
 
     def receive(self) -> Output | ExitStatus | None:
-        """The next output, then the exit status, then None."""
+        """Return the next output; after the last output the exit status; and from then on None."""
         if self._stderr:
             kept, self._stderr = self._stderr, bytearray()
             return Output(Channel.STDERR, memoryview(kept))
-        if (waiting := self._waiting) is not None:
-            self._waiting = None
+        if self._pending_stdout is not None:
+            waiting = self._pending_stdout
+            self._pending_stdout = None
             return waiting
-        deadline = self._deadline()
-        while self._open:
+        deadline = self._stall_deadline()
+        while self._open_pipes:
             for descriptor, _ in self._poll(deadline, to_write=False):
-                if (output := self._read(descriptor)) is not None:
+                output = self._read(descriptor)
+                if output is not None:
                     return output
-        if self._answered:
+        if self._status_returned:
             return None
-        self._answered = True
-        return self._status()
+        self._status_returned = True
+        return self._wait_for_exit()
 
     def send(self, data: bytes | memoryview) -> bool:
         """Write `data`; returns False as soon as the process has written to stdout or closed its input."""
         rest = memoryview(data).cast("B")
-        deadline = self._deadline()
+        deadline = self._stall_deadline()
         while len(rest):
-            if self._waiting is not None or self._input is None or not self._open:
+            if self._pending_stdout is not None or self._stdin is None or not self._open_pipes:
                 return False
             for descriptor, _ in self._poll(deadline, to_write=True):
-                if descriptor != self._input:
+                if descriptor != self._stdin:
                     self._buffer_output(descriptor)
-                    deadline = self._deadline()
+                    deadline = self._stall_deadline()
                     continue
                 try:
                     count = os.write(descriptor, rest[:_CHUNK])
@@ -79,12 +81,12 @@ class ProcessStream:
                 except BrokenPipeError:
                     return False
                 rest = rest[count:]
-                deadline = self._deadline()
+                deadline = self._stall_deadline()
         return True
 
     def finish_input(self) -> None:
         """Close the process's standard input."""
-        stdin, self._input = self._input, None
+        stdin, self._stdin = self._stdin, None
         if stdin is not None:
             os.close(stdin)
 
@@ -101,35 +103,37 @@ class ProcessStream:
 
     # -- internals -------------------------------------------------------------------------------------------
 
-    def _deadline(self) -> float:
+    def _stall_deadline(self) -> float:
         return time.monotonic() + self._stall_seconds
 
     def _poll(self, deadline: float, *, to_write: bool) -> list[tuple[int, int]]:
+        """Wait for output or, with `to_write`, for room in stdin, and return the poll events.
+
+        Raises StreamStalled at the deadline.
+        """
         poll = select.poll()
-        for descriptor in self._open:
+        for descriptor in self._open_pipes:
             poll.register(descriptor, select.POLLIN)
-        if to_write and self._input is not None:
-            poll.register(self._input, select.POLLOUT)
+        if to_write and self._stdin is not None:
+            poll.register(self._stdin, select.POLLOUT)
         ready = poll.poll(max(0.0, deadline - time.monotonic()) * 1000)
         if not ready:
             raise StreamStalled(f"no data was transferred for {self._stall_seconds:g} s")
         return ready
 
     def _read(self, descriptor: int) -> Output | None:
-        """The output that is available; None if there is none."""
+        """Return the output available on a pipe, or None. A pipe that has ended is no longer polled."""
         try:
             count = os.readv(descriptor, [self._buffer])
         except BlockingIOError:
             return None
         if count == 0:
-            del self._open[descriptor]
+            del self._open_pipes[descriptor]
             return None
-        return Output(self._open[descriptor], memoryview(self._buffer)[:count])
+        return Output(self._open_pipes[descriptor], memoryview(self._buffer)[:count])
 
     def _buffer_output(self, descriptor: int) -> None:
-        """While sending: keep the newest part of stderr, and remember that the process has
-        written to stdout.
-        """
+        """Keep output that arrives during `send` for a later `receive`. Of stderr, only the end is kept."""
         output = self._read(descriptor)
         if output is None:
             return
@@ -137,9 +141,10 @@ class ProcessStream:
             self._stderr += output.data
             del self._stderr[:-_STDERR_KEPT]
         else:
-            self._waiting = Output(output.channel, memoryview(bytes(output.data)))
+            self._pending_stdout = Output(output.channel, memoryview(bytes(output.data)))
 
-    def _status(self) -> ExitStatus:
+    def _wait_for_exit(self) -> ExitStatus:
+        """Wait for the process to exit and return its status. As in a shell, signal N gives 128 + N."""
         try:
             code = self._child.wait(self._stall_seconds)
         except subprocess.TimeoutExpired as error:
@@ -148,5 +153,5 @@ class ProcessStream:
             return ExitStatus(success=True, exit_code=0, message="")
         if code < 0:
             message = f"command was ended by signal {-code}"
-            return ExitStatus(success=False, exit_code=_SIGNALLED - code, message=message)
+            return ExitStatus(success=False, exit_code=_SIGNAL_EXIT_BASE - code, message=message)
         return ExitStatus(success=False, exit_code=code, message=f"command exited with {code}")

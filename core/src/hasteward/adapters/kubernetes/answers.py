@@ -21,7 +21,7 @@ from hasteward.ports.kubernetes import (
     Resource,
 )
 
-_CLIP = 300
+_MAX_LINE_LENGTH = 300
 _CLIENT_ERROR = 400
 _GONE = 410
 _THROTTLED = 429
@@ -33,7 +33,7 @@ TRIES_OF_THROTTLED = 10
 
 @dataclass(frozen=True, slots=True)
 class ApiRequest:
-    """A request, for messages.
+    """The description of an API request, for error messages.
 
     `verbs` are the RBAC verbs that it needs; `act` is used in messages instead of the first verb.
     """
@@ -52,9 +52,7 @@ class ApiRequest:
 
     @property
     def rule(self) -> str:
-        """The RBAC rule that allows the request. For a Secret it names the object, so that no others are
-        included.
-        """
+        """The RBAC rule that allows the request. For a Secret it is limited to that Secret's name."""
         named = f" resourceNames {json.dumps([self.name])}" if self.resource == SECRETS and self.name else ""
         return (
             f"grant: apiGroups {json.dumps([self.resource.group])}"
@@ -66,7 +64,7 @@ class ApiRequest:
 
 
 def status_of(body: bytes | None) -> dict[str, Any]:
-    """The Status object in `body`; empty if there is none."""
+    """Return the Kubernetes Status object in a response body, or an empty dict if there is none."""
     try:
         status = json.loads(body or b"")
     except ValueError:
@@ -75,22 +73,30 @@ def status_of(body: bytes | None) -> dict[str, Any]:
 
 
 def clip(text: str) -> str:
-    """The text in a single line of limited length."""
+    """Return the text as a single line of limited length."""
     line = " ".join(text.split())
-    return line if len(line) <= _CLIP else f"{line[: _CLIP - 1]}…"
+    return line if len(line) <= _MAX_LINE_LENGTH else f"{line[: _MAX_LINE_LENGTH - 1]}…"
 
 
-def _words(request: ApiRequest, status: dict[str, Any], body: bytes | None) -> str:
-    """The server's message. Not for Secrets, because a validation error quotes the value."""
+def _server_message(request: ApiRequest, status: dict[str, Any], body: bytes | None) -> str:
+    """Return the server's explanation of a failed request, shortened to one line.
+
+    For Secrets only the reason is returned, because a validation error quotes the secret value.
+    """
     if request.resource.group == SECRETS.group and request.resource.plural == SECRETS.plural:
         return str(status.get("reason") or "")
-    text = status.get("message") if status else (body or b"").decode("utf-8", "replace")
-    # the figures of a quota are at the end of its message
-    return str(text) if ": exceeded quota: " in str(text) else clip(str(text or ""))
+    if status:
+        message = str(status.get("message") or "")
+    else:
+        message = (body or b"").decode("utf-8", "replace")
+    if ": exceeded quota: " in message:
+        # The quota's figures are at the end, so the message must not be shortened.
+        return message
+    return clip(message)
 
 
 def retry_after(header: str | None) -> float:
-    """The seconds in a Retry-After header; 0 if it is missing or a date."""
+    """Return the seconds in a Retry-After header, or 0 if it is missing or a date."""
     try:
         return max(0.0, float(header or 0))
     except ValueError:
@@ -98,16 +104,19 @@ def retry_after(header: str | None) -> float:
 
 
 def put_off(code: int, header: str | None) -> float:
-    """Seconds after which to repeat a throttled request, which had no effect; 0 if it was not throttled."""
+    """Return the seconds to wait before repeating a throttled request, which has had no effect.
+
+    0 means not to repeat it: it was not throttled, or the server asks for too long a wait.
+    """
     pause = retry_after(header)
     return pause if code == _THROTTLED and pause <= RETRY_AFTER_LIMIT else 0.0
 
 
 def refusal(request: ApiRequest, code: int, body: bytes | None) -> HastewardError:
-    """The error for an HTTP answer."""
+    """Return the error for an unsuccessful HTTP response of the API server."""
     status = status_of(body)
-    words = _words(request, status, body)
-    said = f": {words}" if words else ""
+    message = _server_message(request, status, body)
+    detail = f": {message}" if message else ""
     match code:
         case 401:
             failure: HastewardError = ApiUnauthorized(
@@ -115,24 +124,25 @@ def refusal(request: ApiRequest, code: int, body: bytes | None) -> HastewardErro
                 hint="log in again, or check the user of this kubeconfig context",
             )
         case 403:
-            failure = _forbidden(request, status, said)
+            failure = _forbidden(request, status, detail)
         case 404:
             failure = _not_found(request, status, body)
         case 409 | 410:
             failure = _conflict(request, status, code)
         case _ if code == _THROTTLED or code >= _SERVER_ERROR:
-            failure = ApiUnavailable(f"the API server answered {code} to {request}{said}")
+            failure = ApiUnavailable(f"the API server answered {code} to {request}{detail}")
         case _ if code < _CLIENT_ERROR:
             # Redirects are not followed, because our token would be sent to another server.
             failure = ApiUnavailable(f"{request} was answered with a redirect ({code}), not by an API server")
         case _:
             failure = InvalidInput(
-                f"the API server refused to {request} ({code}){said}", code="kubernetes.invalid"
+                f"the API server refused to {request} ({code}){detail}", code="kubernetes.invalid"
             )
     return failure
 
 
 def _conflict(request: ApiRequest, status: dict[str, Any], code: int) -> ApiConflict:
+    """Return the error for a 409 or 410: an expired version, an existing object, or a concurrent change."""
     if code == _GONE:
         return ApiConflict(
             f"{request}: the resourceVersion has expired; list again",
@@ -143,17 +153,21 @@ def _conflict(request: ApiRequest, status: dict[str, Any], code: int) -> ApiConf
     return ApiConflict(f"{request.what} was changed by another client in the meantime")
 
 
-def _forbidden(request: ApiRequest, status: dict[str, Any], said: str) -> ApiForbidden:
-    """Distinguish a missing right from a policy (admission, quota), which no RBAC rule would change."""
+def _forbidden(request: ApiRequest, status: dict[str, Any], detail: str) -> ApiForbidden:
+    """Return the error for a 403, with the RBAC rule as a hint if a permission is missing.
+
+    A refusal by a policy (admission, quota) gets no such hint, because no RBAC rule would change it.
+    """
     message = str(status.get("message") or "")
     if message and not re.search(r"cannot \w+ (?:resource|path)", message):
-        return ApiForbidden(f"the API server's policy does not allow to {request}{said}")
+        return ApiForbidden(f"the API server's policy does not allow to {request}{detail}")
     return ApiForbidden(f"not allowed to {request}", hint=request.rule)
 
 
 def _not_found(request: ApiRequest, status: dict[str, Any], body: bytes | None) -> HastewardError:
-    """Only a 404 of the API server itself proves that the object does not exist; a load
-    balancer's does not.
+    """Return the error for a 404: a missing object, an unknown kind, or an answer from another server.
+
+    Only a 404 of the API server itself proves that the object does not exist; a load balancer's does not.
     """
     if status.get("reason") == "NotFound" and (status.get("details") or {}).get("name"):
         return ApiNotFound(f"{request.what} does not exist")
@@ -165,8 +179,8 @@ def _not_found(request: ApiRequest, status: dict[str, Any], body: bytes | None) 
     return ApiUnavailable(f"{request} was answered with a 404 that is not from an API server")
 
 
-def _chain(error: BaseException) -> Iterator[BaseException]:
-    """The error and all errors that it wraps, outermost first."""
+def _error_chain(error: BaseException) -> Iterator[BaseException]:
+    """Yield the error and all errors that it wraps, outermost first."""
     seen: set[int] = set()
     todo: list[object] = [error]
     while todo:
@@ -178,8 +192,8 @@ def _chain(error: BaseException) -> Iterator[BaseException]:
 
 
 def why(error: BaseException) -> str:
-    """The cause of a connection error in a few words."""
-    for item in _chain(error):
+    """Describe the cause of a connection error in a few words."""
+    for item in _error_chain(error):
         match item:
             case ssl.SSLCertVerificationError():
                 return f"its certificate was not accepted ({item.verify_message})"
@@ -199,13 +213,16 @@ def why(error: BaseException) -> str:
 def unreachable(
     request: ApiRequest, host: str, error: BaseException, *, wrote: bool = False
 ) -> ApiUnavailable:
-    """The error for a request without an answer. With `wrote`, the request may have been carried out."""
-    tls = any(isinstance(item, ssl.SSLError) for item in _chain(error))
-    doubt = "; it is not known whether it was carried out" if wrote else ""
+    """Return the error for a request that got no answer. Only TLS failures are not worth a retry.
+
+    `wrote` means that the request was a write which the server may have carried out.
+    """
+    is_tls_error = any(isinstance(item, ssl.SSLError) for item in _error_chain(error))
+    uncertainty = "; it is not known whether it was carried out" if wrote else ""
     failure = ApiUnavailable(
-        f"could not {request}: no answer from {host}: {why(error)}{doubt}",
-        hint="check the certificate authority of this kubeconfig cluster" if tls else "",
-        code="kubernetes.tls" if tls else "",
+        f"could not {request}: no answer from {host}: {why(error)}{uncertainty}",
+        hint="check the certificate authority of this kubeconfig cluster" if is_tls_error else "",
+        code="kubernetes.tls" if is_tls_error else "",
     )
-    failure.retryable = not tls
+    failure.retryable = not is_tls_error
     return failure

@@ -56,11 +56,11 @@ def load(kubeconfig: Path | None = None, context: str | None = None) -> ClientAc
             raise broken(kubeconfig, "it is empty")
         return _from_files(merged, str(kubeconfig), context)
     paths = os.environ.get("KUBECONFIG") or files.DEFAULT
-    found = files.files(paths)
-    merged = files.read(found)
+    existing_files = files.files(paths)
+    merged = files.read(existing_files)
     if context is None and not merged.current and os.environ.get("KUBERNETES_SERVICE_HOST"):
-        return _in_cluster()
-    if not found:
+        return _from_service_account()
+    if not existing_files:
         raise InvalidInput(
             f"no Kubernetes cluster is configured: {paths} does not exist and this is not a pod",
             hint="give --kubeconfig or set KUBECONFIG",
@@ -69,17 +69,21 @@ def load(kubeconfig: Path | None = None, context: str | None = None) -> ClientAc
     return _from_files(merged, paths, context)
 
 
-def _new() -> Any:
-    """An empty configuration. The import takes half a second."""
+def _empty_configuration() -> Any:
+    """Return an empty client configuration. The import is local because it takes half a second."""
     from kubernetes.client import Configuration
 
     return Configuration()
 
 
-def _in_cluster() -> ClientAccess:
+def _from_service_account() -> ClientAccess:
+    """Configure the client from this pod's service account. Raise InvalidInput if it cannot be read."""
     port = os.environ.get("KUBERNETES_SERVICE_PORT") or "443"
     host = os.environ["KUBERNETES_SERVICE_HOST"]
-    authority, token = _SERVICE_ACCOUNT / "ca.crt", TokenFile(_SERVICE_ACCOUNT / "token")
+    if ":" in host:  # an IPv6 address
+        host = f"[{host}]"
+    authority = _SERVICE_ACCOUNT / "ca.crt"
+    token = TokenFile(_SERVICE_ACCOUNT / "token")
     try:
         token()
         authority.open("rb").close()
@@ -94,20 +98,24 @@ def _in_cluster() -> ClientAccess:
         namespace = (_SERVICE_ACCOUNT / "namespace").read_text().strip()
     except OSError:
         namespace = ""
-    configuration = _new()
-    configuration.host = f"https://{f'[{host}]' if ':' in host else host}:{port}"
+    configuration = _empty_configuration()
+    configuration.host = f"https://{host}:{port}"
     configuration.ssl_ca_cert = str(authority)
     _set_token(configuration, token)
     _set_proxy(configuration, "")
-    return ClientAccess(_finish(configuration), namespace or "default", "the service account of this pod")
+    return ClientAccess(
+        _apply_common_settings(configuration), namespace or "default", "the service account of this pod"
+    )
 
 
 def _from_files(merged: files.Merged, paths: str, context: str | None) -> ClientAccess:
+    """Configure the client from a kubeconfig context (None: the current one). `paths` is for messages."""
     chosen = files.chosen(merged, paths, context)
-    cluster, user = _named(merged.clusters, chosen, "cluster"), _named(merged.users, chosen, "user")
+    cluster = _referenced_entry(merged.clusters, chosen, "cluster")
+    user = _referenced_entry(merged.users, chosen, "user")
     if cluster is None:
         raise broken(paths, f"{chosen} names no cluster")
-    configuration = _new()
+    configuration = _empty_configuration()
     authority = file_or_data(cluster, "certificate-authority")
     configuration.verify_ssl = not cluster.flag("insecure-skip-tls-verify")
     configuration.ssl_ca_cert = authority
@@ -116,24 +124,28 @@ def _from_files(merged: files.Merged, paths: str, context: str | None) -> Client
         configuration.cert_file = file_or_data(user, "client-certificate")
         configuration.key_file = file_or_data(user, "client-key")
     secure = bool(authority or configuration.cert_file or not configuration.verify_ssl)
-    configuration.host = _address(cluster, paths, secure=secure)
+    configuration.host = _server_url(cluster, paths, secure=secure)
     _set_proxy(configuration, cluster.text("proxy-url"))
     if user is not None:
         _set_credentials(configuration, user, cluster)
     namespace = chosen.text("namespace") or "default"
-    return ClientAccess(_finish(configuration), namespace, f"{chosen} of {paths}")
+    return ClientAccess(_apply_common_settings(configuration), namespace, f"{chosen} of {paths}")
 
 
-def _named(known: dict[str, KubeconfigEntry], context: KubeconfigEntry, kind: str) -> KubeconfigEntry | None:
-    """The cluster or user that the context refers to; None if it refers to none."""
-    if not (name := context.text(kind)):
+def _referenced_entry(
+    known: dict[str, KubeconfigEntry], context: KubeconfigEntry, kind: str
+) -> KubeconfigEntry | None:
+    """Return the cluster or user entry that the context refers to, or None if the context names none."""
+    name = context.text(kind)
+    if not name:
         return None
     if name not in known:
         raise broken(context.file, f"{context} names {kind} {name}, which is not there")
     return known[name]
 
 
-def _address(cluster: KubeconfigEntry, paths: str, *, secure: bool) -> str:
+def _server_url(cluster: KubeconfigEntry, paths: str, *, secure: bool) -> str:
+    """Return the validated URL of the cluster's API server. `secure` selects the scheme if it has none."""
     server = cluster.text("server").strip().rstrip("/")
     if not server:
         raise broken(paths, f"{cluster} names no server")
@@ -155,47 +167,59 @@ def _set_credentials(configuration: Any, user: KubeconfigEntry, cluster: Kubecon
     if urlsplit(configuration.host).scheme != "https":
         return
 
-    def certified(certificate: str, key: str) -> None:
+    def use_certificate(certificate: str, key: str) -> None:
         configuration.cert_file, configuration.key_file = certificate, key
 
-    if (told := authorization(user, cluster, certified)) is not None:
-        _set_token(configuration, told)
+    get_header = authorization(user, cluster, use_certificate)
+    if get_header is not None:
+        _set_token(configuration, get_header)
 
 
-def _set_token(configuration: Any, told: Authorization) -> None:
+def _set_token(configuration: Any, get_header: Authorization) -> None:
     """Read the token again before every request, because files and plugins replace it when it expires."""
 
     def refresh(current: Any) -> None:
-        current.api_key["BearerToken"] = told()
+        current.api_key["BearerToken"] = get_header()
 
     refresh(configuration)
     configuration.refresh_api_key_hook = refresh
 
 
 def _set_proxy(configuration: Any, proxy: str) -> None:
-    """Use the kubeconfig's proxy, regardless of NO_PROXY; otherwise the environment's, except for this
-    machine.
+    """Configure the proxy through which the API server is reached.
+
+    The kubeconfig's `proxy` is used regardless of NO_PROXY. If it is "", the environment's proxy is used,
+    unless the API server is on this machine.
     """
     import urllib3
 
     parts = urlsplit(configuration.host)
-    direct = ""
+    no_proxy = ""
     if not proxy:
-        direct = next((value for name in _NO_PROXY if (value := os.environ.get(name))), "")
-        local = (parts.hostname or "") in {"localhost", "::1"} or (parts.hostname or "").startswith("127.")
-        names = () if local else _PROXIES[parts.scheme]
-        proxy = next((value for name in names if (value := os.environ.get(name))), "")
+        no_proxy = _first_variable(_NO_PROXY)
+        hostname = parts.hostname or ""
+        is_local = hostname in {"localhost", "::1"} or hostname.startswith("127.")
+        if not is_local:
+            proxy = _first_variable(_PROXIES[parts.scheme])
     if proxy and "://" not in proxy:
         proxy = f"http://{proxy}"
     configuration.proxy = proxy or None
-    configuration.no_proxy = direct
+    configuration.no_proxy = no_proxy
     login = urlsplit(proxy).netloc.rpartition("@")[0]
     if login:
         configuration.proxy_headers = urllib3.make_headers(proxy_basic_auth=unquote(login))
 
 
-def _finish(configuration: Any) -> Any:
-    """Settings that do not depend on the source."""
+def _first_variable(names: tuple[str, ...]) -> str:
+    """Return the first non-empty value of these environment variables, or ""."""
+    for name in names:
+        if value := os.environ.get(name):
+            return value
+    return ""
+
+
+def _apply_common_settings(configuration: Any) -> Any:
+    """Apply the connection settings that kubeconfigs and service accounts share; return `configuration`."""
     configuration.keep_alive = True
     # with the default, five for each core, the operator would have to reconnect for many requests
     configuration.connection_pool_maxsize = _CONNECTIONS

@@ -26,7 +26,7 @@ _CLOSE_CHANNEL = 255
 _SEND_SIZE = 256 * 1024
 _STATUS_LIMIT = 1024 * 1024
 _STDERR_KEPT = 256 * 1024
-_FAREWELL = b"\x03\xe8"  # 1000, normal closure
+_NORMAL_CLOSURE = b"\x03\xe8"  # 1000, normal closure
 
 
 class PodExec:
@@ -44,36 +44,38 @@ class PodExec:
         self._pong: bytes | None = None
         self._stderr = bytearray()
         self._status = bytearray()
-        self._waiting: Output | ExitStatus | None = None
+        self._pending: Output | ExitStatus | None = None
         #: the error after which nothing more can be read or, for `_write_error`, written
         self._read_error: StreamBroken | None = None
         self._write_error: StreamBroken | None = None
-        self._ended = False
-        self._answered = False
+        self._closed_by_server = False
+        self._has_status = False
 
     # -- the port -------------------------------------------------------------------------------------------
 
     def receive(self) -> Output | ExitStatus | None:
-        """The next frame; None if the server closed the connection normally."""
+        """Return the next output or the exit status; None if the server closed the connection normally."""
         if self._stderr:
             kept, self._stderr = self._stderr, bytearray()
             return Output(Channel.STDERR, memoryview(kept))
-        if (waiting := self._waiting) is not None:
-            self._waiting = None
+        if self._pending is not None:
+            waiting = self._pending
+            self._pending = None
             return waiting
-        deadline = self._deadline()
+        deadline = self._stall_deadline()
         while True:
-            if (item := self._next()) is not None:
+            item = self._decode_next()
+            if item is not None:
                 return item
-            if self._ended:
+            if self._closed_by_server:
                 return None
             if self._read_error is not None:
-                if self._answered:
+                if self._has_status:
                     # The status has arrived, so an error of the connection no longer matters.
                     return None
                 raise self._read_error
             self._flush()
-            if not self._fill():
+            if not self._fill_decoder():
                 self._wait(deadline)
 
     def send(self, data: bytes | memoryview) -> bool:
@@ -81,123 +83,145 @@ class PodExec:
         view = memoryview(data).cast("B")
         for start in range(0, len(view), _SEND_SIZE):
             part = view[start : start + _SEND_SIZE]
-            if not self._put(encode(Opcode.BINARY, part, channel=_STDIN)):
+            if not self._send_frame(encode(Opcode.BINARY, part, channel=_STDIN)):
                 return False
         return True
 
     def finish_input(self) -> None:
         """Close the process's standard input. Output and exit status can still be received."""
-        self._put(encode(Opcode.BINARY, bytes((_STDIN,)), channel=_CLOSE_CHANNEL), last=True)
+        self._send_frame(encode(Opcode.BINARY, bytes((_STDIN,)), channel=_CLOSE_CHANNEL), last=True)
 
     def close(self) -> None:
         """Close the connection without waiting. A close frame is sent only if that is possible at once."""
-        whole = not (self._outgoing or self._read_error or self._write_error or self._ended)
-        self._wire.close(encode(Opcode.CLOSE, _FAREWELL) if whole else b"")
+        can_send_close = not (
+            self._outgoing or self._read_error or self._write_error or self._closed_by_server
+        )
+        self._wire.close(encode(Opcode.CLOSE, _NORMAL_CLOSURE) if can_send_close else b"")
 
     # -- out -----------------------------------------------------------------------------------------------
 
-    def _put(self, frame: bytes, *, last: bool = False) -> bool:
-        """Write one frame; returns False if output for the caller arrived first. The `last` frame is sent in
-        any case: a process that writes while it still reads needs the end of its input.
+    def _send_frame(self, frame: bytes, *, last: bool = False) -> bool:
+        """Write one frame. Return False if the process wrote to stdout or ended before the frame was sent.
+
+        The `last` frame is sent even then: a process that writes while it still reads needs the end of its
+        input.
         """
-        deadline = self._deadline()
+        deadline = self._stall_deadline()
         queued = False
         while True:
-            moved = self._read_while_sending()
-            if self._waiting is not None or self._ended:
-                if last and not queued and not self._ended:
+            progressed = self._read_while_sending()
+            if self._pending is not None or self._closed_by_server:
+                if last and not queued and not self._closed_by_server:
                     # the rest is sent while the output is read
                     self._outgoing = memoryview(bytes(self._outgoing) + frame)
                     self._flush()
                 return False
-            if (loss := self._read_error or self._write_error) is not None:
-                raise loss
-            moved |= self._flush()
+            error = self._read_error or self._write_error
+            if error is not None:
+                raise error
+            progressed |= self._flush()
             if not queued and not self._outgoing:
-                self._outgoing, queued = memoryview(frame), True
-                moved |= self._flush()
+                self._outgoing = memoryview(frame)
+                queued = True
+                progressed |= self._flush()
             if queued and not self._outgoing:
                 return True
-            if moved:
-                deadline = self._deadline()
+            if progressed:
+                deadline = self._stall_deadline()
             elif self._write_error is None:
                 self._wait(deadline)
 
     def _flush(self) -> bool:
-        """Write as much of the queue as possible; returns whether anything was written. An error is stored,
-        not raised, because data that was received earlier can still be read.
+        """Write as much of the queued data and pong as possible, and return whether anything was written.
+
+        An error is stored, not raised, because data that was received earlier can still be read.
         """
-        moved = False
+        has_written = False
         if self._write_error is not None:
-            return moved
+            return has_written
         while True:
             if not self._outgoing:
                 if self._pong is None:
-                    return moved
-                self._outgoing, self._pong = memoryview(encode(Opcode.PONG, self._pong)), None
+                    return has_written
+                self._outgoing = memoryview(encode(Opcode.PONG, self._pong))
+                self._pong = None
             try:
                 count = self._wire.write(self._outgoing)
             except StreamBroken as error:
                 self._outgoing = memoryview(b"")
                 self._write_error = error
-                return moved
+                return has_written
             if not count:
-                return moved
-            moved = True
+                return has_written
+            has_written = True
             self._outgoing = self._outgoing[count:]
 
     # -- in ------------------------------------------------------------------------------------------------
 
     def _read_while_sending(self) -> bool:
-        """Process what has arrived; returns whether the process made progress."""
-        moved = False
-        while self._waiting is None and not self._ended:
-            item = self._next()
+        """Keep what arrives during a send for a later `receive`, stopping at stdout or the exit status.
+
+        Return whether stderr arrived, which counts as progress of the process.
+        """
+        progressed = False
+        while self._pending is None and not self._closed_by_server:
+            item = self._decode_next()
             if item is None:
-                if not self._fill():
+                if not self._fill_decoder():
                     break
             elif isinstance(item, Output) and item.channel is Channel.STDERR:
                 self._stderr += item.data
                 del self._stderr[:-_STDERR_KEPT]
-                moved = True
+                progressed = True
             else:
-                self._waiting = item
-        return moved
+                self._pending = item
+        return progressed
 
-    def _next(self) -> Output | ExitStatus | None:
-        """The next item in the buffer for the caller."""
+    def _decode_next(self) -> Output | ExitStatus | None:
+        """Decode the next output or exit status from the bytes already received; None if there is none.
+
+        Pings, a close frame and protocol errors are recorded on the way.
+        """
         try:
-            while not self._ended and (event := self._decoder.next()) is not None:
+            while not self._closed_by_server:
+                event = self._decoder.next()
+                if event is None:
+                    break
                 if isinstance(event, Data):
-                    if (item := self._take(event)) is not None:
+                    item = self._handle_data(event)
+                    if item is not None:
                         return item
                 elif isinstance(event, PingFrame):
                     # Only the newest ping is answered, so many pings use no memory.
                     self._pong = event.payload
                 else:
-                    self._ended = True
+                    self._closed_by_server = True
         except ProtocolError as error:
             self._read_error = StreamBroken(f"the server broke the protocol: it sent {error}")
         return None
 
-    def _take(self, event: Data) -> Output | ExitStatus | None:
+    def _handle_data(self, event: Data) -> Output | ExitStatus | None:
+        """Convert a message to output or an exit status by its channel; None if it is empty or incomplete."""
         if event.channel == _STATUS:
-            return self._take_status(event.payload, last=event.last)
+            return self._collect_status(event.payload, last=event.last)
         if event.channel not in _OUTPUT:
             raise ProtocolError(f"data on channel {event.channel}")
         # The first message of a real server is empty.
         return Output(_OUTPUT[event.channel], event.payload) if event.payload else None
 
-    def _take_status(self, payload: memoryview, *, last: bool) -> ExitStatus | None:
+    def _collect_status(self, payload: memoryview, *, last: bool) -> ExitStatus | None:
+        """Collect a part of the status message, and return the exit status once it is complete."""
         self._status += payload
         if len(self._status) > _STATUS_LIMIT:
             raise ProtocolError("a status without end")
         status = parse_status(bytes(self._status)) if last else None
-        self._answered |= status is not None
+        self._has_status |= status is not None
         return status
 
-    def _fill(self) -> bool:
-        """Read what is available; returns False if there was nothing. An error is stored, not raised."""
+    def _fill_decoder(self) -> bool:
+        """Read from the socket into the decoder; return False if nothing came. Errors are stored, not
+        raised.
+        """
         if self._read_error is not None:
             return False
         try:
@@ -213,10 +237,11 @@ class PodExec:
 
     # -- time ----------------------------------------------------------------------------------------------
 
-    def _deadline(self) -> float:
+    def _stall_deadline(self) -> float:
         return time.monotonic() + self._stall_seconds
 
     def _wait(self, deadline: float) -> None:
+        """Wait until the socket is ready. Raise StreamStalled if the deadline has passed."""
         left = deadline - time.monotonic()
         if left <= 0:
             raise StreamStalled(f"no data was transferred for {self._stall_seconds:g} s")
@@ -224,7 +249,11 @@ class PodExec:
 
 
 def parse_status(body: bytes) -> ExitStatus | None:
-    """Parse the Status object of channel 3; None if it is incomplete."""
+    """Parse the Status object of channel 3, which says how the process ended. Return None if it is
+    incomplete.
+
+    Sample: ``{"status": "Failure", "details": {"causes": [{"reason": "ExitCode", "message": "2"}]}}``
+    """
     try:
         status = json.loads(body)
     except ValueError:

@@ -30,9 +30,11 @@ _apply_mask = getattr(websockets.frames, "apply_mask", _xor)
 FRAME_LIMIT = 33 * 1024 * 1024
 _BUFFER = 512 * 1024
 _CONTROL_LIMIT = 125
-_SHORT = 126
-_LONG = 127
-_WORD = 0xFFFF
+_MIN_HEADER = 2
+#: values of the length byte which say that the real length follows in 2 or 8 bytes
+_LENGTH_16_BIT = 126
+_LENGTH_64_BIT = 127
+_MAX_16_BIT = 0xFFFF
 _FIN = 0x80
 _RESERVED = 0x70
 _OPCODE = 0x0F
@@ -80,15 +82,17 @@ class Close(NamedTuple):
 
 
 def encode(opcode: Opcode, payload: bytes | memoryview, *, channel: int | None = None) -> bytes:
-    """A complete, masked client frame. `channel` is written before the payload."""
+    """Return a complete, masked client frame. `channel`, if given, is written before the payload."""
     mask = os.urandom(4)
-    size = len(payload) + (channel is not None)
-    if size < _SHORT:
+    size = len(payload)
+    if channel is not None:
+        size += 1
+    if size < _LENGTH_16_BIT:
         head = struct.pack("!BB", _FIN | opcode, _MASKED | size)
-    elif size <= _WORD:
-        head = struct.pack("!BBH", _FIN | opcode, _MASKED | _SHORT, size)
+    elif size <= _MAX_16_BIT:
+        head = struct.pack("!BBH", _FIN | opcode, _MASKED | _LENGTH_16_BIT, size)
     else:
-        head = struct.pack("!BBQ", _FIN | opcode, _MASKED | _LONG, size)
+        head = struct.pack("!BBQ", _FIN | opcode, _MASKED | _LENGTH_64_BIT, size)
     if channel is None:
         return b"".join((head, mask, _apply_mask(payload, mask)))
     # The mask depends on the position, and the channel byte has moved the payload by one.
@@ -110,13 +114,13 @@ class Decoder:
         self._start = 0
         self._end = 0
         #: missing bytes of the current data frame
-        self._left = 0
+        self._payload_left = 0
         self._final = True
         self._channel: int | None = None
         self._in_message = False
 
     def space(self) -> memoryview:
-        """The buffer for the next bytes. Never empty after `next()` has returned None."""
+        """Return the free part of the buffer to read into. It is never empty after `next()` returned None."""
         if self._start:
             # The rest is part of a header or of a control frame, so it is small.
             rest = bytes(self._view[self._start : self._end])
@@ -125,36 +129,43 @@ class Decoder:
         return self._view[self._end :]
 
     def filled(self, count: int) -> None:
-        """`count` bytes were written to the beginning of `space()`."""
+        """Record that `count` bytes were written to the beginning of `space()`."""
         self._end += count
 
     def next(self) -> Data | PingFrame | Close | None:
-        """The next event; None if more bytes are needed. Raises ProtocolError."""
+        """Return the next event, or None if more bytes are needed. Raises ProtocolError."""
         while True:
-            if self._left:
+            if self._payload_left:
                 if self._start == self._end:
                     return None
-                return self._piece()
-            if (header := self._header()) is None:
+                return self._take_payload()
+            header = self._peek_header()
+            if header is None:
                 return None
-            opcode, final, size, length = header
+            opcode, final, header_size, length = header
             if opcode >= Opcode.CLOSE:
-                if self._end - self._start < size + length:
+                if self._end - self._start < header_size + length:
                     return None
-                body = bytes(self._view[self._start + size : self._start + size + length])
-                self._start += size + length
-                if (event := _control(opcode, body)) is not None:
+                body = bytes(self._view[self._start + header_size : self._start + header_size + length])
+                self._start += header_size + length
+                event = _parse_control_frame(opcode, body)
+                if event is not None:
                     return event
                 continue
-            self._start += size
-            self._begin(opcode, final=final, length=length)
-            if not length and (done := self._finish(self._view[:0])) is not None:
-                return done
+            self._start += header_size
+            self._begin_frame(opcode, final=final, length=length)
+            if not length:
+                end_of_message = self._finish_frame(self._view[:0])
+                if end_of_message is not None:
+                    return end_of_message
 
-    def _header(self) -> tuple[int, bool, int, int] | None:
-        """Opcode, FIN, size of the header and length of the payload; None if the header is incomplete."""
-        have = self._end - self._start
-        if have < 2:  # noqa: PLR2004 - the two bytes every frame has
+    def _peek_header(self) -> tuple[int, bool, int, int] | None:
+        """Parse and validate the next frame header without consuming it.
+
+        Return the opcode, the FIN bit, the header's size and the payload's length; None if it is incomplete.
+        """
+        available = self._end - self._start
+        if available < _MIN_HEADER:
             return None
         first, second = self._buffer[self._start], self._buffer[self._start + 1]
         opcode = first & _OPCODE
@@ -162,22 +173,24 @@ class Decoder:
             raise ProtocolError("a frame with reserved bits")
         if second & _MASKED:
             raise ProtocolError("a masked frame")
-        length, size = second, 2
-        if length == _SHORT:
-            size = 4
-        elif length == _LONG:
-            size = 10
-        if have < size:
+        length = second
+        header_size = _MIN_HEADER
+        if length == _LENGTH_16_BIT:
+            header_size = 4
+        elif length == _LENGTH_64_BIT:
+            header_size = 10
+        if available < header_size:
             return None
-        if size > 2:  # noqa: PLR2004 - as above
-            length = int.from_bytes(self._view[self._start + 2 : self._start + size], "big")
+        if header_size > _MIN_HEADER:
+            length = int.from_bytes(self._view[self._start + 2 : self._start + header_size], "big")
         if opcode >= Opcode.CLOSE and (length > _CONTROL_LIMIT or not first & _FIN):
             raise ProtocolError("a control frame that is fragmented or too long")
         if length > FRAME_LIMIT:
             raise ProtocolError(f"a frame of {length} bytes")
-        return opcode, bool(first & _FIN), size, length
+        return opcode, bool(first & _FIN), header_size, length
 
-    def _begin(self, opcode: int, *, final: bool, length: int) -> None:
+    def _begin_frame(self, opcode: int, *, final: bool, length: int) -> None:
+        """Start a data frame. Raise ProtocolError unless it starts a binary message or continues one."""
         if opcode == Opcode.CONTINUATION:
             if not self._in_message:
                 raise ProtocolError("a continuation of nothing")
@@ -189,45 +202,51 @@ class Decoder:
             self._channel = None
         self._in_message = True
         self._final = final
-        self._left = length
+        self._payload_left = length
 
-    def _piece(self) -> Data:
+    def _take_payload(self) -> Data:
+        """Consume and return as much of the current frame's payload as has arrived.
+
+        The first byte of a message is its channel. On the bulk channel, following messages are merged in.
+        """
         if self._channel is None:
             self._channel = self._buffer[self._start]
             self._start += 1
-            self._left -= 1
-        size = min(self._left, self._end - self._start)
+            self._payload_left -= 1
+        size = min(self._payload_left, self._end - self._start)
         payload = self._view[self._start : self._start + size]
         self._start += size
-        self._left -= size
+        self._payload_left -= size
         channel = self._channel
-        last = not self._left and self._finish(payload) is not None
+        last = not self._payload_left and self._finish_frame(payload) is not None
         if last and channel == self._bulk:
-            return self._gather(channel, self._start - size, self._start)
+            return self._merge_following(channel, self._start - size, self._start)
         return Data(channel, payload, last)
 
-    def _gather(self, channel: int, begin: int, end: int) -> Data:
+    def _merge_following(self, channel: int, begin: int, end: int) -> Data:
         """Append the payloads of the following frames on the same channel to the data from `begin` to `end`.
 
         Only for complete messages of one frame; `next` handles everything else.
         """
-        buffer, view, have = self._buffer, self._view, self._end
-        at = self._start
-        while at + 1 < have and buffer[at] == _WHOLE_BINARY and not buffer[at + 1] & _MASKED:
-            length, start = buffer[at + 1], at + 2
-            if length >= _SHORT:
-                start += 2 if length == _SHORT else 8
-                length = int.from_bytes(view[at + 2 : start], "big")
-            if not length or start + length > have or buffer[start] != channel:
+        buffer, view, filled = self._buffer, self._view, self._end
+        position = self._start
+        while (
+            position + 1 < filled and buffer[position] == _WHOLE_BINARY and not buffer[position + 1] & _MASKED
+        ):
+            length, start = buffer[position + 1], position + 2
+            if length >= _LENGTH_16_BIT:
+                start += 2 if length == _LENGTH_16_BIT else 8
+                length = int.from_bytes(view[position + 2 : start], "big")
+            if not length or start + length > filled or buffer[start] != channel:
                 break
             view[end : end + length - 1] = view[start + 1 : start + length]
             end += length - 1
-            at = start + length
-        self._start = at
+            position = start + length
+        self._start = position
         return Data(channel, view[begin:end], last=True)
 
-    def _finish(self, payload: memoryview) -> Data | None:
-        """The frame is complete. Returns an event if this also completes a message that was not empty."""
+    def _finish_frame(self, payload: memoryview) -> Data | None:
+        """End the current frame. Return an event if this also completes a message that was not empty."""
         if not self._final:
             return None
         self._in_message = False
@@ -236,7 +255,8 @@ class Decoder:
         return Data(self._channel, payload, last=True)
 
 
-def _control(opcode: int, body: bytes) -> PingFrame | Close | None:
+def _parse_control_frame(opcode: int, body: bytes) -> PingFrame | Close | None:
+    """Return the event for a ping or close frame, or None for a pong, which needs no reaction."""
     match opcode:
         case Opcode.PING:
             return PingFrame(body)

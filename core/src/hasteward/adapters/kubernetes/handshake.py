@@ -30,8 +30,10 @@ _EXEC = Resource("", "v1", "pods/exec")
 _FORBIDDEN = 403
 _BAD_REQUEST = 400
 #: kubectl can use an older protocol
-_OTHER_WAY = "an engine that takes --via can go through kubectl: --via 'kubectl exec -i -n NAMESPACE POD --'"
-_ANY_HOST = ["direct.invalid"]
+_KUBECTL_HINT = (
+    "an engine that takes --via can go through kubectl: --via 'kubectl exec -i -n NAMESPACE POD --'"
+)
+_DUMMY_NO_PROXY = ["direct.invalid"]
 #: a dead peer is detected after about two minutes, even if nothing is sent
 _KEEPALIVE = (
     (socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1),
@@ -59,7 +61,10 @@ def connect(
     stdin: bool,
     timeout: float,
 ) -> Socket:
-    """The socket after the handshake. Raises the Api* errors and DependencyError."""
+    """Start `argv` in the pod, and return the socket after the WebSocket handshake.
+
+    A throttled request is repeated. Raises the Api* errors and DependencyError.
+    """
     # A WebSocket exec needs the verb get, and since Kubernetes 1.35 also create.
     request = ApiRequest(("get", "create"), _EXEC, pod.namespace, pod.name, act="use")
     host = str(configuration.host).rstrip("/")
@@ -79,8 +84,10 @@ def connect(
 
 
 def _path(pod: PodRef, argv: Sequence[str], *, stdin: bool) -> str:
+    """Return the URL path and query of the exec request."""
     query = [("container", pod.container), ("stdout", "true"), ("stderr", "true")]
-    query += [("stdin", "true")] if stdin else []
+    if stdin:
+        query.append(("stdin", "true"))
     query += [("command", argument) for argument in argv]
     namespace, name = quote(pod.namespace, safe=""), quote(pod.name, safe="")
     # proxies limit a URL to 8 KiB, so what a query may contain as it is (RFC 3986) is not escaped
@@ -89,7 +96,7 @@ def _path(pod: PodRef, argv: Sequence[str], *, stdin: bool) -> str:
 
 
 def _name_pod(error: HastewardError, pod: PodRef) -> HastewardError:
-    """Name the pod and its container in the message, instead of the resource."""
+    """Reword an error so that it names the pod and container instead of the resource ``pods/exec``."""
     if isinstance(error, ApiNotFound):
         return ApiNotFound(f"pod {pod} does not exist")
     if isinstance(error, InvalidInput):
@@ -101,25 +108,30 @@ def _name_pod(error: HastewardError, pod: PodRef) -> HastewardError:
 def _handshake(
     configuration: Any, request: ApiRequest, host: str, path: str, *, authorization: str, timeout: float
 ) -> Socket:
+    """Make one attempt at the WebSocket upgrade, directly or through a proxy, and return the socket.
+
+    A server that does not agree to protocol v5 is refused, because it cannot close stdin alone.
+    """
     import websocket
 
     url = f"ws{host.removeprefix('http')}{path}"
     # A plain header: with its own option, the library would reject an older protocol with "invalid header".
     headers = [f"Sec-WebSocket-Protocol: {PROTOCOL}", "User-Agent: hasteward"]
-    headers += [f"Authorization: {authorization}"] if authorization else []
+    if authorization:
+        headers.append(f"Authorization: {authorization}")
     headers += [f"{name}: {value}" for name, value in getattr(configuration, "impersonation", ())]
     options: dict[str, Any] = {"header": headers, "suppress_origin": True, "redirect_limit": 0}
     raw: Socket | None = None
     try:
-        if proxy := _proxy(configuration, host):
+        if proxy := _proxy_options(configuration, host):
             name = configuration.tls_server_name or urlsplit(host).hostname
             tls = {"context": TlsContext(client_context(configuration)), "server_hostname": name}
             options |= proxy | {"sslopt": tls, "sockopt": _KEEPALIVE}
         else:
-            raw = options["socket"] = _direct(configuration, host, timeout)
+            raw = options["socket"] = _connect_directly(configuration, host, timeout)
         connection: Any = websocket.create_connection(url, timeout=timeout, **options)
     except websocket.WebSocketBadStatusException as error:
-        raise _refused(request, error) from None
+        raise _upgrade_error(request, error) from None
     except (websocket.WebSocketException, OSError) as error:
         if raw is not None:
             raw.close()
@@ -128,39 +140,39 @@ def _handshake(
     sock: Socket = connection.sock
     if agreed != PROTOCOL:
         sock.close()
-        raise _too_old(f"it answered {agreed or 'with no protocol at all'}")
+        raise _old_server_error(f"it answered {agreed or 'with no protocol at all'}")
     return sock
 
 
-def _too_old(detail: str) -> DependencyError:
+def _old_server_error(detail: str) -> DependencyError:
     error = DependencyError(
         f"exec needs Kubernetes 1.30 or newer: the server does not speak {PROTOCOL} ({detail})",
-        hint=_OTHER_WAY,
+        hint=_KUBECTL_HINT,
         code="kubernetes.too_old",
     )
     error.retryable = False
     return error
 
 
-def _refused(request: ApiRequest, error: Any) -> HastewardError:
-    """The error for an HTTP answer other than the upgrade."""
+def _upgrade_error(request: ApiRequest, error: Any) -> HastewardError:
+    """Return the error for a rejected WebSocket upgrade. Raise _Throttled if it should be retried."""
     headers = error.resp_headers or {}
     if error.status_code == _FORBIDDEN and not error.resp_body and "content-type" not in headers:
         # A kubelet that does not support the protocol; a 403 of the API server has a content type and a body.
-        return _too_old(
+        return _old_server_error(
             "it refused the upgrade; so does OpenShift 4.18 to 4.21, though its Kubernetes is newer"
         )
     failure = refusal(request, error.status_code, error.resp_body)
     if pause := put_off(error.status_code, headers.get("retry-after")):
         raise _Throttled(pause, failure)
     if error.status_code == _BAD_REQUEST:
-        words = str(status_of(error.resp_body).get("message") or failure.message)
-        return InvalidInput(words)
+        message = str(status_of(error.resp_body).get("message") or failure.message)
+        return InvalidInput(message)
     return failure
 
 
-def _direct(configuration: Any, host: str, timeout: float) -> Socket:
-    """A connection without a proxy. The library would use one from the environment."""
+def _connect_directly(configuration: Any, host: str, timeout: float) -> Socket:
+    """Open a TCP or TLS connection without a proxy. The library would take a proxy from the environment."""
     parts = urlsplit(host)
     secure = parts.scheme == "https"
     port = parts.port or (443 if secure else 80)
@@ -177,9 +189,10 @@ def _direct(configuration: Any, host: str, timeout: float) -> Socket:
         raise
 
 
-def _proxy(configuration: Any, host: str) -> dict[str, Any]:
-    """The proxy options of websocket-client; empty without a proxy. The environment is already taken into
-    account.
+def _proxy_options(configuration: Any, host: str) -> dict[str, Any]:
+    """Return the proxy options for websocket-client, or an empty dict for a direct connection.
+
+    `configuration` already reflects the environment's proxy variables.
     """
     from kubernetes.client import rest
 
@@ -196,7 +209,7 @@ def _proxy(configuration: Any, host: str) -> dict[str, Any]:
         "http_proxy_port": parts.port or (80 if parts.scheme == "http" else 1080),
         "proxy_type": parts.scheme,
         # If this was empty, the library would read the environment again.
-        "http_no_proxy": _ANY_HOST,
+        "http_no_proxy": _DUMMY_NO_PROXY,
     }
     if parts.username:
         options["http_proxy_auth"] = (unquote(parts.username), unquote(parts.password or ""))

@@ -24,21 +24,23 @@ Authorization = Callable[[], str]
 
 _SKEW = timedelta(seconds=30)
 #: prefixes of variables that are not passed to a credential plugin
-_OURS = ("HASTEWARD_", "RESTIC_")
+_PRIVATE_PREFIXES = ("HASTEWARD_", "RESTIC_")
 #: characters that are allowed in the name of a header
-_IN_NAMES = "!#$&'*+-.^_`|~"
+_HEADER_NAME_CHARACTERS = "!#$&'*+-.^_`|~"
 
 
 def file_or_data(entry: KubeconfigEntry, key: str) -> str | None:
-    """The path of a file with the content of `key`-data or, without it, the path in `key`. Raises
-    InvalidInput.
+    """Return a readable path for a certificate or key of a kubeconfig entry, or None if it has none.
+
+    Inline base64 in ``KEY-data`` takes precedence over a path in ``KEY``. Raises InvalidInput.
     """
     if encoded := entry.text(f"{key}-data"):
         try:
             return memory_file(base64.b64decode("".join(encoded.split()), validate=True))
         except (binascii.Error, ValueError):
             raise broken(entry.file, f"{key}-data of {entry} is not base64") from None
-    if (path := entry.path(key)) is None:
+    path = entry.path(key)
+    if path is None:
         return None
     try:
         path.open("rb").close()
@@ -48,16 +50,14 @@ def file_or_data(entry: KubeconfigEntry, key: str) -> str | None:
 
 
 class TokenFile:
-    """A token in a file that others replace from time to time. If it cannot be read, the last
-    token is used.
-    """
+    """A token in a file that is replaced from time to time."""
 
     def __init__(self, path: Path, token: str = "") -> None:
         self._path = path
         self._token = token
 
     def __call__(self) -> str:
-        """The header with the current token."""
+        """Return the Authorization header. If the file is unreadable or empty, the previous token is used."""
         try:
             self._token = self._path.read_text(encoding="utf-8-sig").strip() or self._token
         except (OSError, ValueError) as error:
@@ -78,33 +78,39 @@ class CredentialPlugin:
         self, user: KubeconfigEntry, cluster: KubeconfigEntry, certified: Callable[[str, str], None]
     ) -> None:
         self._user, self._cluster = user, cluster
-        self._certified = certified
-        self._ends: datetime | None = None
-        self._value: str | None = None
+        self._use_certificate = certified
+        self._expires_at: datetime | None = None
+        self._header: str | None = None
 
     def __call__(self) -> str:
-        """The header. The plugin runs again when its credentials are about to expire."""
-        if self._value is None or (self._ends is not None and self._ends - _SKEW <= datetime.now(UTC)):
-            self._value = self._run()
-        return self._value
+        """Return the Authorization header. The plugin runs again when its credentials are about to expire."""
+        if self._header is None or self._expires_soon():
+            self._header = self._run()
+        return self._header
+
+    def _expires_soon(self) -> bool:
+        return self._expires_at is not None and self._expires_at - _SKEW <= datetime.now(UTC)
 
     def _run(self) -> str:
+        """Run the plugin, without our secrets in its environment, and return the Authorization header."""
         # The library's public loaders give the plugin our secrets, and only log its failure.
         from kubernetes.config import ConfigException
         from kubernetes.config.exec_provider import ExecProvider
         from kubernetes.config.kube_config import ConfigNode
 
-        asked = dict(self._user.body["exec"] or {})
-        command = str(asked.get("command") or "")
+        exec_config = dict(self._user.body["exec"] or {})
+        command = str(exec_config.get("command") or "")
         if os.sep in command:
-            asked["command"] = command = str(self._user.file.absolute().parent / command)
-        asked["provideClusterInfo"] = str(asked.get("provideClusterInfo")).lower() == "true"
+            exec_config["command"] = command = str(self._user.file.absolute().parent / command)
+        exec_config["provideClusterInfo"] = str(exec_config.get("provideClusterInfo")).lower() == "true"
         try:
             provider = ExecProvider(
-                ConfigNode("exec", asked), None, ConfigNode("cluster", self._cluster_info())
+                ConfigNode("exec", exec_config), None, ConfigNode("cluster", self._cluster_info())
             )
-            provider.env = {k: v for k, v in provider.env.items() if not k.startswith(_OURS)}
-            return self._parse(provider.run())
+            provider.env = {
+                name: value for name, value in provider.env.items() if not name.startswith(_PRIVATE_PREFIXES)
+            }
+            return self._adopt_credentials(provider.run())
         except (ConfigException, OSError, ValueError, TypeError, KeyError, AttributeError) as error:
             why = clip(str(error).removeprefix("exec: ")) or "it gave no credentials"
             raise DependencyError(
@@ -114,35 +120,49 @@ class CredentialPlugin:
             ) from None
 
     def _cluster_info(self) -> dict[str, Any]:
-        """The description of the cluster for the plugin."""
+        """Return the description of the cluster that a plugin receives with ``provideClusterInfo``."""
         cluster = self._cluster
-        about: dict[str, Any] = {"server": cluster.text("server")}
-        about |= {key: text for key in ("tls-server-name", "proxy-url") if (text := cluster.text(key))}
+        info: dict[str, Any] = {"server": cluster.text("server")}
+        for key in ("tls-server-name", "proxy-url"):
+            if text := cluster.text(key):
+                info[key] = text
         if cluster.flag("insecure-skip-tls-verify"):
-            about["insecure-skip-tls-verify"] = True
+            info["insecure-skip-tls-verify"] = True
         if authority := file_or_data(cluster, "certificate-authority"):
-            about["certificate-authority-data"] = base64.b64encode(Path(authority).read_bytes()).decode()
+            info["certificate-authority-data"] = base64.b64encode(Path(authority).read_bytes()).decode()
         if extensions := cluster.body.get("extensions"):
-            about["extensions"] = extensions
-        return about
+            info["extensions"] = extensions
+        return info
 
-    def _parse(self, status: dict[str, str]) -> str:
+    def _adopt_credentials(self, status: dict[str, str]) -> str:
+        """Adopt the certificate and expiry in the plugin's output; return the header, or "" without a
+        token.
+        """
         certificate, token = status.get("clientCertificateData"), status.get("token")
         if not certificate and not token:
             raise ValueError("missing token or clientCertificateData field in plugin output")
         if certificate:
-            self._certified(memory_file(certificate.encode()), memory_file(status["clientKeyData"].encode()))
-        ends = status.get("expirationTimestamp")
-        time = datetime.fromisoformat(ends.upper()) if ends else None
-        self._ends = time and time.replace(tzinfo=time.tzinfo or UTC)
+            self._use_certificate(
+                memory_file(certificate.encode()), memory_file(status["clientKeyData"].encode())
+            )
+        if timestamp := status.get("expirationTimestamp"):
+            expiry = datetime.fromisoformat(timestamp.upper())
+            self._expires_at = expiry.replace(tzinfo=expiry.tzinfo or UTC)
+        else:
+            self._expires_at = None
         return f"Bearer {token}" if token else ""
 
 
 def authorization(
     user: KubeconfigEntry, cluster: KubeconfigEntry, certified: Callable[[str, str], None]
 ) -> Authorization | None:
-    """A function that returns the user's header; None if it has only a certificate, or no credentials."""
-    token, file = user.text("token").strip(), user.path("tokenFile")
+    """Return a function that gives the user's current Authorization header.
+
+    Return None if the user has only a certificate, or no credentials. `certified` is called with the paths of
+    a client certificate and its key if a credential plugin provides them.
+    """
+    token = user.text("token").strip()
+    file = user.path("tokenFile")
     if file is not None:
         return TokenFile(file, token)
     if token:
@@ -156,9 +176,11 @@ def authorization(
 
 
 def impersonation(user: KubeconfigEntry) -> Iterator[tuple[str, str]]:
-    """The headers for impersonation."""
-    name, uid = user.text("as"), user.text("as-uid")
-    groups, extra = user.body.get("as-groups") or [], user.body.get("as-user-extra") or {}
+    """Yield the name and value of each Impersonate-* header that the kubeconfig user asks for."""
+    name = user.text("as")
+    uid = user.text("as-uid")
+    groups = user.body.get("as-groups") or []
+    extra = user.body.get("as-user-extra") or {}
     if not name:
         if uid or groups or extra:
             raise broken(user.file, f"{user} has as-uid, as-groups or as-user-extra, but no 'as'")
@@ -166,17 +188,22 @@ def impersonation(user: KubeconfigEntry) -> Iterator[tuple[str, str]]:
     yield "Impersonate-User", name
     if uid:
         yield "Impersonate-Uid", uid
-    yield from (("Impersonate-Group", str(group)) for group in groups)
+    for group in groups:
+        yield "Impersonate-Group", str(group)
     for key, values in extra.items():
-        yield from ((f"Impersonate-Extra-{quote(key, safe=_IN_NAMES)}", str(value)) for value in values)
+        for value in values:
+            yield f"Impersonate-Extra-{quote(key, safe=_HEADER_NAME_CHARACTERS)}", str(value)
 
 
 def _from_auth_provider(user: KubeconfigEntry) -> Authorization:
-    """An `auth-provider` such as OIDC. The official library refreshes its tokens."""
+    """Return a function that gives the Authorization header of an `auth-provider` such as OIDC.
+
+    The official library refreshes the tokens; it is given a kubeconfig that has only this user.
+    """
     from kubernetes.client import Configuration
     from kubernetes.config.kube_config import ConfigNode, KubeConfigLoader  # only it takes our `_save_tokens`
 
-    only: dict[str, Any] = {
+    minimal_kubeconfig: dict[str, Any] = {
         "contexts": [{"name": "it", "context": {"cluster": "it", "user": "it"}}],
         "clusters": [{"name": "it", "cluster": {"none": ""}}],
         "users": [{"name": "it", "user": user.body}],
@@ -184,7 +211,7 @@ def _from_auth_provider(user: KubeconfigEntry) -> Authorization:
     scratch = Configuration()
     try:
         KubeConfigLoader(
-            config_dict=ConfigNode(str(user.file), only, str(user.file)),
+            config_dict=ConfigNode(str(user.file), minimal_kubeconfig, str(user.file)),
             active_context="it",
             config_persister=lambda: _save_tokens(user),
             config_base_path=None,
@@ -200,8 +227,9 @@ def _from_auth_provider(user: KubeconfigEntry) -> Authorization:
 
 
 def _save_tokens(user: KubeconfigEntry) -> None:
-    """Save refreshed tokens in the kubeconfig. OIDC servers invalidate the old ones, which kubectl would
-    still use.
+    """Save refreshed tokens in the kubeconfig.
+
+    OIDC servers invalidate the old tokens, which kubectl would otherwise still use.
     """
     from hasteward.adapters.kubernetes.tokens import save
 

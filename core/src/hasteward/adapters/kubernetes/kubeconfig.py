@@ -16,9 +16,9 @@ from typing import Any
 from hasteward.domain.errors import InvalidInput
 
 DEFAULT = "~/.kube/config"
-_DEEPEST = 100
+_MAX_DEPTH = 100
 _TRUE = frozenset({"true", "yes", "on", "y"})
-_MARKS = ((b"\xff\xfe\x00\x00", "utf-32"), (b"\xff\xfe", "utf-16"), (b"\xfe\xff", "utf-16"))
+_BYTE_ORDER_MARKS = ((b"\xff\xfe\x00\x00", "utf-32"), (b"\xff\xfe", "utf-16"), (b"\xfe\xff", "utf-16"))
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,19 +31,24 @@ class KubeconfigEntry:
     file: Path
 
     def text(self, key: str) -> str:
-        """A text value; empty if it is missing."""
+        """Return the value of `key` as text, or "" if it is missing. Raise InvalidInput if it is no
+        scalar.
+        """
         value = self.body.get(key)
         if isinstance(value, dict | list):
             raise broken(self.file, f"{key} of {self} is no text")
         return "" if value is None else str(value)
 
     def flag(self, key: str) -> bool:
-        """A boolean value."""
+        """Return whether `key` is set to one of YAML's words for true."""
         return self.text(key).lower() in _TRUE
 
     def path(self, key: str) -> Path | None:
-        """The path of a file, relative to the folder of the kubeconfig."""
-        return self.file.absolute().parent / value if (value := self.text(key)) else None
+        """Return the path in `key`, resolved against the kubeconfig's folder; None if it is not set."""
+        value = self.text(key)
+        if not value:
+            return None
+        return self.file.absolute().parent / value
 
     def __str__(self) -> str:
         return f"{self.kind} {self.name}"
@@ -60,35 +65,36 @@ class Merged:
 
 
 def files(paths: str) -> list[Path]:
-    """The existing files of a list such as KUBECONFIG."""
-    found = [Path(path).expanduser() for path in paths.split(os.pathsep) if path]
-    return [path for path in found if path.exists()]
+    """Return the existing files in a colon-separated list such as KUBECONFIG."""
+    candidates = [Path(path).expanduser() for path in paths.split(os.pathsep) if path]
+    return [path for path in candidates if path.exists()]
 
 
 def is_configured() -> bool:
-    """Whether this machine is meant to reach Kubernetes, even if that fails."""
-    variables = map(os.environ.get, ("KUBECONFIG", "KUBERNETES_SERVICE_HOST"))
-    return any(variables) or os.path.lexists(os.path.expanduser(DEFAULT))  # noqa: PTH111 (may have no home)
+    """Return whether this machine has any Kubernetes configuration, working or not."""
+    if os.environ.get("KUBECONFIG") or os.environ.get("KUBERNETES_SERVICE_HOST"):
+        return True
+    return os.path.lexists(os.path.expanduser(DEFAULT))  # noqa: PTH111 (may have no home)
 
 
-def read(found: Iterable[Path]) -> Merged:
+def read(paths: Iterable[Path]) -> Merged:
     """Read and merge the files. Raises InvalidInput, without quoting their content."""
     merged = Merged()
-    for file in found:
+    for file in paths:
         content = parsed(file, text_of(file))
         merged.current = merged.current or str(content.get("current-context") or "")
-        for kind, into in (
+        for kind, entries in (
             ("context", merged.contexts),
             ("cluster", merged.clusters),
             ("user", merged.users),
         ):
             for name, body in _entries(file, content, kind):
-                into.setdefault(name, KubeconfigEntry(kind, name, body, file))
+                entries.setdefault(name, KubeconfigEntry(kind, name, body, file))
     return merged
 
 
 def chosen(merged: Merged, paths: str, context: str | None) -> KubeconfigEntry:
-    """The selected context, or the current one. Raises InvalidInput if it does not exist."""
+    """Return the named context, or by default the current context. Raise InvalidInput if it is missing."""
     known = f"there are: {', '.join(sorted(merged.contexts)) or 'none'}"
     name = context or merged.current
     if not name:
@@ -103,11 +109,12 @@ def chosen(merged: Merged, paths: str, context: str | None) -> KubeconfigEntry:
 
 
 def broken(where: object, why: str) -> InvalidInput:
-    """The error for a kubeconfig that cannot be used."""
+    """Return the error for a kubeconfig that cannot be used."""
     return InvalidInput(f"kubeconfig {where} cannot be used: {why}", code="kubeconfig.broken")
 
 
 def _entries(file: Path, content: dict[str, Any], kind: str) -> Iterable[tuple[str, dict[str, Any]]]:
+    """Yield the name and body of each context, cluster or user. Refuse malformed and duplicate entries."""
     rows = content.get(f"{kind}s") or []
     if not isinstance(rows, list):
         raise broken(file, f"{kind}s is no list")
@@ -125,11 +132,13 @@ def _entries(file: Path, content: dict[str, Any], kind: str) -> Iterable[tuple[s
 
 
 def parsed(file: Path, text: str) -> dict[str, Any]:
-    """The content of a kubeconfig with this text. Raises InvalidInput, without quoting it."""
+    """Parse a kubeconfig in JSON or YAML. Raises InvalidInput, without quoting the text, which has
+    secrets.
+    """
     if text.lstrip().startswith("{"):
         # JSON may be indented with tabs, which YAML does not allow
         try:
-            return _mapping(file, json.loads(text))
+            return _require_mapping(file, json.loads(text))
         except (ValueError, RecursionError):
             pass
     import yaml
@@ -139,19 +148,23 @@ def parsed(file: Path, text: str) -> dict[str, Any]:
     class Loader(base):  # type: ignore[misc]  # one of two
         """Parses all scalars as text, as kubectl does: a context may be called `on` or `1.10`."""
 
-    Loader.yaml_implicit_resolvers = {
-        first: [one for one in known if one[0].endswith((":null", ":merge"))]
-        for first, known in base.yaml_implicit_resolvers.items()
-    }
+    Loader.yaml_implicit_resolvers = {}
+    for first_character, resolvers in base.yaml_implicit_resolvers.items():
+        Loader.yaml_implicit_resolvers[first_character] = [
+            (tag, pattern) for tag, pattern in resolvers if tag.endswith((":null", ":merge"))
+        ]
     try:
         _require_shallow(file, yaml.parse(text, Loader=Loader))
-        return _mapping(file, yaml.load(text, Loader=Loader))  # noqa: S506 - a safe one
+        return _require_mapping(file, yaml.load(text, Loader=Loader))  # noqa: S506 - a safe one
     except yaml.YAMLError as error:
-        raise broken(file, _place(text, error)) from None
+        raise broken(file, _describe_yaml_error(text, error)) from None
 
 
 def _require_shallow(file: Path, events: Iterable[object]) -> None:
-    """The library builds a document by recursion in C, so a very deep document would crash the process."""
+    """Raise InvalidInput if the YAML is nested too deeply.
+
+    The library builds a document by recursion in C, so a very deep document would crash the process.
+    """
     import yaml
 
     depth = 0
@@ -160,11 +173,11 @@ def _require_shallow(file: Path, events: Iterable[object]) -> None:
             depth += 1
         elif isinstance(event, yaml.CollectionEndEvent):
             depth -= 1
-        if depth > _DEEPEST:
+        if depth > _MAX_DEPTH:
             raise broken(file, "it is nested too deeply")
 
 
-def _mapping(file: Path, value: object) -> dict[str, Any]:
+def _require_mapping(file: Path, value: object) -> dict[str, Any]:
     if value is None:
         return {}
     if not isinstance(value, dict):
@@ -172,29 +185,29 @@ def _mapping(file: Path, value: object) -> dict[str, Any]:
     return value
 
 
-def _place(text: str, error: Exception) -> str:
-    """Where the YAML is invalid. The library's message would quote the file, which contains keys."""
+def _describe_yaml_error(text: str, error: Exception) -> str:
+    """Say where the YAML is invalid. The library's message would quote the file, which contains keys."""
     mark = getattr(error, "problem_mark", None)
     if mark is None:
         return "it holds a character that YAML does not allow"
     lines = text.splitlines()
     for number in (mark.line, mark.line - 1):
-        indent = lines[number][: -len(lines[number].lstrip())] if 0 <= number < len(lines) else ""
+        if not 0 <= number < len(lines):
+            continue
+        line = lines[number]
+        indent = line[: -len(line.lstrip())]
         if "\t" in indent:
             return f"line {number + 1} is not YAML: it is indented with a tab, where only blanks may be"
     return f"line {mark.line + 1} is not YAML"
 
 
 def text_of(file: Path) -> str:
-    """The text of a kubeconfig, in any encoding that kubectl reads. Raises InvalidInput."""
+    """Read the text of a kubeconfig, in any encoding that kubectl accepts. Raises InvalidInput."""
     try:
         data = file.read_bytes()
     except OSError as error:
         raise broken(file, str(error.strerror)) from error
-    encoding = next((name for mark, name in _MARKS if data.startswith(mark)), "utf-8-sig")
-    if encoding == "utf-8-sig" and b"\0" in data[:4]:
-        # UTF-16 without a byte order mark
-        encoding = "utf-16-le" if data[1:2] == b"\0" else "utf-16-be"
+    encoding = _detect_encoding(data)
     try:
         return data.decode(encoding)
     except UnicodeDecodeError as error:
@@ -202,8 +215,18 @@ def text_of(file: Path) -> str:
         raise broken(file, f"line {line} is not text in {encoding.removesuffix('-sig').upper()}") from None
 
 
+def _detect_encoding(data: bytes) -> str:
+    for mark, encoding in _BYTE_ORDER_MARKS:
+        if data.startswith(mark):
+            return encoding
+    if b"\0" in data[:4]:
+        # UTF-16 without a byte order mark
+        return "utf-16-le" if data[1:2] == b"\0" else "utf-16-be"
+    return "utf-8-sig"
+
+
 def default_namespace(kubeconfig: Path | None, context: str | None) -> str:
-    """The namespace of the selected context; empty if there is none, or if the files cannot be read."""
+    """Return the namespace of the selected context; "" if it has none or the files cannot be read."""
     paths = str(kubeconfig) if kubeconfig else os.environ.get("KUBECONFIG") or DEFAULT
     try:
         merged = read(files(paths))

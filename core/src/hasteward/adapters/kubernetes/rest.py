@@ -54,7 +54,7 @@ _REVIEWS = Resource("authorization.k8s.io", "v1", "selfsubjectaccessreviews")
 
 
 def path_of(resource: Resource, namespace: str, name: str = "") -> str:
-    """The URL path. A plural such as ``clusters/status`` addresses a subresource."""
+    """Return the URL path of an object or collection. A plural like ``clusters/status`` is a subresource."""
     plural, _, subresource = resource.plural.partition("/")
     root = f"/apis/{resource.group}/{resource.version}" if resource.group else f"/api/{resource.version}"
     parts = [root]
@@ -99,7 +99,7 @@ class KubernetesApi:
         # Whoever renews a Lease must be able to try again before it expires.
         self._lease_seconds = min(read_seconds, lease_seconds)
         self._sleep = sleep
-        self._refreshing = threading.Lock()
+        self._credentials_lock = threading.Lock()
 
     def close(self) -> None:
         """Close the connections."""
@@ -110,20 +110,25 @@ class KubernetesApi:
         return self._read(ApiRequest(("get",), resource, namespace, name), path_of(resource, namespace, name))
 
     def list(self, resource: Resource, namespace: str, *, labels: str = "") -> Items:
-        """All objects of a namespace ("" for all namespaces) that match a label selector."""
+        """Return all objects of a namespace ("" for all namespaces) that match a label selector."""
         try:
-            return self._list(resource, namespace, labels)
+            return self._list_all_pages(resource, namespace, labels)
         except ApiConflict:
             # The continue token has expired, so start again.
-            return self._list(resource, namespace, labels)
+            return self._list_all_pages(resource, namespace, labels)
 
-    def _list(self, resource: Resource, namespace: str, labels: str) -> Items:
-        return [item for page in self.pages(resource, namespace, labels=labels) for item in page.items]
+    def _list_all_pages(self, resource: Resource, namespace: str, labels: str) -> Items:
+        items: Items = []
+        for page in self.pages(resource, namespace, labels=labels):
+            items.extend(page.items)
+        return items
 
     def pages(self, resource: Resource, namespace: str, *, labels: str = "") -> Iterator[Page]:
-        """The same as `list`, in pages; ApiConflict if the continue token has expired."""
+        """Yield the matching objects page by page. Raise ApiConflict if the continue token has expired."""
         request = ApiRequest(("list",), resource, namespace)
-        query = {"limit": str(_PAGE)} | ({"labelSelector": labels} if labels else {})
+        query = {"limit": str(_PAGE)}
+        if labels:
+            query["labelSelector"] = labels
         while True:
             page = self._read(request, f"{path_of(resource, namespace)}?{urlencode(query)}")
             meta = page.get("metadata") or {}
@@ -185,17 +190,20 @@ class KubernetesApi:
         """
         request = ApiRequest(("watch",), resource, namespace)
         query = {"watch": "1", "allowWatchBookmarks": "true", "timeoutSeconds": str(seconds)}
-        query |= {"resourceVersion": since} if since else {}
-        query |= {"labelSelector": labels} if labels else {}
+        if since:
+            query["resourceVersion"] = since
+        if labels:
+            query["labelSelector"] = labels
         path = f"{path_of(resource, namespace)}?{urlencode(query)}"
         # The server ends the watch in time; our timeout is for a dead server.
         limit = seconds + min(self._read_seconds, _WATCH_GRACE)
         response = self._request(request, "GET", path, read_seconds=limit)
         if response.status not in _OK:
-            raise refusal(request, response.status, self._body(request, response))
+            raise refusal(request, response.status, self._read_body(request, response))
         return self._events(request, response)
 
     def _events(self, request: ApiRequest, response: Any) -> Iterator[Json]:
+        """Yield the events of a watch response, one per line. An ERROR event is raised as an error."""
         import urllib3
 
         try:
@@ -204,8 +212,8 @@ class KubernetesApi:
                 if not isinstance(event, dict):
                     raise ApiUnavailable(f"{request}: the API server sent an event that is no object")
                 if event.get("type") == "ERROR":
-                    told = event.get("object")
-                    status = told if isinstance(told, dict) else {}
+                    payload = event.get("object")
+                    status = payload if isinstance(payload, dict) else {}
                     raise refusal(request, int(status.get("code") or 500), json.dumps(status).encode())
                 yield event
         except (urllib3.exceptions.HTTPError, OSError) as error:
@@ -218,13 +226,14 @@ class KubernetesApi:
             response.close()
 
     def log(self, pod: PodRef, *, previous: bool = False, lines: int = 500) -> str:
-        """The last lines of a container's log; "" if the container has not run."""
+        """Return the last lines of a container's log, or "" if the container has not run."""
         query = {"container": pod.container, "tailLines": str(lines), "limitBytes": str(_LOG_BYTES)}
-        query |= {"previous": "true"} if previous else {}
+        if previous:
+            query["previous"] = "true"
         request = ApiRequest(("get",), _LOGS, pod.namespace, pod.name)
         path = f"{path_of(_LOGS, pod.namespace, pod.name)}?{urlencode(query)}"
         response = self._request(request, "GET", path)
-        body = self._body(request, response)
+        body = self._read_body(request, response)
         if response.status == _BAD_REQUEST:
             # the container is waiting to start, or has no previous run
             return ""
@@ -235,11 +244,14 @@ class KubernetesApi:
     def may(
         self, verb: str, resource: Resource, namespace: str, subresource: str = "", *, name: str = ""
     ) -> bool:
-        """Whether we have a right, by SelfSubjectAccessReview."""
+        """Ask the API server whether we have a permission, with a SelfSubjectAccessReview."""
         attributes = {"verb": verb, "group": resource.group, "resource": resource.plural}
-        attributes |= {"namespace": namespace} if namespace else {}
-        attributes |= {"subresource": subresource} if subresource else {}
-        attributes |= {"name": name} if name else {}
+        if namespace:
+            attributes["namespace"] = namespace
+        if subresource:
+            attributes["subresource"] = subresource
+        if name:
+            attributes["name"] = name
         review = {
             "apiVersion": f"{_REVIEWS.group}/{_REVIEWS.version}",
             "kind": "SelfSubjectAccessReview",
@@ -267,22 +279,25 @@ class KubernetesApi:
     # -- one request -------------------------------------------------------------------------------------
 
     def _update_tls(self) -> None:
-        """Use the current client certificate, which a credential plugin renews. With another context, the
-        pool makes new connections.
+        """Give the connection pool a new TLS context if the client certificate has changed.
+
+        A credential plugin may renew the certificate. With a new context, the pool opens new connections.
         """
         current = self._configuration.cert_file, self._configuration.key_file
         if current != self._certificate and self._host.startswith("https:"):
-            own = dict.fromkeys(("ca_certs", "ca_cert_data", "cert_file", "key_file"))
-            self._pool.connection_pool_kw |= own | {"ssl_context": client_context(self._configuration)}
+            cleared_options = dict.fromkeys(("ca_certs", "ca_cert_data", "cert_file", "key_file"))
+            self._pool.connection_pool_kw |= cleared_options | {
+                "ssl_context": client_context(self._configuration)
+            }
             self._certificate = current
 
     def _authorization(self) -> str:
-        """The Authorization header, with a refreshed token if necessary; empty with a client certificate."""
-        with self._refreshing:
+        """Return the Authorization header, refreshing the token if needed; "" with a client certificate."""
+        with self._credentials_lock:
             try:
                 for identifier in ("BearerToken", "authorization"):
                     if value := self._configuration.get_api_key_with_prefix(identifier):
-                        return _in_one_line(str(value))
+                        return _checked_header_value(str(value))
             except HastewardError:
                 raise
             except Exception as error:  # the library's refresh hooks raise all kinds of errors
@@ -301,7 +316,9 @@ class KubernetesApi:
         content_type: str = "",
         read_seconds: float = 0,
     ) -> Any:
-        """Send a request; returns urllib3's response with an unread body."""
+        """Send a request, repeating it while it is throttled. Return urllib3's response with an unread
+        body.
+        """
         import urllib3
 
         headers = urllib3.HTTPHeaderDict({"Accept": "application/json", "User-Agent": "hasteward"})
@@ -309,12 +326,12 @@ class KubernetesApi:
             headers.add(name, value)
         if content_type:
             headers["Content-Type"] = content_type
-        patience = self._lease_seconds if request.resource == LEASES else self._read_seconds
-        timeout = urllib3.Timeout(connect=self._connect_seconds, read=read_seconds or patience)
+        default_read_seconds = self._lease_seconds if request.resource == LEASES else self._read_seconds
+        timeout = urllib3.Timeout(connect=self._connect_seconds, read=read_seconds or default_read_seconds)
         for attempt in range(1, TRIES_OF_THROTTLED + 1):
             if authorization := self._authorization():
                 headers["Authorization"] = authorization
-            with self._refreshing:
+            with self._credentials_lock:
                 self._update_tls()
             try:
                 response = self._pool.request(
@@ -328,30 +345,30 @@ class KubernetesApi:
                     preload_content=False,
                 )
             except (urllib3.exceptions.HTTPError, OSError) as error:
-                raise self._lost(request, error) from error
+                raise self._connection_error(request, error) from error
             pause = put_off(response.status, response.headers.get("Retry-After"))
             if not pause or attempt == TRIES_OF_THROTTLED:
                 return response
-            self._body(request, response)
+            self._read_body(request, response)
             self._sleep(pause)
         raise AssertionError("the last try returns or raises")
 
-    def _lost(self, request: ApiRequest, error: Exception) -> ApiUnavailable:
-        import urllib3
+    def _connection_error(self, request: ApiRequest, error: Exception) -> ApiUnavailable:
+        """Return the error for a failed connection, which says whether a write may have taken effect."""
+        from urllib3.exceptions import ConnectTimeoutError, NewConnectionError, SSLError
 
-        connected = not isinstance(error, urllib3.exceptions.ConnectTimeoutError)
-        wrote = connected and request.verbs[0] in {"create", "update", "patch", "delete"}
-        if isinstance(error, urllib3.exceptions.NewConnectionError | urllib3.exceptions.SSLError):
-            wrote = False
-        return unreachable(request, self._host, error, wrote=wrote)
+        has_connected = not isinstance(error, ConnectTimeoutError | NewConnectionError | SSLError)
+        is_write = request.verbs[0] in {"create", "update", "patch", "delete"}
+        return unreachable(request, self._host, error, wrote=has_connected and is_write)
 
-    def _body(self, request: ApiRequest, response: Any) -> bytes:
+    def _read_body(self, request: ApiRequest, response: Any) -> bytes:
+        """Read the whole response body, and return the connection to the pool."""
         import urllib3
 
         try:
             return bytes(response.read())
         except (urllib3.exceptions.HTTPError, OSError) as error:
-            raise self._lost(request, error) from error
+            raise self._connection_error(request, error) from error
         finally:
             response.release_conn()
 
@@ -364,30 +381,36 @@ class KubernetesApi:
         *,
         content_type: str = "application/json",
     ) -> Json:
-        """Send a write once; a lost one may have been carried out."""
+        """Send a write request and return the answer. A lost request is not retried: it may have
+        succeeded.
+        """
         sent = None if body is None else json.dumps(body).encode()
         kind = "" if body is None else content_type
         response = self._request(request, method, path, body=sent, content_type=kind)
-        return self._parsed(request, response.status, self._body(request, response))
+        return self._parse_response(request, response.status, self._read_body(request, response))
 
     def _read(self, request: ApiRequest, path: str) -> Json:
         """Read, with retries if the server is busy or the connection was lost."""
         for attempt in range(1, _TRIES + 1):
-            asked_to_wait, last = 0.0, attempt == _TRIES
+            asked_to_wait = 0.0
+            is_last_try = attempt == _TRIES
             try:
                 response = self._request(request, "GET", path)
                 asked_to_wait = retry_after(response.headers.get("Retry-After"))
-                # a throttled request has had its retries
-                last |= bool(put_off(response.status, response.headers.get("Retry-After")))
-                return self._parsed(request, response.status, self._body(request, response))
+                if put_off(response.status, response.headers.get("Retry-After")):
+                    # `_request` has already retried a throttled request.
+                    is_last_try = True
+                return self._parse_response(request, response.status, self._read_body(request, response))
             except ApiUnavailable as error:
-                if last or not error.retryable or asked_to_wait > RETRY_AFTER_LIMIT:
+                if is_last_try or not error.retryable or asked_to_wait > RETRY_AFTER_LIMIT:
                     raise
             # Random delays prevent many clients from retrying at the same time.
-            self._sleep(max(asked_to_wait, 0.2 * 2**attempt * random.SystemRandom().uniform(0.5, 1.5)))
+            backoff = 0.2 * 2**attempt * random.SystemRandom().uniform(0.5, 1.5)
+            self._sleep(max(asked_to_wait, backoff))
         raise AssertionError("the last try returns or raises")
 
-    def _parsed(self, request: ApiRequest, status: int, body: bytes) -> Json:
+    def _parse_response(self, request: ApiRequest, status: int, body: bytes) -> Json:
+        """Return the JSON object of a successful response; raise an error for any other response."""
         if status not in _OK:
             raise refusal(request, status, body)
         try:
@@ -399,8 +422,11 @@ class KubernetesApi:
         return answer
 
 
-def _in_one_line(value: str) -> str:
-    """Check that the value can be a header. The library's own error would quote it, and it is a secret."""
+def _checked_header_value(value: str) -> str:
+    """Return the stripped credentials; raise ApiUnauthorized if they are not valid in an HTTP header.
+
+    The library's own error would quote the value, which is a secret.
+    """
     value = value.strip()
     if not (value.isascii() and value.isprintable()):
         raise ApiUnauthorized(
@@ -411,8 +437,9 @@ def _in_one_line(value: str) -> str:
 
 
 def _lines(chunks: Iterator[bytes]) -> Iterator[bytes]:
-    """Split a stream into lines. An incomplete last line means that the connection was lost, so it is
-    dropped.
+    """Split a stream into non-empty lines.
+
+    An incomplete last line means that the connection was lost, so it is dropped.
     """
     rest = bytearray()
     for chunk in chunks:

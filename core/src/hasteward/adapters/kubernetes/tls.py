@@ -18,28 +18,29 @@ _BLOCK = 512 * 1024
 
 
 def client_context(configuration: Any) -> ssl.SSLContext:
-    """The TLS settings of a configuration of the official client.
+    """Build the TLS context for a configuration of the official client.
 
     Python 3.13 rejects certificates that all other clients accept, for example of cluster authorities without
     a key identifier; this check is disabled. The authority may be an intermediate one.
     """
-    data, authority = getattr(configuration, "ca_cert_data", None), configuration.ssl_ca_cert or None
-    what = f"the certificate authority {authority}" if authority else "the certificate authority"
+    authority_data = getattr(configuration, "ca_cert_data", None)
+    authority = configuration.ssl_ca_cert or None
+    being_loaded = f"the certificate authority {authority}" if authority else "the certificate authority"
     try:
-        context = ssl.create_default_context(cafile=authority, cadata=data)
+        context = ssl.create_default_context(cafile=authority, cadata=authority_data)
         context.verify_flags &= ~ssl.VERIFY_X509_STRICT
         context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN
         if not configuration.verify_ssl:
             context.check_hostname = False
             context.verify_mode = ssl.CERT_NONE
         if configuration.cert_file:
-            what = "the client certificate, with its key,"
+            being_loaded = "the client certificate, with its key,"
             # with a password, an encrypted key is an error instead of a prompt on the terminal
             key = configuration.key_file or None
             context.load_cert_chain(configuration.cert_file, key, password="-")  # noqa: S106 - none
     except OSError as error:
         why = getattr(error, "reason", None) or error.strerror or "it is not PEM"
-        raise InvalidInput(f"{what} cannot be used: {why}", code="kubeconfig.broken") from None
+        raise InvalidInput(f"{being_loaded} cannot be used: {why}", code="kubeconfig.broken") from None
     return context
 
 
@@ -53,9 +54,9 @@ class TlsSocket:
 
     def __init__(self, sock: socket.socket, context: ssl.SSLContext, server_hostname: str | None) -> None:
         self._sock = sock
-        self._fetched, self._encrypted = ssl.MemoryBIO(), ssl.MemoryBIO()
-        self._tls = context.wrap_bio(self._fetched, self._encrypted, server_hostname=server_hostname)
-        self._space = memoryview(bytearray(_BLOCK))
+        self._incoming, self._outgoing = ssl.MemoryBIO(), ssl.MemoryBIO()
+        self._tls = context.wrap_bio(self._incoming, self._outgoing, server_hostname=server_hostname)
+        self._read_buffer = memoryview(bytearray(_BLOCK))
         #: encrypted, but not yet sent
         self._unsent = memoryview(b"")
         try:
@@ -72,13 +73,14 @@ class TlsSocket:
         return bool(self._unsent)
 
     def recv(self, size: int) -> bytes:
-        """At most `size` bytes; none at the end of the connection."""
+        """Return at most `size` decrypted bytes; the result is empty at the end of the connection."""
         space = bytearray(size)
         return bytes(space[: self.recv_into(memoryview(space), size)])
 
     def recv_into(self, space: memoryview, size: int) -> int:
-        """Read at most one record; returns 0 at the end of the connection, even if it was not closed
-        properly.
+        """Decrypt at most one record into `space`, and return the number of bytes.
+
+        Return 0 at the end of the connection, even if it was not closed properly.
         """
         while True:
             try:
@@ -93,9 +95,13 @@ class TlsSocket:
                 return 0
 
     def send(self, data: bytes | memoryview) -> int:
-        """Encrypt all of `data`, after everything before it was sent."""
+        """Encrypt all of `data`, send what the socket accepts, and return the length of `data`.
+
+        Bytes left over from an earlier call must be sent first.
+        """
         self._flush()
-        view, total = memoryview(data), 0
+        view = memoryview(data)
+        total = 0
         while total < len(view):
             total += self._tls.write(view[total:])
         with contextlib.suppress(BlockingIOError):
@@ -103,27 +109,27 @@ class TlsSocket:
         return total
 
     def fileno(self) -> int:
-        """Passed on to the socket."""
+        """Return the descriptor of the underlying socket."""
         return self._sock.fileno()
 
     def gettimeout(self) -> float | None:
-        """Passed on to the socket."""
+        """Return the timeout of the underlying socket."""
         return self._sock.gettimeout()
 
     def settimeout(self, seconds: float | None) -> None:
-        """Passed on to the socket."""
+        """Set the timeout of the underlying socket."""
         self._sock.settimeout(seconds)
 
     def setblocking(self, flag: bool) -> None:
-        """Passed on to the socket."""
+        """Set the blocking mode of the underlying socket."""
         self._sock.setblocking(flag)
 
     def shutdown(self, how: int) -> None:
-        """Passed on to the socket. Sends no TLS close alert, because that could block."""
+        """Shut down the underlying socket. No TLS close alert is sent, because that could block."""
         self._sock.shutdown(how)
 
     def close(self) -> None:
-        """Passed on to the socket."""
+        """Close the underlying socket."""
         self._sock.close()
 
     def _handshake(self) -> None:
@@ -138,15 +144,21 @@ class TlsSocket:
                 return
 
     def _fetch(self) -> None:
-        if count := self._sock.recv_into(self._space):
-            self._fetched.write(self._space[:count])
+        """Pass one block of encrypted bytes, or the end of the connection, from the socket to the TLS
+        layer.
+        """
+        if count := self._sock.recv_into(self._read_buffer):
+            self._incoming.write(self._read_buffer[:count])
         else:
-            self._fetched.write_eof()
+            self._incoming.write_eof()
 
     def _flush(self) -> None:
-        while self._unsent or self._encrypted.pending:
-            self._unsent = self._unsent or memoryview(self._encrypted.read())
-            self._unsent = self._unsent[self._sock.send(self._unsent) :]
+        """Send all pending encrypted bytes. If the socket raises, the rest is kept for the next call."""
+        while self._unsent or self._outgoing.pending:
+            if not self._unsent:
+                self._unsent = memoryview(self._outgoing.read())
+            count = self._sock.send(self._unsent)
+            self._unsent = self._unsent[count:]
 
 
 class TlsContext:
@@ -158,5 +170,5 @@ class TlsContext:
         self._context = context
 
     def wrap_socket(self, sock: socket.socket, *, server_hostname: str | None, **_: Any) -> TlsSocket:
-        """The method of SSLContext with this name."""
+        """Start TLS on a socket, like `SSLContext.wrap_socket`, but return a TlsSocket."""
         return TlsSocket(sock, self._context, server_hostname)

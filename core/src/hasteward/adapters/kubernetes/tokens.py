@@ -23,7 +23,10 @@ _NOT_REPLACEABLE = frozenset({errno.EBUSY, errno.EROFS, errno.EACCES, errno.EPER
 
 
 def save(user: KubeconfigEntry, tokens: Mapping[str, str]) -> None:
-    """Replace these values of the user's auth-provider. Raises InvalidInput or OSError."""
+    """Write `tokens` into the user's auth-provider in its kubeconfig. Raises InvalidInput or OSError.
+
+    The file is replaced atomically if possible, and otherwise overwritten in place.
+    """
     text = text_of(user.file)
     try:
         for key, token in tokens.items():
@@ -32,7 +35,8 @@ def save(user: KubeconfigEntry, tokens: Mapping[str, str]) -> None:
         # the library's message would quote the file
         raise broken(user.file, f"the refreshed tokens of {user} cannot be saved in it") from None
     parsed(user.file, text)  # never write what cannot be read
-    file, data = user.file.resolve(), text.encode()
+    file = user.file.resolve()
+    data = text.encode()
     try:
         with atomic_file(file, like=file) as new:
             new.write(data)
@@ -43,18 +47,24 @@ def save(user: KubeconfigEntry, tokens: Mapping[str, str]) -> None:
 
 
 def _with_token(text: str, name: str, key: str, token: str) -> str:
+    """Return the kubeconfig text with the auth-provider value `key` of user `name` replaced by `token`."""
     # JSON may be indented with tabs, which YAML does not allow
     root = yaml.compose(text.replace("\t", " "), yaml.SafeLoader)
     users = {_child(row, "name").value: row for row in _child(root, "users").value}
     node = _child(users[name], "user", "auth-provider", "config", key)
     start, end = node.start_mark.index, node.end_mark.index
     old = text[start:end].rstrip()
-    before, found, after = old.rpartition(node.value) if node.value else ("", "", "")
-    new = before + token + after if found and _PLAIN.fullmatch(token) else json.dumps(token)
+    if node.value and node.value in old and _PLAIN.fullmatch(token):
+        # Keep what surrounds the old value, such as its quotes.
+        before, _, after = old.rpartition(node.value)
+        new = before + token + after
+    else:
+        new = json.dumps(token)
     return text[:start] + new + text[start + len(old) :]
 
 
 def _child(node: Any, *keys: str) -> Any:
+    """Return the YAML node at this path of mapping keys. Raise KeyError if a key is missing."""
     for key in keys:
         yaml.constructor.SafeConstructor().flatten_mapping(node)  # for `<<`
         node = {name.value: value for name, value in node.value}[key]

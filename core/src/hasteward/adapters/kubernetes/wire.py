@@ -21,42 +21,54 @@ class Wire:
         self._poll = select.poll()
         self._poll.register(sock, select.POLLIN)
         #: the error to raise after the data before it was read
-        self._loss: StreamBroken | None = None
+        self._read_error: StreamBroken | None = None
 
     def read_into(self, space: memoryview) -> int | None:
-        """Read what is available; None if there is nothing. Raises StreamBroken at the end of the connection.
-        The loop is here, because TLS returns only 16 KiB at a time.
+        """Read what is available into `space`. Return the number of bytes, or None if there is nothing yet.
+
+        It reads in a loop, because TLS returns only 16 KiB at a time. Raises StreamBroken at the end of the
+        connection, but only after all data was returned.
         """
-        if self._loss is not None:
-            raise self._loss
-        total, size, receive = 0, len(space), self._sock.recv_into
+        if self._read_error is not None:
+            raise self._read_error
+        total = 0
+        size = len(space)
+        receive = self._sock.recv_into
         try:
-            while total < size and (count := receive(space[total:], size - total)):
+            while total < size:
+                count = receive(space[total:], size - total)
+                if not count:
+                    break
                 total += count
         except BlockingIOError:
             return total or None
         except OSError as error:
-            self._loss = _lost(error)
+            self._read_error = _connection_lost(error)
         if total:
             return total
-        raise self._loss or StreamBroken("the connection ended without a close frame")
+        raise self._read_error or StreamBroken("the connection ended without a close frame")
 
     def write(self, data: memoryview) -> int:
         """Write as much as possible; 0 if nothing can be written now. Raises StreamBroken."""
-        total, size, send = 0, len(data), self._sock.send
+        total = 0
+        size = len(data)
+        send = self._sock.send
         try:
             while total < size:
                 total += send(data[total:])
         except BlockingIOError:
             pass
         except OSError as error:
-            raise _lost(error) from error
+            raise _connection_lost(error) from error
         return total
 
     def wait(self, seconds: float, *, to_write: bool) -> None:
         """Wait until the socket is readable (or, with `to_write`, writable), or the time is over."""
-        to_write |= isinstance(self._sock, TlsSocket) and self._sock.unsent
-        self._poll.modify(self._sock, select.POLLIN | (select.POLLOUT if to_write else 0))
+        has_unsent_bytes = isinstance(self._sock, TlsSocket) and self._sock.unsent
+        events = select.POLLIN
+        if to_write or has_unsent_bytes:
+            events |= select.POLLOUT
+        self._poll.modify(self._sock, events)
         self._poll.poll(max(0, math.ceil(seconds * 1000)))
 
     def close(self, farewell: bytes = b"") -> None:
@@ -71,6 +83,6 @@ class Wire:
             self._sock.close()
 
 
-def _lost(error: OSError) -> StreamBroken:
+def _connection_lost(error: OSError) -> StreamBroken:
     reason = getattr(error, "reason", None) or error.strerror or str(error) or type(error).__name__
     return StreamBroken(f"the connection was lost ({reason})")

@@ -10,7 +10,7 @@ import os
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass
-from itertools import accumulate, islice
+from itertools import islice
 from pathlib import Path
 
 from hasteward.adapters.restic.location import local_path
@@ -20,7 +20,8 @@ _RESERVE_FILES = 4
 #: a file of the reserve has a multiple of this size
 _PIECE = 64 * 1024
 #: the part of the reserve for rewriting packs: an eighth of the data, up to this
-_REPACK_BYTES, _REPACK_SHARE = 2 * PACK_BYTES, 8
+_REPACK_BYTES = 2 * PACK_BYTES
+_REPACK_SHARE = 8
 _PACKS_MEASURED = 500
 #: a failed backup deletes the packs that it was writing, so this much can be free afterwards
 _IN_FLIGHT = 8 * PACK_BYTES
@@ -29,7 +30,7 @@ _PARTIAL = "-tmp-"
 
 
 def space_at(path: Path) -> Space | None:
-    """That of the file system of `path`; None if it does not tell."""
+    """Return the size, free bytes and free inodes of the file system of `path`, or None if unknown."""
     try:
         stat = os.statvfs(path)
     except OSError:
@@ -41,7 +42,7 @@ def space_at(path: Path) -> Space | None:
 
 
 def disk_of(location: str) -> Disk | None:
-    """None for a remote repository."""
+    """Return the directory of a local repository, or None for a remote repository."""
     path = local_path(location)
     return Disk(path) if path else None
 
@@ -53,17 +54,20 @@ class Disk:
     path: Path
 
     def space(self) -> Space | None:
-        """That of its file system."""
+        """Return the size and free space of the repository's file system, or None if unknown."""
         return space_at(self.path)
 
     def is_tight(self) -> bool:
-        """Whether no more is free than after a backup that has filled the file system."""
+        """Return whether the file system is practically full.
+
+        A backup that fills it deletes its unfinished packs, so a little space may still be free.
+        """
         space = self.space()
         return bool(space and shortage(space, _IN_FLIGHT))
 
     def index_size(self) -> int:
-        """A prune may write this much before it deletes the old index."""
-        return sum(map(_size, self._files("index/*")))
+        """Return the bytes of restic's index. A prune may write this much before it deletes the old index."""
+        return sum(map(_size_or_zero, self._glob("index/*")))
 
     @property
     def index_mark(self) -> Path:
@@ -71,66 +75,93 @@ class Disk:
         return self.path / "hasteward-rebuilding-index"
 
     def may_lack_index(self) -> bool:
-        """Whether `index_mark` exists."""
+        """Return whether a rebuild of the index was started and has not finished."""
         return os.path.lexists(self.index_mark)
 
     def keep_reserve(self) -> None:
-        """Create or enlarge the reserve, if at least as much stays free."""
-        repack = 0
-        for data in accumulate(map(_size, islice(self._files("data/*/*"), _PACKS_MEASURED))):
-            if (repack := min(data // _REPACK_SHARE, _REPACK_BYTES)) == _REPACK_BYTES:
-                break
-        pieces = 1 + (2 * self.index_size() + repack) // (_RESERVE_FILES * _PIECE)
-        small = [file for file in self._reserve if _size(file) < pieces * _PIECE]
+        """Create or enlarge the reserve files, whose deletion lets a prune run on a full disk.
+
+        Nothing is written unless at least as much space stays free as is taken.
+        """
+        reserve_bytes = self._repack_bytes() + 2 * self.index_size()
+        pieces = 1 + reserve_bytes // (_RESERVE_FILES * _PIECE)
+        file_size = pieces * _PIECE
+        too_small = [file for file in self._reserve_files if _size_or_zero(file) < file_size]
         space = self.space()
-        if not space or shortage(space, 2 * sum(pieces * _PIECE - _size(file) for file in small)):
+        if not space:
             return
-        for file in small:
-            _fill(file, pieces)
+        missing_bytes = sum(file_size - _size_or_zero(file) for file in too_small)
+        if shortage(space, 2 * missing_bytes):
+            return
+        for file in too_small:
+            _write_reserve_file(file, pieces)
+
+    def _repack_bytes(self) -> int:
+        """Return the space to reserve for rewriting packs: a share of the data, up to a limit."""
+        data_bytes = 0
+        for pack in islice(self._glob("data/*/*"), _PACKS_MEASURED):
+            data_bytes += _size_or_zero(pack)
+            if data_bytes // _REPACK_SHARE >= _REPACK_BYTES:
+                return _REPACK_BYTES
+        return data_bytes // _REPACK_SHARE
 
     def keep_least_reserve(self) -> None:
-        """Take the room for a lock and an index, or what there is of it, before another writer does."""
-        if not _size(self._reserve[0]):
-            _fill(self._reserve[0], 2 + self.index_size() // _PIECE)
+        """Reserve space for a lock and an index, as far as it fits, before another writer takes it."""
+        if not _size_or_zero(self._reserve_files[0]):
+            _write_reserve_file(self._reserve_files[0], 2 + self.index_size() // _PIECE)
 
     def release_reserve(self) -> bool:
-        """Delete it, and the partial files of a restic that was killed. False if there were none."""
-        partial = (self._files(f"{folder}/*{_PARTIAL}*") for folder in ("data/*", "index", "snapshots"))
-        return self._remove([*self._reserve, *(file for files in partial for file in files)], Path.unlink)
+        """Free space by deleting the reserve files and the partial files of a killed restic.
+
+        Return whether anything was deleted.
+        """
+        files = list(self._reserve_files)
+        for folder in ("data/*", "index", "snapshots"):
+            files.extend(self._glob(f"{folder}/*{_PARTIAL}*"))
+        return self._remove_while_unlocked(files, Path.unlink)
 
     def remove_empty_folders(self) -> bool:
-        """Each takes an inode, and on ext4 a block; restic creates those that it needs. False if none was."""
-        return self._remove(list(self._files("data/??")), Path.rmdir)
+        """Free space by removing empty data folders, and return whether any was removed.
+
+        Each folder takes an inode, and on ext4 a block. Restic recreates the folders that it needs.
+        """
+        return self._remove_while_unlocked(list(self._glob("data/??")), Path.rmdir)
 
     def remove_snapshots(self, ids: Iterable[str]) -> list[str]:
-        """What ``restic forget`` does, without writing a lock. No other snapshot depends on these files, and
-        their data stays until a prune has its lock. Returns the ids of those that are left.
+        """Delete snapshot files directly, and return the ids of the snapshots that could not be deleted.
+
+        This is ``restic forget`` without writing a lock, for a full disk. It is safe because no other
+        snapshot depends on these files, and their data stays until a prune has its lock.
         """
         files = [self.path / "snapshots" / name for name in ids]
-        self._remove(files, Path.unlink)
+        self._remove_while_unlocked(files, Path.unlink)
         return [file.name for file in files if os.path.lexists(file)]
 
     @property
-    def _reserve(self) -> list[Path]:
+    def _reserve_files(self) -> list[Path]:
         return [self.path / f"hasteward-reserve-{number}" for number in range(_RESERVE_FILES)]
 
-    def _remove(self, paths: Iterable[Path], remove: Callable[[Path], None]) -> bool:
-        """Stops as soon as any restic has a lock: it may be using them."""
+    def _remove_while_unlocked(self, paths: Iterable[Path], remove: Callable[[Path], None]) -> bool:
+        """Call `remove` on each path, ignoring errors, and return whether any path was removed.
+
+        Stop as soon as any restic holds a lock, because it may be using these paths.
+        """
         removed = False
         for path in paths:
-            if any(_PARTIAL not in lock.name and _size(lock) for lock in self._files("locks/*")):
+            if any(_PARTIAL not in lock.name and _size_or_zero(lock) for lock in self._glob("locks/*")):
                 break
             with suppress(OSError):
                 remove(path)
                 removed = True
         return removed
 
-    def _files(self, pattern: str) -> Iterator[Path]:
+    def _glob(self, pattern: str) -> Iterator[Path]:
         with suppress(OSError):
             yield from self.path.glob(pattern)
 
 
-def _fill(file: Path, pieces: int) -> None:
+def _write_reserve_file(file: Path, pieces: int) -> None:
+    """Recreate a reserve file with `pieces` blocks of random bytes, or as many as fit."""
     with suppress(OSError):
         # a new file: the old one may be another user's, or a link
         file.unlink(missing_ok=True)
@@ -139,7 +170,7 @@ def _fill(file: Path, pieces: int) -> None:
             stream.writelines(os.urandom(_PIECE) for _ in range(pieces))
 
 
-def _size(file: Path) -> int:
+def _size_or_zero(file: Path) -> int:
     try:
         return file.stat().st_size
     except OSError:

@@ -18,7 +18,9 @@ _BACKENDS = ("RESTIC_", *ALL_CREDENTIALS)
 
 
 def child_environment(given: Mapping[str, str], location: str, password: str) -> dict[str, str]:
-    """Restic's environment. A variable that holds the password is left out, unless a backend needs it."""
+    """Return restic's environment. A variable that holds the password is left out unless a backend needs
+    it.
+    """
     environment = {
         name: value
         for name, value in for_backend(given).items()
@@ -33,19 +35,29 @@ def child_environment(given: Mapping[str, str], location: str, password: str) ->
 
 
 def cache_usable(environment: Mapping[str, str]) -> bool:
-    """Whether restic can use a cache. Without HOME, as in a scratch image, it needs --no-cache. So it
-    does on a full disk, where it cannot read what it cannot put into the cache.
+    """Return whether restic can use a cache; if not, it needs --no-cache.
+
+    There is no cache without HOME, as in a scratch image. A cache on a full disk is unusable too, because
+    restic cannot read a file that it cannot put into the cache.
     """
-    named = environment.get("RESTIC_CACHE_DIR")
-    cache = Path(named) if named else xdg_path(environment, "CACHE", "restic")
+    configured = environment.get("RESTIC_CACHE_DIR")
+    cache = Path(configured) if configured else xdg_path(environment, "CACHE", "restic")
     if cache is None:
         return False
-    space = next(filter(None, map(space_at, (cache, *cache.parents))), None)
-    return can_make(cache) and not (space and shortage(space, PACK_BYTES))
+    is_full = _is_disk_full(cache)
+    return can_make(cache) and not is_full
+
+
+def _is_disk_full(directory: Path) -> bool:
+    """Return whether the file system of a directory, which need not exist yet, has no room for a pack."""
+    for candidate in (directory, *directory.parents):
+        if space := space_at(candidate):
+            return bool(shortage(space, PACK_BYTES))
+    return False
 
 
 def can_make(directory: Path) -> bool:
-    """Whether the directory is writable, or can be created."""
+    """Return whether the directory is writable, or can be created."""
     for candidate in (directory, *directory.parents):
         if candidate.exists():
             return candidate.is_dir() and os.access(candidate, os.W_OK | os.X_OK)
@@ -53,7 +65,7 @@ def can_make(directory: Path) -> bool:
 
 
 def temporary_directory(environment: Mapping[str, str]) -> str:
-    """A writable directory for restic's temporary files, even in an image without /tmp."""
+    """Return a writable directory for restic's temporary files, even in an image without /tmp."""
     candidates = [environment.get("TMPDIR", "/tmp"), "/tmp", "/var/tmp"]  # noqa: S108 (restic's own default)
     candidates += [
         environment[name] for name in ("RESTIC_CACHE_DIR", "XDG_CACHE_HOME") if name in environment

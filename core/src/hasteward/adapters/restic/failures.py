@@ -21,7 +21,10 @@ from hasteward.domain.errors import (
     WrongPassword,
 )
 
-_NO_REPOSITORY, _LOCKED, _WRONG_PASSWORD = 10, 11, 12
+# restic's exit statuses
+_NO_REPOSITORY = 10
+_LOCKED = 11
+_WRONG_PASSWORD = 12
 _DENIED = re.compile(r"40[13] |Access ?Denied|Unauthorized|Forbidden|permission denied", re.IGNORECASE)
 #: how stores say that they do not accept the credentials: S3, Azure, Google, B2, Swift, and any HTTP server
 REJECTED = re.compile(
@@ -49,16 +52,16 @@ _FULL = re.compile(
     re.IGNORECASE,
 )
 #: files of restic that are not in the repository
-_ELSEWHERE = re.compile("restic-temp-pack|target directory")
+_OUTSIDE_REPOSITORY = re.compile("restic-temp-pack|target directory")
 _NO_FOLDER = re.compile(r"-tmp-\d+: no such file")
 _RETRYING = re.compile(r"^.* returned error, retrying after [^:]*: (.*)$", re.MULTILINE)
 #: the file whose request is retried, ``data/3f5a…``
 _RETRIED = re.compile(r"(?:<|\\u003c)(\w+/[0-9a-f]+).* returned error, retrying")
 #: a frame of a Go stack trace: the function, and below it the file and line
-_FRAME = re.compile(r"^.*\n\t\S+:\d+.*$", re.MULTILINE)
+_STACK_FRAME = re.compile(r"^.*\n\t\S+:\d+.*$", re.MULTILINE)
 _CRASH = re.compile(r"^(?:panic|fatal error): .*", re.MULTILINE)
 _NO_SESSION = re.compile("unable to start the sftp session|error talking HTTP to rclone")
-_OF_PROGRAM = re.compile(r"^(?:subprocess )?((?:ssh|rclone): (?!Connection closed).+)", re.MULTILINE)
+_TRANSPORT_ERROR = re.compile(r"^(?:subprocess )?((?:ssh|rclone): (?!Connection closed).+)", re.MULTILINE)
 _CACHE = "unable to open cache"
 _HELD_BY = re.compile(r"already locked (?:exclusively )?by (.*)")
 
@@ -72,7 +75,7 @@ class ResticExit:
     stderr: str
 
     def reason(self) -> str:
-        """Restic's error message in one line, without its prefixes."""
+        """Return restic's error message in one line, without its prefixes."""
         from hasteward.adapters.restic.messages import (
             ErrorMessage,
             ExitErrorMessage,
@@ -80,10 +83,10 @@ class ResticExit:
             find_messages,
         )
 
-        said = find_message(ExitErrorMessage, self.stderr)
-        if said is None:
+        exit_error = find_message(ExitErrorMessage, self.stderr)
+        if exit_error is None:
             return _plain_reason(self.stderr)
-        reason = _first_line(said.message)
+        reason = _first_line(exit_error.message)
         if "context canceled" in reason:
             # restic's way to say that another part of it failed first, which it has reported
             earlier = find_messages(ErrorMessage, self.stderr)
@@ -103,8 +106,8 @@ class ResticExit:
     @property
     def last_retry(self) -> str:
         """The last error of the backend while restic was retrying."""
-        found: list[str] = _RETRYING.findall(self.stderr)
-        return found[-1] if found else ""
+        reasons: list[str] = _RETRYING.findall(self.stderr)
+        return reasons[-1] if reasons else ""
 
     @property
     def lasting_rejection(self) -> str:
@@ -128,22 +131,28 @@ class ResticExit:
 
 
 def _plain_reason(stderr: str) -> str:
-    """The error in output that is not JSON: why Go has crashed, or the last message before a stack trace."""
+    """Return the error in restic's non-JSON stderr: a Go panic, or else the last message."""
     if crash := _CRASH.search(stderr):
         return crash[0]
-    lines = [line for line in _FRAME.sub("", stderr).splitlines() if line.strip()]
-    # a fatal error may have more lines, which explain it
+    lines = [line for line in _STACK_FRAME.sub("", stderr).splitlines() if line.strip()]
+    if not lines:
+        return ""
+    # A fatal error may be followed by more lines, which explain it.
     fatal = [line for line in lines if line.startswith("Fatal: ")]
-    # the other parts of restic give up after the one that has failed
+    reason = fatal[-1] if fatal else lines[-1]
+    # When one part of restic fails, the other parts report only that they were canceled.
     causes = [line for line in lines if "context canceled" not in line]
-    last = "".join((fatal or lines)[-1:])
-    return _first_line(causes[-1] if causes and "context canceled" in last else last)
+    if causes and "context canceled" in reason:
+        reason = causes[-1]
+    return _first_line(reason)
 
 
 def _first_line(text: str) -> str:
-    """The first line with a message; a Go stack trace may follow it."""
-    line = next((line.strip() for line in text.splitlines() if line.strip()), "")
-    return line.replace("Fatal: ", "")
+    """Return the first non-empty line, without "Fatal: ". A Go stack trace may follow that line."""
+    for line in text.splitlines():
+        if line.strip():
+            return line.strip().replace("Fatal: ", "")
+    return ""
 
 
 class Retries:
@@ -151,12 +160,12 @@ class Retries:
 
     def __init__(self) -> None:
         self.tell: Callable[[str], None] = lambda _: None
-        self._told: set[str] = set()
+        self._reported: set[str] = set()
 
     def heard(self, reason: str) -> None:
         """Report a reason, unless it was reported before."""
-        if reason not in self._told:
-            self._told.add(reason)
+        if reason not in self._reported:
+            self._reported.add(reason)
             self.tell(reason)
 
 
@@ -167,19 +176,22 @@ class Redactor(Secrets):
 def failure(
     outcome: ResticExit, *, doing: str, location: str, redact: Redactor, named: Sequence[str] = ()
 ) -> HastewardError:
-    """The error for a restic that failed. `named` are the flags that lead to the repository."""
+    """Return the domain error for a failed restic command.
+
+    `doing` describes the action, for the message. `named` are the flags that select the repository, for
+    commands in hints.
+    """
     if answer := outcome.lasting_rejection:
-        return _rejected(doing, redact(answer))
-    return _by_status(outcome, doing=doing, location=location, redact=redact, named=named)
+        return _credentials_error(doing, redact(answer))
+    return _error_from_status(outcome, doing=doing, location=location, redact=redact, named=named)
 
 
-def _by_status(
+def _error_from_status(
     outcome: ResticExit, *, doing: str, location: str, redact: Redactor, named: Sequence[str]
 ) -> HastewardError:
+    """Return the error for restic's exit status or, if the status is unspecific, for its message."""
     where = redact_location(location)
-    # restic only says that the session has not started; ssh or rclone has said why
-    said_before = _OF_PROGRAM.findall(outcome.stderr)[-1:] if _NO_SESSION.search(outcome.stderr) else []
-    words = redact("; ".join((outcome.reason(), *map(str.strip, said_before))))
+    reason = redact(_reason_with_transport_error(outcome))
     match outcome.status:
         case code if code == _NO_REPOSITORY:
             return RepositoryMissing(
@@ -188,8 +200,8 @@ def _by_status(
         case code if code == _LOCKED:
             from hasteward.adapters.restic.messages import ExitErrorMessage, find_message
 
-            said = find_message(ExitErrorMessage, outcome.stderr)
-            holder = _HELD_BY.search(said.message if said else outcome.stderr)
+            exit_error = find_message(ExitErrorMessage, outcome.stderr)
+            holder = _HELD_BY.search(exit_error.message if exit_error else outcome.stderr)
             by = f" by {redact(holder[1])}" if holder else ""
             return RepositoryLocked(
                 f"the repository at {where} is locked{by}",
@@ -210,17 +222,31 @@ def _by_status(
             )
     if outcome.cache_unread:
         return RunFailed(
-            f"{doing} failed: restic cannot read its cache: {words}",
+            f"{doing} failed: restic cannot read its cache: {reason}",
             hint="remove restic's cache (RESTIC_CACHE_DIR, else ~/.cache/restic) and run it again;"
             " the cache only contains copies of the repository's files",
             code="restic.cache",
         )
-    message = f"{doing} failed: {words or f'restic exited with {outcome.status}'}"
-    explain = _full if _FULL.search(words) else index_missing
-    return explain(message, location, named) or _by_words(message, words, doing)
+    message = f"{doing} failed: {reason or f'restic exited with {outcome.status}'}"
+    if _FULL.search(reason):
+        return _storage_full_error(message, location, named)
+    return index_missing(message, location, named) or _error_from_message(message, reason, doing)
 
 
-def _rejected(doing: str, answer: str) -> HastewardError:
+def _reason_with_transport_error(outcome: ResticExit) -> str:
+    """Return restic's error message, followed by the last error of ssh or rclone if they failed to start.
+
+    Restic itself only says that the session has not started, not why.
+    """
+    reason = outcome.reason()
+    if _NO_SESSION.search(outcome.stderr):
+        transport_errors = _TRANSPORT_ERROR.findall(outcome.stderr)
+        if transport_errors:
+            return f"{reason}; {transport_errors[-1].strip()}"
+    return reason
+
+
+def _credentials_error(doing: str, answer: str) -> HastewardError:
     return PermissionDenied(
         f"{doing} failed: the store rejects the credentials: {answer}",
         hint="check the backend's credentials: a key or secret may have been rotated, or may have expired",
@@ -228,13 +254,15 @@ def _rejected(doing: str, answer: str) -> HastewardError:
     )
 
 
-def _full(message: str, location: str, named: Sequence[str]) -> HastewardError:
-    disk, prune = disk_of(location), command_for(location, named, "prune", "--dry-run")
+def _storage_full_error(message: str, location: str, named: Sequence[str]) -> HastewardError:
+    """Return the error for a lack of space. Its hint depends on which storage is full."""
+    disk = disk_of(location)
+    prune = command_for(location, named, "prune", "--dry-run")
     otherwise = (
         "if that frees too little: enlarge the storage (gives up nothing), prune with lower --keep options"
         " (gives up old backups), or use another repository (starts without history)"
     )
-    if _ELSEWHERE.search(message) and not (disk and disk.is_tight()):
+    if _OUTSIDE_REPOSITORY.search(message) and not (disk and disk.is_tight()):
         hint = "free some space at that path, which is not in the repository; TMPDIR moves temporary files"
     elif disk:
         hint = f"see what a prune would remove (add your --keep options, if any): {prune}\n{otherwise}"
@@ -247,8 +275,12 @@ def _full(message: str, location: str, named: Sequence[str]) -> HastewardError:
 
 
 def index_missing(message: str, location: str, named: Sequence[str]) -> HastewardError | None:
-    """The error for a failure while the index is being rebuilt, which would look like damage."""
-    if not (disk := disk_of(location)) or not disk.may_lack_index():
+    """Return an error that explains a failure by an unfinished index rebuild; None if there is no rebuild.
+
+    Without this explanation, the failure would look like damage.
+    """
+    disk = disk_of(location)
+    if not disk or not disk.may_lack_index():
         return None
     return DependencyError(
         f"{message}; a prune has not finished rebuilding the index",
@@ -257,19 +289,20 @@ def index_missing(message: str, location: str, named: Sequence[str]) -> Hastewar
     )
 
 
-def _by_words(message: str, words: str, doing: str) -> HastewardError:
-    """The error for exit code 1, which can mean anything; only the message tells whether the backend was the
-    reason.
+def _error_from_message(message: str, reason: str, doing: str) -> HastewardError:
+    """Return the error for exit status 1, classified by restic's message.
+
+    That status can mean anything; only the message shows whether the backend was the cause.
     """
-    if REJECTED.search(words):
-        return _rejected(doing, words)
-    if _DENIED.search(words):
+    if REJECTED.search(reason):
+        return _credentials_error(doing, reason)
+    if _DENIED.search(reason):
         return PermissionDenied(
             message,
             hint="check the backend's credentials and the rights on the repository",
             code="restic.denied",
         )
-    if UNREACHABLE.search(words):
+    if UNREACHABLE.search(reason):
         return DependencyError(
             message, hint="check that the repository can be reached from here", code="restic.unreachable"
         )
@@ -285,24 +318,36 @@ def stalled(
     location: str = "",
     named: Sequence[str] = (),
 ) -> HastewardError:
-    """The error for a restic that was ended because it made no progress."""
+    """Return the error for a restic that was stopped because it made no progress.
+
+    If restic was retrying because of rejected credentials or a full disk, the error reports that instead.
+    """
     if REJECTED.search(outcome.last_retry) and _RETRY_SUCCEEDED not in outcome.stderr:
-        return _rejected(doing, redact(outcome.last_retry))
-    if location and (disk := disk_of(location)) and (reason := redact(outcome.last_retry)):
+        return _credentials_error(doing, redact(outcome.last_retry))
+    disk = disk_of(location) if location else None
+    reason = redact(outcome.last_retry)
+    if disk and reason:
         # restic retries over a quota, and if there is no room for the folder of a new file
         if _FULL.search(reason):
-            return _full(f"{doing} failed: {reason}", location, named)
+            return _storage_full_error(f"{doing} failed: {reason}", location, named)
         if _NO_FOLDER.search(reason) and disk.is_tight():
-            return _full(f"{doing} failed: no space left for a folder: {reason}", location, named)
-    about = [*_RETRIED.findall(outcome.stderr)[-1:], redact(outcome.last_retry)]
+            return _storage_full_error(
+                f"{doing} failed: no space left for a folder: {reason}", location, named
+            )
+    details = ""
+    if retried_files := _RETRIED.findall(outcome.stderr):
+        details += f": {retried_files[-1]}"
+    if reason:
+        details += f": {reason}"
     return DependencyError(
-        ": ".join([f"restic made no progress for {seconds:g} s while {doing}", *filter(None, about)]),
+        f"restic made no progress for {seconds:g} s while {doing}{details}",
         hint="check that the repository can be reached from here and is not overloaded",
         code="restic.stalled",
     )
 
 
 def _create_hint(location: str, named: Sequence[str]) -> str:
+    """Return the hint for a missing repository: check the volume or location first, then create it."""
     path = local_path(location)
     create = f"create it: {command_for(location, named, 'init')}"
     if path is not None and not path.is_dir():

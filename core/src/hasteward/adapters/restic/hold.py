@@ -21,36 +21,46 @@ from hasteward.adapters.restic.save import from_helper
 
 #: a restic that needs longer is loading a large index, and has its lock already
 _WAIT_SECONDS = 10.0
-_LOOK_MILLISECONDS = 100
+_POLL_MILLISECONDS = 100
 _END_SECONDS = 5.0
 
 
 @contextmanager
 def holding(launcher: Launcher, snapshot_id: str) -> Iterator[Callable[[], bool]]:
-    """See `hasteward.ports.repository.HoldingRepository.hold`."""
+    """Hold a shared restic lock during the block, so that no prune removes the snapshot while it is read.
+
+    Yields a function that waits briefly for the lock and returns whether it is known to be held. See
+    `hasteward.ports.repository.HoldingRepository.hold`.
+    """
     # on a read-only mount, restic tries for minutes to store its lock
-    retrying, retries = threading.Event(), Retries()
+    retrying = threading.Event()
+    retries = Retries()
     retries.tell = lambda _reason: retrying.set()
     started = False
-    with ExitStack() as stack, ExitStack() as ours:
-        with ExitStack() as theirs:
-            (ready, ready_in), (alive_out, alive) = os.pipe(), os.pipe()
-            for owner, descriptor in ((stack, ready), (ours, alive), (theirs, ready_in), (theirs, alive_out)):
-                owner.callback(os.close, descriptor)
-            helper = from_helper(f"echo >/dev/fd/{ready_in}; read -r w </dev/fd/{alive_out}; exit 1")
+    with ExitStack() as stack, ExitStack() as release:
+        with ExitStack() as helper_ends:
+            ready_reader, ready_writer = os.pipe()
+            alive_reader, alive_writer = os.pipe()
+            stack.callback(os.close, ready_reader)
+            # Closing this pipe ends the helper, so it is closed before we wait for restic.
+            release.callback(os.close, alive_writer)
+            helper_ends.callback(os.close, ready_writer)
+            helper_ends.callback(os.close, alive_reader)
+            helper = from_helper(f"echo >/dev/fd/{ready_writer}; read -r w </dev/fd/{alive_reader}; exit 1")
             process = replace(launcher, retries=retries).start(
                 ["backup", "--json", "--quiet", f"--parent={snapshot_id}", *helper],
-                descriptors=(ready_in, alive_out),
+                descriptors=(ready_writer, alive_reader),
             )
         stack.callback(lambda: process.end(0 if retrying.is_set() else _END_SECONDS))
 
         def is_held() -> bool:
             nonlocal started
-            poller, end = select.poll(), time.monotonic() + _WAIT_SECONDS
-            poller.register(ready, select.POLLIN)
-            while not (started or retrying.is_set()) and time.monotonic() < end:
-                if poller.poll(_LOOK_MILLISECONDS):
-                    started = bool(os.read(ready, 1))
+            deadline = time.monotonic() + _WAIT_SECONDS
+            poller = select.poll()
+            poller.register(ready_reader, select.POLLIN)
+            while not (started or retrying.is_set()) and time.monotonic() < deadline:
+                if poller.poll(_POLL_MILLISECONDS):
+                    started = bool(os.read(ready_reader, 1))
                     break
             return started
 

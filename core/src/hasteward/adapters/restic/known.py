@@ -20,13 +20,15 @@ _QUICKLY_LISTED = 1000
 
 
 def default_state_file(environment: Mapping[str, str]) -> Path | None:
-    """``XDG_STATE_HOME/hasteward/repositories.json``; None without a home, as in a scratch image."""
+    """Return ``XDG_STATE_HOME/hasteward/repositories.json``; None without a home, as in a scratch image."""
     return xdg_path(environment, "STATE", "hasteward/repositories.json")
 
 
 class Witness:
-    """A repository's id, and that of one of its snapshots. The latter is the hash of an encrypted file, so no
-    other repository has it: a listing that shows it tells the id, without one more start of restic.
+    """A cached pair of a repository's id and the id of one of its snapshots.
+
+    A snapshot id is the hash of an encrypted file, so no other repository has it. A listing that contains the
+    snapshot therefore identifies the repository, which saves one start of restic.
     """
 
     def __init__(self, file: Path) -> None:
@@ -37,21 +39,27 @@ class Witness:
             self.repository = self.snapshot = ""
 
     def is_in(self, listing: bytes) -> bool:
-        """`listing` is restic's JSON. A copy names the snapshot too, but under another key."""
+        """Return whether the output of ``restic snapshots --json`` contains the cached snapshot.
+
+        Only the key "id" counts: a copy in another repository names the snapshot under a different key.
+        """
         return f'"id":"{self.snapshot}"'.encode() in listing
 
     def keep(self, repository: str, listed: Sequence[Snapshot]) -> None:
-        """For the next run. It only saves time, so it may be lost."""
+        """Cache the ids of the repository and its newest snapshot, so that the next run can skip opening it.
+
+        The cache only saves time, so write errors are ignored. It is cleared if listing would be too slow.
+        """
         # the newest is the last that a prune removes
-        snapshot = max(listed, key=lambda one: one.time).id
+        snapshot_id = max(listed, key=lambda snapshot: snapshot.time).id
         if len(listed) > _QUICKLY_LISTED:
-            repository = snapshot = ""
-        if (repository, snapshot) == (self.repository, self.snapshot):
+            repository = snapshot_id = ""
+        if (repository, snapshot_id) == (self.repository, self.snapshot):
             return
         with contextlib.suppress(OSError):
             self._file.parent.parent.mkdir(mode=0o700, parents=True, exist_ok=True)
             self._file.parent.mkdir(mode=0o700, exist_ok=True)
-            self._file.write_text(f"{repository} {snapshot}\n", encoding="ascii")
+            self._file.write_text(f"{repository} {snapshot_id}\n", encoding="ascii")
 
 
 class KnownRepositories:
@@ -63,9 +71,10 @@ class KnownRepositories:
     def check(
         self, location: str, repository_id: str, named: Sequence[str] = (), expected: Sequence[str] = ()
     ) -> None:
-        """Record a new location. Refuse a known one that now contains another repository.
+        """Record the repository at a new location. Raise Refused if a known location holds another one.
 
-        The `expected` ids count instead of what this machine remembers, which in a pod is nothing.
+        If `expected` ids are given, they replace what this machine remembers, which in a pod is nothing.
+        `named` are the flags that select the repository, for the hint.
         """
         key = place_of(location)
         known = self.all()
@@ -93,18 +102,18 @@ class KnownRepositories:
             )
 
     def forget(self, location: str) -> None:
-        """Accept whatever repository is found there next."""
+        """Forget which repository was at `location`, so that any repository is accepted there next time."""
         known = self.all()
         if known.pop(place_of(location), None) is not None:
             self._store(known)
 
     def witness(self, location: str) -> Witness | None:
-        """That of the repository at `location`."""
+        """Return the cached ids that identify the repository at `location`; None without a state file."""
         name = hashlib.sha256(os.fsencode(place_of(location))).hexdigest()
         return Witness(self._file.with_name("witnesses") / name) if self._file else None
 
     def all(self) -> dict[str, str]:
-        """All known locations and their repository ids."""
+        """Return the repository id of every known location. Raise InvalidInput if the file is damaged."""
         if self._file is None:
             return {}
         # imported late, so that restic is opening the repository meanwhile
@@ -126,6 +135,6 @@ class KnownRepositories:
 
 
 def place_of(location: str) -> str:
-    """The key of a repository: an absolute path, or a URL without its password."""
+    """Return the key under which a location is remembered: an absolute path, or a URL without password."""
     path = local_path(location)
     return redact_location(location) if path is None else str(path.absolute())

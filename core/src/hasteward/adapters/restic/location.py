@@ -17,27 +17,30 @@ _MOUNT_POINT_FIELD = 4
 
 
 def redact_location(text: str) -> str:
-    """The text with the password in every ``user:password@`` hidden."""
+    """Return the text with the password in every ``user:password@`` hidden."""
     return without_passwords(text)
 
 
 def command_for(location: str, named: Sequence[str], *words: str) -> str:
-    """A command for this repository. `named` are the flags by which the user has named it, if they are known.
+    """Return a hasteward command line for this repository, to suggest in a hint.
 
-    A location with a password is not included.
+    `words` are the subcommand and its options. `named` are the flags by which the user selected the
+    repository. Without them the location is used, unless it contains a password.
     """
-    place = named or (["--backups-path", location] if redact_location(location) == location else [])
-    return shlex.join(["hasteward", *words[:1], *place, *words[1:]])
+    repository_flags = named
+    if not named and redact_location(location) == location:
+        repository_flags = ["--backups-path", location]
+    return shlex.join(["hasteward", *words[:1], *repository_flags, *words[1:]])
 
 
 def backend_of(location: str) -> str:
-    """The backend of a remote location, for example ``s3``; "" for a directory."""
-    found = _REMOTE.match(location)
-    return found[1] if found else ""
+    """Return the backend of a remote location, for example ``s3``, or "" for a directory."""
+    match = _REMOTE.match(location)
+    return match[1] if match else ""
 
 
 def host_of(location: str) -> str:
-    """The server that receives our credentials, with its port; "" if the location does not name it."""
+    """Return the server (with port) that receives our credentials, or "" if the location names none."""
     if backend_of(location) not in {"s3", "rest"}:
         return ""
     host = re.sub(r"^\w+:(https?:)?(//)?([^/@]*@)?", "", location).partition("/")[0].lower()
@@ -46,13 +49,13 @@ def host_of(location: str) -> str:
 
 
 def canonical(location: str) -> str:
-    """What is equal for all ways to write one location."""
+    """Return a normalised location, so that different spellings of the same place compare equal."""
     path = local_path(location)
     return without_passwords(location).rstrip("/") if path is None else os.path.realpath(path)
 
 
 def local_path(location: str) -> Path | None:
-    """The directory of a local repository, None for a remote one."""
+    """Return the directory of a local repository, or None for a remote repository."""
     if location.startswith("local:"):
         return Path(location.removeprefix("local:"))
     return None if _REMOTE.match(location) else Path(location)
@@ -77,14 +80,19 @@ def require_mount(location: str) -> None:
 
 
 def is_mounted_here(location: str) -> bool:
-    """Whether a volume of the cluster can be at this path: one is mounted there, or in a Pod above it."""
+    """Return whether this path can be on a volume of the Kubernetes cluster.
+
+    The path must be a mount point. In a pod, it may also be below a mount point other than the root.
+    """
     real = Path(location).resolve()
-    point = _mount_point_of(real)
-    return point == real or (point != Path("/") and "KUBERNETES_SERVICE_HOST" in os.environ)
+    mount_point = _mount_point_of(real)
+    if mount_point == real:
+        return True
+    return mount_point != Path("/") and "KUBERNETES_SERVICE_HOST" in os.environ
 
 
 def _mount_point_of(real: Path) -> Path:
-    """The deepest mount point at or above `real`, which need not exist yet."""
+    """Return the deepest mount point at or above the resolved path `real`, which need not exist yet."""
     points = _mount_points()
     for candidate in (real, *real.parents):
         if candidate in points or (not points and os.path.ismount(candidate)):
@@ -93,7 +101,7 @@ def _mount_point_of(real: Path) -> Path:
 
 
 def _mount_points() -> frozenset[Path]:
-    """All mount points, including bind mounts within a file system, which `st_dev` would not reveal."""
+    """Return all mount points, including bind mounts within a file system, which `st_dev` would not show."""
     try:
         lines = _MOUNTS.read_text("utf-8", "surrogateescape").splitlines()
     except OSError:
@@ -102,4 +110,5 @@ def _mount_points() -> frozenset[Path]:
 
 
 def _unescape(field: str) -> str:
+    r"""Decode the octal escapes in a field of mountinfo, such as ``\040`` for a space."""
     return re.sub(r"\\([0-7]{3})", lambda match: chr(int(match[1], 8)), field)

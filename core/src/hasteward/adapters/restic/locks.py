@@ -29,19 +29,19 @@ def run_locking(
 
     Their holders may change the repository, so `recheck` is called before each new try, and may raise.
     """
-    end = time.monotonic() + launcher.patience / 2
-    waiting: list[str] = []
+    deadline = time.monotonic() + launcher.patience / 2
+    retry_flags: list[str] = []
     while True:
         try:
-            return launcher.run([*arguments, *waiting], doing=doing)
+            return launcher.run([*arguments, *retry_flags], doing=doing)
         except RepositoryLocked:
-            if time.monotonic() >= end:
+            if time.monotonic() >= deadline:
                 raise
         remove_stale(launcher)
         # a lock may become stale later: a killed process exists until its parent has reaped it
         if recheck is None:
-            waiting = ["--retry-lock", "5s"]
+            retry_flags = ["--retry-lock", "5s"]
         else:
-            # at random, so that two that have refused each other do not meet again
+            # A random delay keeps two runs that have blocked each other from colliding again.
             time.sleep(random.uniform(0.5, 2))  # noqa: S311 (no secret)
             recheck()

@@ -16,7 +16,7 @@ from hasteward.domain.snapshot import Snapshot, SnapshotTags
 
 
 class InitializedMessage(BaseModel):
-    """``restic init --json``."""
+    """The output of ``restic init --json``."""
 
     message_type: Literal["initialized"]
     id: str
@@ -46,7 +46,7 @@ class ExitErrorMessage(BaseModel):
     message: str
 
 
-class _Inner(BaseModel):
+class _ErrorDetail(BaseModel):
     message: str
 
 
@@ -54,7 +54,7 @@ class ErrorMessage(BaseModel):
     """An earlier error on stderr. It often explains more than the last one."""
 
     message_type: Literal["error"]
-    error: _Inner
+    error: _ErrorDetail
     item: str = ""
 
     @property
@@ -65,12 +65,12 @@ class ErrorMessage(BaseModel):
 
 
 class ConfigDocument(BaseModel):
-    """``restic cat config``."""
+    """The output of ``restic cat config``."""
 
     id: str
 
 
-class _Summary(BaseModel):
+class _SnapshotSummary(BaseModel):
     total_bytes_processed: int | None = None
     data_added_packed: int | None = None
     backup_start: AwareDatetime | None = None
@@ -85,11 +85,11 @@ class SnapshotDocument(BaseModel):
     tree: str = ""
     paths: list[str]
     tags: list[str] | None = None
-    summary: _Summary | None = None
+    summary: _SnapshotSummary | None = None
     #: the id that a copy has in its source
     original: str = ""
 
-    #: the others are for records, which are about the repository
+    #: tag prefixes of our snapshots: "engine=" for backups, the rest for records about the repository
     OUR_TAGS: ClassVar[tuple[str, ...]] = (
         "engine=",
         "type=check",
@@ -104,8 +104,8 @@ class SnapshotDocument(BaseModel):
         return bool(self.paths) and any(tag.startswith(self.OUR_TAGS) for tag in self.tags or ())
 
     def to_snapshot(self) -> Snapshot:
-        """Convert it. Restic has added a ``/`` to the file name, which is removed here."""
-        made, ended = (self.summary.backup_start, self.summary.backup_end) if self.summary else (None, None)
+        """Return the domain's Snapshot. The ``/`` that restic puts before the file name is removed."""
+        summary = self.summary or _SnapshotSummary()
         tags = SnapshotTags.parse(self.tags or ())
         return Snapshot(
             id=self.id,
@@ -113,11 +113,11 @@ class SnapshotDocument(BaseModel):
             path=tags.path or sys.intern(self.paths[0].removeprefix("/")),
             tags=tags,
             tree=self.tree,
-            size=self.summary.total_bytes_processed if self.summary else None,
-            made=made.astimezone(UTC) if made else None,
-            ended=ended.astimezone(UTC) if ended else None,
+            size=summary.total_bytes_processed,
+            made=summary.backup_start.astimezone(UTC) if summary.backup_start else None,
+            ended=summary.backup_end.astimezone(UTC) if summary.backup_end else None,
             copied=bool(self.original),
-            stored=self.summary.data_added_packed if self.summary else None,
+            stored=summary.data_added_packed,
         )
 
 
@@ -136,12 +136,13 @@ def parse_snapshots(answer: bytes) -> Iterator[SnapshotDocument]:
 
 
 def _elements(answer: bytes) -> Iterator[object]:
-    """The objects in a JSON list, parsed one by one."""
+    """Yield the objects of a JSON list one by one, to save memory. Raise ValueError if it is malformed."""
     decode = json.JSONDecoder().raw_decode
-    characters = codecs.getincrementaldecoder("utf-8")("replace")
-    rest, before = "", "["
+    utf8_decoder = codecs.getincrementaldecoder("utf-8")("replace")
+    rest = ""
+    delimiter = "["
     for start in range(0, len(answer), _WINDOW):
-        rest += characters.decode(answer[start : start + _WINDOW])
+        rest += utf8_decoder.decode(answer[start : start + _WINDOW])
         position = 0
         while (opening := rest.find("{", position)) >= 0:
             try:
@@ -149,28 +150,31 @@ def _elements(answer: bytes) -> Iterator[object]:
             except ValueError:
                 # the rest of the object is in the next window
                 break
-            _expect(rest[position:opening], before)
+            _expect(rest[position:opening], delimiter)
             yield element
-            position, before = end, ","
+            position = end
+            delimiter = ","
         rest = rest[position:]
-    _expect(rest, "[]" if before == "[" else "]")
+    _expect(rest, "[]" if delimiter == "[" else "]")
 
 
 def _expect(text: str, wanted: str) -> None:
+    """Raise ValueError unless `text` is the `wanted` punctuation of a JSON list, ignoring whitespace."""
     if "".join(text.split()) != wanted:
         raise ValueError(f"{text[:100]!r} is not the {wanted} of a list")
 
 
 def find_message(kind: type[_Message], text: str) -> _Message | None:
-    """The last line of `text` that is a message of this kind; None if there is none."""
-    return next(reversed(find_messages(kind, text)), None)
+    """Return the last JSON message of this kind in restic's output, or None if there is none."""
+    messages = find_messages(kind, text)
+    return messages[-1] if messages else None
 
 
 def find_messages(kind: type[_Message], text: str) -> list[_Message]:
-    """All lines of `text` that are messages of this kind."""
-    found = []
+    """Return all JSON messages of this kind in restic's output. Other lines are ignored."""
+    messages = []
     for line in text.splitlines():
         if line.startswith("{"):
             with contextlib.suppress(ValueError):  # it is no JSON, or another message
-                found.append(kind.model_validate(json.loads(line)))
-    return found
+                messages.append(kind.model_validate(json.loads(line)))
+    return messages

@@ -1,4 +1,4 @@
-"""List the files of a tree, in flat memory."""
+"""List the files of a directory snapshot, with memory use that does not depend on their number."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import json
 import re
 from collections.abc import Iterator, Sequence
 from datetime import UTC, datetime
+from typing import NamedTuple
 
 from hasteward.adapters.restic.process import Launcher
 from hasteward.adapters.restic.read import output_of
@@ -18,44 +19,74 @@ _NAME = re.compile(rb'("(?:[^"\\]|\\.)*"),"type":')
 _GO_ESCAPE = re.compile(r"\\(?:x([89a-f].)|x..|u.{4}|U.{8}|.)")
 
 
+class _ListedFolder(NamedTuple):
+    path: str
+    #: the real names of the entries that ``restic ls`` prints with a replacement character
+    exact_names: Iterator[str]
+
+    def next_entry_path(self, printed_name: str) -> str:
+        """Return the real path of the folder's next entry, which ``restic ls`` printed under this name."""
+        name = next(self.exact_names) if _REPLACED in printed_name else printed_name
+        return f"{self.path.rstrip('/')}/{name}"
+
+
 def list_tree(
     launcher: Launcher, snapshot_id: str, path: str, *, recursive: bool, stall_seconds: float
 ) -> Iterator[TreeNode]:
-    """See `TreeSource.list_path`."""
+    """Yield the entries at `path` in a snapshot; see `TreeSource.list_path`.
+
+    ``restic ls`` garbles names that are not UTF-8, so these are looked up in their folder's tree object.
+    """
 
     def records(arguments: Sequence[str], separator: bytes) -> Iterator[bytes]:
-        rest, doing = b"", f"listing snapshot {snapshot_id[:8]}"
+        """Run restic, when the first record is needed, and yield its output split at `separator`."""
+        rest = b""
+        doing = f"listing snapshot {snapshot_id[:8]}"
         with output_of(launcher, arguments, doing=doing, stall_seconds=stall_seconds) as chunks:
             for chunk in chunks:
-                *whole, rest = (rest + chunk).split(separator)
-                yield from whole
+                *complete, rest = (rest + chunk).split(separator)
+                yield from complete
         yield rest
 
-    def exact_names(folder: str) -> Iterator[str]:
-        """Those that ``ls`` prints with `_REPLACED`, in its order. restic starts when one is needed."""
+    def folder_at(folder: str) -> _ListedFolder:
         nodes = records(["cat", "--no-lock", "tree", f"{snapshot_id}:{folder}"], b'{"name":')
-        names = (_unquoted(json.loads(found[1])) for found in map(_NAME.match, nodes) if found)
-        yield from [name for name in names if re.search(f"[{_REPLACED}\udc80-\udcff]", name)]
+        return _ListedFolder(folder, _exact_names(nodes))
 
-    # by depth, the last directory that was listed
-    folders: dict[int, tuple[str, Iterator[str]]] = {
-        path.count("/") - (path == "/"): (path, exact_names(path))
-    }
-    arguments = ["ls", "--no-lock", "--json", *["--recursive"] * recursive, snapshot_id, path]
-    for line in records(arguments, b"\n"):
-        if not line.startswith(b"{") or "path" not in (node := json.loads(line.decode())):
+    start_depth = 0 if path == "/" else path.count("/")
+    last_folder_by_depth = {start_depth: folder_at(path)}
+    arguments = ["ls", "--no-lock", "--json"]
+    if recursive:
+        arguments.append("--recursive")
+    for line in records([*arguments, snapshot_id, path], b"\n"):
+        node = json.loads(line.decode()) if line.startswith(b"{") else {}
+        if "path" not in node:
             continue
-        depth, exact, kind = node["path"].count("/"), path, _KINDS.get(node["type"], "special")
-        if depth - 1 in folders:
-            folder, names = folders[depth - 1]
-            exact = f"{folder.rstrip('/')}/{next(names) if _REPLACED in node['name'] else node['name']}"
+        depth = node["path"].count("/")
+        kind = _KINDS.get(node["type"], "special")
+        parent = last_folder_by_depth.get(depth - 1)
+        exact_path = parent.next_entry_path(node["name"]) if parent else path
         if kind == "directory":
-            folders[depth] = exact, exact_names(exact)
-        yield TreeNode(exact, kind, node.get("size"), _time(node.get("mtime", "")))
+            last_folder_by_depth[depth] = folder_at(exact_path)
+        yield TreeNode(exact_path, kind, node.get("size"), _parse_time(node.get("mtime", "")))
 
 
-def _unquoted(name: str) -> str:
-    """A tree stores names with the escapes of Go's strings."""
+def _exact_names(nodes: Iterator[bytes]) -> Iterator[str]:
+    """Yield, in order, the real names that ``restic ls`` prints with a replacement character.
+
+    `nodes` are pieces of ``restic cat tree``, such as ``"a.txt","type":"file",...``. They are all read
+    before the first name is yielded, so that restic does not stay running.
+    """
+    names = []
+    for node in nodes:
+        if match := _NAME.match(node):
+            name = _decode_go_escapes(json.loads(match[1]))
+            if re.search(f"[{_REPLACED}\udc80-\udcff]", name):
+                names.append(name)
+    yield from names
+
+
+def _decode_go_escapes(name: str) -> str:
+    """Decode the Go string escapes in a name of a restic tree. Bytes that are not UTF-8 become surrogates."""
 
     def character(escape: re.Match[str]) -> str:
         if escape[1]:
@@ -65,7 +96,7 @@ def _unquoted(name: str) -> str:
     return _GO_ESCAPE.sub(character, name)
 
 
-def _time(text: str) -> datetime | None:
+def _parse_time(text: str) -> datetime | None:
     try:
         return datetime.fromisoformat(text).astimezone(UTC)
     except (ValueError, OverflowError):

@@ -30,18 +30,20 @@ RCLONE = {
     "gs": ("google cloud storage", "SERVICE_ACCOUNT_FILE"),
     "swift": ("swift", "AUTH", "USER", "KEY"),
 }
-_CLIENT = "RESTIC_TLS_CLIENT_CERT"
+_CLIENT_CERTIFICATE = "RESTIC_TLS_CLIENT_CERT"
 _RCLONE_TLS = ("RCLONE_CA_CERT", "RCLONE_CLIENT_CERT", "RCLONE_CLIENT_KEY")
 #: the credentials in a URL
-_USER = re.compile(r"://[^/]*@")
+_URL_LOGIN = re.compile(r"://[^/]*@")
 
 
-def require_apart(one: str, other: str, environment: Mapping[str, str]) -> None:
+def require_apart(first: str, second: str, environment: Mapping[str, str]) -> None:
     """Refuse two different servers that would both receive the credentials from our `environment`."""
-    backend = backend_of(one)
-    alike = backend == backend_of(other) and not any(_USER.search(each) for each in (one, other))
-    if alike and host_of(one) != host_of(other) and credentials_for(backend, environment):
-        places = " and ".join(redact_location(each) for each in (one, other))
+    backend = backend_of(first)
+    share_credentials = backend == backend_of(second) and not any(
+        _URL_LOGIN.search(location) for location in (first, second)
+    )
+    if share_credentials and host_of(first) != host_of(second) and credentials_for(backend, environment):
+        places = " and ".join(redact_location(location) for location in (first, second))
         raise InvalidInput(
             f"{places} are different servers, but there is only one set of credentials",
             hint="set a credentials_file for the one that is not --backups-path",
@@ -50,7 +52,11 @@ def require_apart(one: str, other: str, environment: Mapping[str, str]) -> None:
 
 
 def reading_from(target: Launcher, source: Launcher) -> Launcher:
-    """`target`, with `source` as the second repository that some commands read from."""
+    """Return a launcher for `target` that can also read from `source`, as ``restic copy`` does.
+
+    Restic takes the credentials of both from the same variables. So with two S3 accounts, one is accessed
+    through rclone; two accounts of another backend are refused.
+    """
     password = source.password.reveal()
     if password != password.strip():
         raise InvalidInput(
@@ -59,36 +65,58 @@ def reading_from(target: Launcher, source: Launcher) -> Launcher:
             hint="replace the password: hasteward key rotate",
             code="repository.password_blank",
         )
-    target, source = _with_user(target), _with_user(source)
-    theirs, ours = _credentials(source), _credentials(target)
-    if backend_of(source.location) == backend_of(target.location) and _differ(theirs, ours):
+    target = _with_login_in_url(target)
+    source = _with_login_in_url(source)
+    source_credentials = _credentials(source)
+    target_credentials = _credentials(target)
+    if backend_of(source.location) == backend_of(target.location) and _credentials_conflict(
+        source_credentials, target_credentials
+    ):
         if backend_of(source.location) != "s3":
-            raise _one_account(backend_of(source.location))
-        if _keys(source):
-            source, theirs = _through_rclone(source)
+            raise _two_accounts_error(backend_of(source.location))
+        if _static_keys(source):
+            source, source_credentials = _through_rclone(source)
         else:
-            target, ours = _through_rclone(target)
-    certificates = [one for each in (target, source) if (one := each.environment.get("RESTIC_CACERT"))]
-    shared = backend_of(source.location) if backend_of(source.location) == backend_of(target.location) else ""
+            target, target_credentials = _through_rclone(target)
+    shared_backend = (
+        backend_of(source.location) if backend_of(source.location) == backend_of(target.location) else ""
+    )
     return replace(
         target,
-        options=target.options.reading_from(source.options, shared),
+        options=target.options.reading_from(source.options, shared_backend),
         files=(*target.files, *source.files),
-        environment={name: value for name, value in source.environment.items() if name == _CLIENT}
-        | without_credentials(target.environment)
-        | ({"RESTIC_CACERT": ",".join(dict.fromkeys(certificates))} if certificates else {})
-        | theirs
-        | ours,
+        environment=_common_environment(target, source) | source_credentials | target_credentials,
         source=source.location,
         passwords={"--from-password-file": password},
     )
 
 
-def _one_account(backend: str) -> InvalidInput:
-    """Restic reads the same variables for both repositories (`ApplyEnvironment` in its source)."""
+def _common_environment(target: Launcher, source: Launcher) -> dict[str, str]:
+    """Return the target's environment without credentials, with TLS settings for both repositories.
+
+    The CAs of both are trusted. The source's client certificate is used unless the target has its own.
+    """
+    environment = without_credentials(target.environment)
+    if _CLIENT_CERTIFICATE in source.environment:
+        environment.setdefault(_CLIENT_CERTIFICATE, source.environment[_CLIENT_CERTIFICATE])
+    authorities = []
+    for launcher in (target, source):
+        authority = launcher.environment.get("RESTIC_CACERT")
+        if authority and authority not in authorities:
+            authorities.append(authority)
+    if authorities:
+        environment["RESTIC_CACERT"] = ",".join(authorities)
+    return environment
+
+
+def _two_accounts_error(backend: str) -> InvalidInput:
+    """Return the error for two accounts of the same backend, with a hint on how to use rclone for one.
+
+    Restic reads the same variables for both repositories (`ApplyEnvironment` in its source).
+    """
     kind, *needed = RCLONE.get(backend, ("...",))
     variables = ", ".join(
-        [f"RCLONE_CONFIG_OTHER_TYPE={kind}", *(f"RCLONE_CONFIG_OTHER_{one}" for one in needed)]
+        [f"RCLONE_CONFIG_OTHER_TYPE={kind}", *(f"RCLONE_CONFIG_OTHER_{option}" for option in needed)]
     )
     return InvalidInput(
         f"restic cannot use two accounts of {backend} at once",
@@ -102,36 +130,44 @@ def _credentials(launcher: Launcher) -> dict[str, str]:
     return credentials_for(backend_of(launcher.location), launcher.environment)
 
 
-def _differ(theirs: Mapping[str, str], ours: Mapping[str, str]) -> bool:
-    """Whether the credentials conflict. Each variable of rclone belongs to one account, so only different
-    values of the same variable do.
+def _credentials_conflict(theirs: Mapping[str, str], ours: Mapping[str, str]) -> bool:
+    """Return whether two sets of credential variables cannot be used in the same environment.
+
+    Each rclone variable belongs to one account, so these conflict only if a variable has two values.
     """
     if all(name.startswith("RCLONE_") for name in (*theirs, *ours)):
         return any(ours.get(name, value) != value for name, value in theirs.items())
     return theirs != ours
 
 
-def _with_user(launcher: Launcher) -> Launcher:
+def _with_login_in_url(launcher: Launcher) -> Launcher:
     """Move the credentials of a REST server from the variables to its URL."""
     if backend_of(launcher.location) != "rest":
         return launcher
-    given, location = launcher.environment, launcher.location
-    user, password = (given.get(f"RESTIC_REST_{name}", "") for name in ("USERNAME", "PASSWORD"))
-    if (user or password) and not _USER.search(location):
+    environment = launcher.environment
+    location = launcher.location
+    user = environment.get("RESTIC_REST_USERNAME", "")
+    password = environment.get("RESTIC_REST_PASSWORD", "")
+    if (user or password) and not _URL_LOGIN.search(location):
         login = ":".join(quote(encoded(part), safe="") for part in (user, password))
         location = location.replace("://", f"://{login}@", 1)
-    return replace(launcher, location=location, environment=without_credentials(given))
+    return replace(launcher, location=location, environment=without_credentials(environment))
 
 
-def _keys(launcher: Launcher) -> Keys | None:
-    """The keys that restic would sign with; None if it has to ask for them."""
-    found = source_of(launcher.environment)
-    return found if isinstance(found, Keys) and role_of(launcher.environment) is None else None
+def _static_keys(launcher: Launcher) -> Keys | None:
+    """Return the static S3 keys that restic would sign with, or None if it has to request temporary keys."""
+    source = source_of(launcher.environment)
+    return source if isinstance(source, Keys) and role_of(launcher.environment) is None else None
 
 
 def _through_rclone(launcher: Launcher) -> tuple[Launcher, dict[str, str]]:
-    """The same bucket accessed through rclone, and the variables for rclone."""
-    where, keys, given = redact_location(launcher.location), _keys(launcher), launcher.environment
+    """Return a launcher that reaches the same S3 bucket through rclone, and the variables for rclone.
+
+    This frees the AWS variables for a second repository in another account.
+    """
+    where = redact_location(launcher.location)
+    keys = _static_keys(launcher)
+    environment = launcher.environment
     if keys is None:
         raise InvalidInput(
             f"restic cannot use two accounts of S3 at once, and the keys of {where} are not known",
@@ -152,11 +188,11 @@ def _through_rclone(launcher: Launcher) -> tuple[Launcher, dict[str, str]]:
         "ACCESS_KEY_ID": keys.id,
         "SECRET_ACCESS_KEY": keys.secret,
         "SESSION_TOKEN": keys.token,
-        "REGION": address.region(given) or given.get("AWS_REGION", ""),
+        "REGION": address.region(environment) or environment.get("AWS_REGION", ""),
         "ENV_AUTH": "false",
         "NO_CHECK_BUCKET": "true",
     }
-    told = {f"RCLONE_CONFIG_{_REMOTE.upper()}_{name}": value for name, value in options.items() if value}
-    told |= {name: given[name] for name in _RCLONE_TLS if name in given}
+    variables = {f"RCLONE_CONFIG_{_REMOTE.upper()}_{name}": value for name, value in options.items() if value}
+    variables |= {name: environment[name] for name in _RCLONE_TLS if name in environment}
     path = f"{address.bucket}/{address.prefix}".removesuffix("/")
-    return replace(launcher, location=f"rclone:{_REMOTE}:{path}"), told
+    return replace(launcher, location=f"rclone:{_REMOTE}:{path}"), variables

@@ -34,9 +34,9 @@ _STDERR_KEPT = 64 * 1024
 _PROGRESS_BYTES = 64 * 1024
 #: the commands that delete files, which moves next to no bytes; they count the files in their output
 _DELETING = frozenset({"forget", "prune"})
-_COUNTED = re.compile(rb"(\d+ / \d+ [a-z ]+)\s*\Z")
+_FILE_COUNTER = re.compile(rb"(\d+ / \d+ [a-z ]+)\s*\Z")
 _TERM_SECONDS = 5.0
-_LOOK_SECONDS = 0.5
+_POLL_SECONDS = 0.5
 
 
 class ResticStalled(Exception):
@@ -74,43 +74,47 @@ class ResticProcess:
         self.pid = child.pid
         self._ended = threading.Event()
         #: a descriptor that becomes readable when restic has ended
-        self.bell, ring = os.pipe()
+        self.bell, bell_writer = os.pipe()
         self._waiter = threading.Thread(
-            target=self._wait, args=(ring,), name=f"restic-{child.pid}", daemon=True
+            target=self._watch_until_exit, args=(bell_writer,), name=f"restic-{child.pid}", daemon=True
         )
         self._waiter.start()
 
-    def _wait(self, ring: int) -> None:
+    def _watch_until_exit(self, bell_writer: int) -> None:
+        """Monitor restic in a thread until it exits; then close `bell_writer`, which wakes up any poll."""
         with contextlib.suppress(OSError, RuntimeError):  # no more descriptors, or threads
-            self._listen(exit_descriptor(self.pid))
+            self._monitor(exit_descriptor(self.pid))
         # WNOWAIT leaves the reaping to subprocess; ECHILD means that it has already reaped restic
         with contextlib.suppress(ChildProcessError):
             os.waitid(os.P_PID, self.pid, os.WEXITED | os.WNOWAIT)
         self._ended.set()
-        os.close(ring)
+        os.close(bell_writer)
 
-    def _listen(self, ended: int) -> None:
-        """Until restic has ended, pass on its output, and the reasons for its retries, which can take
-        minutes. End it if the store rejects the credentials, which no retry changes.
+    def _monitor(self, ended: int) -> None:
+        """Pass on restic's output and its reasons for retrying, until the descriptor `ended` signals its
+        exit.
+
+        Retries can take minutes. Restic is killed if the store rejects the credentials, which no retry
+        changes.
         """
         poller = select.poll()
         poller.register(ended, select.POLLIN)
         try:
-            while not poller.poll(_LOOK_SECONDS * 1000):
+            while not poller.poll(_POLL_SECONDS * 1000):
                 so_far = ResticExit(0, b"", self.stderr_end())
                 if so_far.last_retry and not REJECTED.search(so_far.last_retry):
                     self._launcher.retries.heard(self.redact(so_far.last_retry))
                 if so_far.lasting_rejection:
                     # It cannot remove its lock with these credentials, and would try that for a minute.
-                    self._kill()
+                    self._kill_group()
                 if self._launcher.listen is not None:
-                    self._launcher.listen(_content(self._stdout))
+                    self._launcher.listen(_read_memory_file(self._stdout))
         finally:
             os.close(ended)
 
     @property
     def stdout(self) -> int:
-        """The descriptor of its output, if that is a pipe."""
+        """The descriptor of restic's stdout pipe. It exists only with `stream_stdout`."""
         assert self._child.stdout is not None  # noqa: S101 (only asked of one started that way)
         return self._child.stdout.fileno()
 
@@ -120,7 +124,7 @@ class ResticProcess:
         return self._ended.is_set()
 
     def wait_gone(self, seconds: float) -> bool:
-        """Wait at most `seconds` for the end."""
+        """Wait at most `seconds` for restic to exit, and return whether it has."""
         return self._ended.wait(seconds)
 
     def wait_finished(self, stall_seconds: float, tell: Callable[[int], None] = lambda _: None) -> ResticExit:
@@ -138,30 +142,36 @@ class ResticProcess:
         stall_seconds: float,
         tell: Callable[[int], None] = lambda _: None,
     ) -> bool:
-        """Wait for `ready`, which blocks for at most the given seconds. Returns False if restic has stalled.
+        """Call `ready(timeout)` until it returns True. Return False if restic stalls before that.
 
-        Over a slow connection restic leaves its pipes alone for minutes, while it transfers whole packs.
+        Progress is measured by restic's I/O and the file counter that it prints, because over a slow
+        connection it leaves its pipes alone for minutes while it transfers whole packs. `tell` receives the
+        bytes transferred.
         """
-        look_seconds, since = min(_LOOK_SECONDS, stall_seconds / 2), time.monotonic()
+        poll_seconds = min(_POLL_SECONDS, stall_seconds / 2)
+        last_progress_at = time.monotonic()
         # nearly every wait for a pipe ends here, without the cost of reading /proc
-        if ready(look_seconds):
+        if ready(poll_seconds):
             return True
-        mark, counted = self._work_done(), b""
-        tell(mark)
-        while not ready(look_seconds):
-            now, done = time.monotonic(), self._work_done()
-            tell(done)
-            count = _COUNTED.search(_content(self._stdout, 256))
-            if done - mark >= _PROGRESS_BYTES or (count and count[1] != counted):
-                mark, counted, since = done, count[1] if count else counted, now
-            elif now - since >= stall_seconds:
+        last_transferred = self._bytes_transferred()
+        last_counter = b""
+        tell(last_transferred)
+        while not ready(poll_seconds):
+            now = time.monotonic()
+            transferred = self._bytes_transferred()
+            tell(transferred)
+            match = _FILE_COUNTER.search(_read_memory_file(self._stdout, last=256))
+            counter = match[1] if match else last_counter
+            if transferred - last_transferred >= _PROGRESS_BYTES or counter != last_counter:
+                last_transferred = transferred
+                last_counter = counter
+                last_progress_at = now
+            elif now - last_progress_at >= stall_seconds:
                 return False
         return True
 
-    def _work_done(self) -> int:
-        """Bytes that restic has read and written, on disk and network; 0 if the kernel does
-        not report them.
-        """
+    def _bytes_transferred(self) -> int:
+        """Return the bytes that restic has read and written, on disk and network; 0 if unknown."""
         try:
             lines = Path(f"/proc/{self.pid}/io").read_text("ascii").splitlines()
         except OSError:
@@ -169,33 +179,33 @@ class ResticProcess:
         return sum(int(line.split()[1]) for line in lines if line.startswith(("rchar:", "wchar:")))
 
     def outcome(self) -> ResticExit:
-        """How restic has ended. If it has only closed its output, it is ended first."""
+        """Return restic's exit status and output. It is killed if it does not exit within a few seconds."""
         try:
             status = self._child.wait(_TERM_SECONDS)
         except subprocess.TimeoutExpired:
-            self._kill()
+            self._kill_group()
             status = self._child.wait()
-        return ResticExit(status, _content(self._stdout), self.stderr_end())
+        return ResticExit(status, _read_memory_file(self._stdout), self.stderr_end())
 
     def stdout_end(self) -> str:
-        """The end of its output."""
-        return _content(self._stdout, _STDERR_KEPT).decode("utf-8", "replace")
+        """Return the last part of restic's stdout."""
+        return _read_memory_file(self._stdout, _STDERR_KEPT).decode("utf-8", "replace")
 
     def stderr_end(self) -> str:
-        """The end of its stderr."""
-        return _content(self._stderr, _STDERR_KEPT).decode("utf-8", "replace")
+        """Return the last part of restic's stderr."""
+        return _read_memory_file(self._stderr, _STDERR_KEPT).decode("utf-8", "replace")
 
     def stderr_text(self) -> str:
-        """All of its stderr."""
-        return _content(self._stderr).decode("utf-8", "replace")
+        """Return all of restic's stderr."""
+        return _read_memory_file(self._stderr).decode("utf-8", "replace")
 
     def failure(self, doing: str, location: str) -> HastewardError:
-        """The domain error for the way it ended."""
+        """Return the domain error for restic's exit status and messages."""
         named = self._launcher.named
         return failure(self.outcome(), doing=doing, location=location, redact=self.redact, named=named)
 
     def stall_error(self, doing: str, seconds: float) -> HastewardError:
-        """The domain error for ResticStalled."""
+        """Return the domain error for a restic that has made no progress for `seconds`."""
         so_far = ResticExit(0, b"", self.stderr_end())
         return stalled(
             so_far,
@@ -213,18 +223,18 @@ class ResticProcess:
                 return
             self._child.terminate()
             if not self.wait_gone(_TERM_SECONDS):
-                self._kill()
+                self._kill_group()
         finally:
             self._close()
 
     def kill(self) -> None:
-        """Kill it at once. Only for a restic without a lock."""
+        """Kill restic at once. Use this only if it holds no lock, because the lock would stay behind."""
         try:
-            self._kill()
+            self._kill_group()
         finally:
             self._close()
 
-    def _kill(self) -> None:
+    def _kill_group(self) -> None:
         # the whole group: a helper that was stopped or wedged must not outlive restic
         if self._child.poll() is None:
             with contextlib.suppress(ProcessLookupError):
@@ -242,8 +252,8 @@ class ResticProcess:
         self.bell = self._stdout = self._stderr = -1
 
 
-def _content(memory_file: int, last: int = 0) -> bytes:
-    """The content of a memory file, or its last bytes, without moving the writer's position."""
+def _read_memory_file(memory_file: int, last: int = 0) -> bytes:
+    """Return a memory file's content, or only its `last` bytes, without moving the writer's position."""
     if memory_file < 0:
         return b""
     size = os.fstat(memory_file).st_size
@@ -276,35 +286,34 @@ class Launcher:
     def start(
         self, arguments: Sequence[str], *, descriptors: Sequence[int] = (), stream_stdout: bool = False
     ) -> ResticProcess:
-        """Start restic; it inherits `descriptors` under their own numbers."""
-        value = self.password.reveal()
-        environment = child_environment(self.environment, self.location, value)
-        if arguments[0] == "backup":
-            environment["TMPDIR"] = temporary_directory(environment)
-        if arguments[0] == "dump":
-            # restic caches 64 MiB of blobs, and by default Go lets as much garbage pile up beside them
-            environment.setdefault("GOGC", "30")
-        if deleting := arguments[0] in _DELETING:
-            environment["RESTIC_PROGRESS_FPS"] = f"{max(0.1, 4 / self.patience):.2f}"
-        if self.source:
-            environment["RESTIC_FROM_REPOSITORY"] = self.source
+        """Start restic, passing the passwords through pipes.
+
+        It inherits `descriptors` under their own numbers. With `stream_stdout`, its stdout is a pipe instead
+        of a memory file.
+        """
+        password = self.password.reveal()
+        command = arguments[0]
+        environment = self._environment_for(command, password)
         options = [] if cache_usable(environment) else ["--no-cache"]
         with ExitStack() as stack:
-            secret = stack.enter_context(password_descriptor(value))
-            more = {
+            password_pipe = stack.enter_context(password_descriptor(password))
+            other_pipes = {
                 option: stack.enter_context(password_descriptor(text))
                 for option, text in self.passwords.items()
             }
             stdin = subprocess.DEVNULL
-            if value == value.strip():
-                environment["RESTIC_PASSWORD_FILE"] = f"/dev/fd/{secret}"
+            if password == password.strip():
+                environment["RESTIC_PASSWORD_FILE"] = f"/dev/fd/{password_pipe}"
             else:
                 # restic strips spaces from a file, but not from stdin; --quiet hides its notice about stdin
-                stdin, options = secret, options if deleting else [*options, "--quiet"]
-            stdout, stderr = (_memory_file(name, stack) for name in ("stdout", "stderr"))
-            argv = [*_death_signal(), *launching(self.files), self.program.path]
+                stdin = password_pipe
+                if command not in _DELETING:
+                    options.append("--quiet")
+            stdout = _memory_file("stdout", stack)
+            stderr = _memory_file("stderr", stack)
+            argv = [*_death_signal_prefix(), *launching(self.files), self.program.path]
             argv += [*options, *self.options.flags, *arguments]
-            argv += [f"{option}=/dev/fd/{descriptor}" for option, descriptor in more.items()]
+            argv += [f"{option}=/dev/fd/{descriptor}" for option, descriptor in other_pipes.items()]
             try:
                 child = subprocess.Popen(
                     argv,
@@ -313,7 +322,7 @@ class Launcher:
                     stderr=stderr,
                     bufsize=0,
                     env=environment,
-                    pass_fds=(secret, *more.values(), *self.files, *descriptors),
+                    pass_fds=(password_pipe, *other_pipes.values(), *self.files, *descriptors),
                     # its own process group, so that Ctrl-C reaches only us, and we can stop restic cleanly
                     process_group=0,
                 )
@@ -321,13 +330,28 @@ class Launcher:
                 raise DependencyError(
                     f"restic could not be started: {error}", code="restic.missing"
                 ) from error
-            redact = Redactor([value.strip(), *self.passwords.values(), *secrets_in(self.environment)])
+            redact = Redactor([password.strip(), *self.passwords.values(), *secrets_in(self.environment)])
             return ResticProcess(child, self, stdout=os.dup(stdout), stderr=os.dup(stderr), redact=redact)
+
+    def _environment_for(self, command: str, password: str) -> dict[str, str]:
+        """Return the environment for a restic subcommand, without variables that hold `password`."""
+        environment = child_environment(self.environment, self.location, password)
+        if command == "backup":
+            environment["TMPDIR"] = temporary_directory(environment)
+        if command == "dump":
+            # restic caches 64 MiB of blobs, and by default Go lets as much garbage pile up beside them
+            environment.setdefault("GOGC", "30")
+        if command in _DELETING:
+            # The file counter is the only sign of progress, so it must appear within the stall timeout.
+            environment["RESTIC_PROGRESS_FPS"] = f"{max(0.1, 4 / self.patience):.2f}"
+        if self.source:
+            environment["RESTIC_FROM_REPOSITORY"] = self.source
+        return environment
 
     def run(self, arguments: Sequence[str], *, doing: str) -> bytes:
         """Run a short command and return its output. Raises the reason if it fails."""
-        with contextlib.closing(Query(self, arguments, doing=doing)) as asked:
-            return asked.answer()
+        with contextlib.closing(Query(self, arguments, doing=doing)) as query:
+            return query.answer()
 
 
 class Query:
@@ -336,13 +360,19 @@ class Query:
     def __init__(
         self, launcher: Launcher, arguments: Sequence[str], *, doing: str, again: bool = False
     ) -> None:
-        self._launcher, self._arguments, self._doing = launcher, arguments, doing
-        self._again = again
+        self._launcher = launcher
+        self._arguments = arguments
+        self._doing = doing
+        self._is_retry = again
         self._password = launcher.password.reveal()
         self._process = launcher.start(arguments)
 
     def answer(self) -> bytes:
-        """Wait for the output. Raises the reason if the command fails."""
+        """Wait for the command and return its output. Raise a domain error if it fails or stalls.
+
+        It is repeated if the password has another variant (with or without spaces), or the cache was
+        unreadable.
+        """
         patience = self._launcher.patience
         try:
             outcome = self._process.wait_finished(patience)
@@ -350,7 +380,7 @@ class Query:
             raise self._process.stall_error(self._doing, patience) from None
         if outcome.wrong_password and self._launcher.password.refused(self._password):
             return self._launcher.run(self._arguments, doing=self._doing)
-        if outcome.cache_unread and not self._again:
+        if outcome.cache_unread and not self._is_retry:
             # Try once more: if two restic processes create the cache at the same time, one can read the
             # other's version file while it is still empty.
             second = Query(self._launcher, self._arguments, doing=self._doing, again=True)
@@ -375,9 +405,10 @@ def _memory_file(name: str, stack: ExitStack) -> int:
     return descriptor
 
 
-def _death_signal() -> list[str]:
-    """Make the kernel end restic if we are killed. Without util-linux this is skipped; nothing incomplete is
-    saved either way.
+def _death_signal_prefix() -> list[str]:
+    """Return the command prefix that makes the kernel terminate restic if we are killed.
+
+    Without util-linux the prefix is empty; nothing incomplete is saved either way.
     """
     setpriv = shutil.which("setpriv")
     if setpriv is None or Path(setpriv).resolve().name != "setpriv":

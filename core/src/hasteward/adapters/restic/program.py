@@ -31,12 +31,12 @@ class ResticProgram:
 
 
 def own_path() -> Path | None:
-    """Where ``hasteward install-restic`` puts it; None without a home."""
+    """Return the path where ``hasteward install-restic`` puts restic, or None without a home directory."""
     return xdg_path(os.environ, "DATA", "hasteward/restic")
 
 
 def program_name() -> str:
-    """The path of our own restic if there is one, else the name to look for on PATH."""
+    """Return the path of the restic that hasteward has installed, or else the name to look for on PATH."""
     own = own_path()
     return str(own) if own and os.access(own, os.F_OK) else "restic"
 
@@ -47,19 +47,19 @@ def find_program(name: str = "") -> ResticProgram:
     path = shutil.which(name)
     if path is None:
         raise DependencyError(f"the program {name!r} was not found", hint=_HINT, code="restic.missing")
-    version = _ask(path)
+    version = _reported_version(path)
     numbers = _VERSION.search(version)
     if numbers is None:
         raise DependencyError(f"{path} does not report its version", hint=_HINT, code="restic.version")
-    found = (int(numbers[1]), int(numbers[2]), int(numbers[3] or 0))
-    if found < OLDEST:
+    release = (int(numbers[1]), int(numbers[2]), int(numbers[3] or 0))
+    if release < OLDEST:
         raise DependencyError(
             f"{path} is restic {numbers[0]}, which is too old: it cannot tell a dump that was cut off"
             " from a whole one",
             hint=_HINT,
             code="restic.version",
         )
-    if found == BROKEN:
+    if release == BROKEN:
         raise DependencyError(
             f"{path} is restic 0.18.0, which cannot save a stream below a directory (restic issue 5324)",
             hint=_HINT,
@@ -68,8 +68,8 @@ def find_program(name: str = "") -> ResticProgram:
     return ResticProgram(path, numbers[0])
 
 
-def _ask(path: str) -> str:
-    """The version that restic reports. Before 0.17 it is plain text, not JSON."""
+def _reported_version(path: str) -> str:
+    """Run ``restic version`` and return the version text. Before 0.17 the output is plain text, not JSON."""
     try:
         answer = subprocess.run(
             [path, "version", "--json"],

@@ -25,35 +25,35 @@ class DumpedFile(Iterator[memoryview]):
         self._process = process
         self._doing = doing
         self._location = location
-        self._stall = stall_seconds
+        self._stall_seconds = stall_seconds
         self._buffer = bytearray(CHUNK_BYTES)
         self._view = memoryview(self._buffer)
         self._done = False
-        self._failed: HastewardError | None = None
+        self._error: HastewardError | None = None
         self._poller = select.poll()
         self._poller.register(process.stdout, select.POLLIN)
 
     def __next__(self) -> memoryview:
-        if self._failed:
-            raise self._failed
+        if self._error:
+            raise self._error
         if self._done:
             raise StopIteration
-        if not self._process.wait_until(self._readable, self._stall):
-            self._failed = self._process.stall_error(self._doing, self._stall)
-            raise self._failed
+        if not self._process.wait_until(self._wait_readable, self._stall_seconds):
+            self._error = self._process.stall_error(self._doing, self._stall_seconds)
+            raise self._error
         count = os.readv(self._process.stdout, [self._buffer])
         if count:
             return self._view[:count]
         return self._finish()
 
-    def _readable(self, seconds: float) -> bool:
+    def _wait_readable(self, seconds: float) -> bool:
         return bool(self._poller.poll(seconds * 1000))
 
     def _finish(self) -> memoryview:
         """Check restic's exit status, because the end of the stream alone proves nothing."""
         if self._process.outcome().status != 0:
-            self._failed = self._process.failure(self._doing, self._location)
-            raise self._failed
+            self._error = self._process.failure(self._doing, self._location)
+            raise self._error
         self._done = True
         raise StopIteration
 
@@ -61,7 +61,7 @@ class DumpedFile(Iterator[memoryview]):
 def reading(
     launcher: Launcher, snapshot_id: str, path: str, *, stall_seconds: float
 ) -> AbstractContextManager[DumpedFile]:
-    """Read a stored file."""
+    """Return a context manager that streams a file from a snapshot, with ``restic dump``."""
     stored = f"/{path.removeprefix('/')}"
     # No lock: a read-only or append-only repository cannot store one, and a restore must not wait for a
     # prune. If data is removed meanwhile, restic fails; it never reports success for a truncated file.
@@ -87,18 +87,18 @@ class SmallFile:
     """A stored file that is read into memory in the background."""
 
     def __init__(self, launcher: Launcher, snapshot_id: str, path: str) -> None:
-        self._what = f"{path} in snapshot {snapshot_id[:8]}"
+        self._description = f"{path} in snapshot {snapshot_id[:8]}"
         self._stack = ExitStack()
         opened = reading(launcher, snapshot_id, path, stall_seconds=launcher.patience)
         self._chunks = self._stack.enter_context(opened)
 
     def answer(self) -> bytes:
-        """The whole content."""
+        """Wait for the file and return its content. Raise RunFailed if it is larger than 16 MiB."""
         content = bytearray()
         for chunk in self._chunks:
             content += chunk
             if len(content) > _SMALL_LIMIT:
-                raise RunFailed(f"{self._what} is larger than 16 MiB")
+                raise RunFailed(f"{self._description} is larger than 16 MiB")
         return bytes(content)
 
     def close(self) -> None:

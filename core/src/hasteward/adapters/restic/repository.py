@@ -46,7 +46,7 @@ class Pending(Protocol):
 
 
 @dataclass(frozen=True, slots=True)
-class _Answered:
+class _FinishedQuery:
     """A `Pending` whose output has been read."""
 
     output: bytes
@@ -88,8 +88,12 @@ class ResticRepository:
     ) -> None:
         if not location:
             raise InvalidInput("no repository was given", hint="set --backups-path or HASTEWARD_BACKUPS_PATH")
-        opened, options = OpenFiles.of(files or {}), options or ResticOptions()
-        merged = {**with_credentials({**os.environ, **(environment or {})}, credentials), **opened.variables}
+        opened = OpenFiles.of(files or {})
+        options = options or ResticOptions()
+        inherited = dict(os.environ)
+        inherited.update(environment or {})
+        merged = with_credentials(inherited, credentials)
+        merged.update(opened.variables)
         self.launcher = Launcher(
             program,
             location,
@@ -122,25 +126,30 @@ class ResticRepository:
         would need memory or disk for every connection; it finds the index in the cache, where the restic of
         the manifest puts it meanwhile.
         """
-        backend, options = backend_of(self.launcher.location), self.launcher.options
+        backend = backend_of(self.launcher.location)
+        options = self.launcher.options
         if backend not in _OBJECT_STORES:
             return self.launcher
         extended = (f"{backend}.connections={_CONNECTIONS}", *options.extended)
         return replace(self.launcher, options=replace(options, extended=extended))
 
     def prefetch(self, question: Literal["open", "snapshots", "read_small"], *arguments: str) -> None:
-        """Start a query in the background; see the port."""
+        """Start restic in the background for a later call of the method `question` with these arguments."""
+        if question == "open" and self._witness and self._witness.snapshot:
+            # The snapshot listing can identify the repository instead.
+            return
         key = (question, *arguments)
-        needless = question == "open" and self._witness and self._witness.snapshot
-        if key not in self._pending and not needless:
-            self._pending[key] = self._ask(question, *arguments)
+        if key not in self._pending:
+            self._pending[key] = self._start_query(question, *arguments)
 
     def close(self) -> None:
         """End the prefetched queries that were not used."""
         while self._pending:
-            self._pending.popitem()[1].close()
+            _, query = self._pending.popitem()
+            query.close()
 
-    def _ask(self, question: str, *arguments: str) -> Pending:
+    def _start_query(self, question: str, *arguments: str) -> Pending:
+        """Start the restic command for "read_small", "snapshots" or "open" in the background."""
         if question == "read_small":
             return SmallFile(self._for_small_files, *arguments)
         if question == "snapshots":
@@ -149,18 +158,19 @@ class ResticRepository:
         command = ["cat", "config", "--json", "--no-lock"]
         return Query(self.launcher, command, doing=f"opening {self._where}")
 
-    def _answer(self, *question: str) -> bytes:
-        asked = self._pending.pop(question) if question in self._pending else self._ask(*question)
-        with contextlib.closing(asked):
-            return asked.answer()
+    def _query_output(self, *question: str) -> bytes:
+        """Return the output of a query, using the prefetched command if there is one."""
+        query = self._pending.pop(question) if question in self._pending else self._start_query(*question)
+        with contextlib.closing(query):
+            return query.answer()
 
     def open(self) -> RepositoryInfo:
         """Check that the repository exists and the password is correct."""
         from hasteward.adapters.restic.messages import ConfigDocument
 
-        if known := self._witnessed():
+        if known := self._id_from_listing():
             return self._info(known)
-        answer = self._answer("open")
+        answer = self._query_output("open")
         try:
             return self._info(ConfigDocument.model_validate_json(answer).id)
         except ValueError as error:
@@ -168,25 +178,30 @@ class ResticRepository:
                 f"restic's answer about {self._where} was not understood", code="restic.answer"
             ) from error
 
-    def _witnessed(self) -> str:
-        """The id, if a listing is under way and shows the witness. That listing stays for `snapshots`."""
+    def _id_from_listing(self) -> str:
+        """Return the cached repository id if a prefetched listing confirms it, otherwise "".
+
+        The listing confirms the id if it contains the snapshot cached with it. This saves starting restic to
+        open the repository. The listing is kept for `snapshots`.
+        """
         witness = self._witness
         if not (witness and witness.snapshot and ("snapshots",) in self._pending):
             return ""
         try:
-            listing = self._answer("snapshots")
+            listing = self._query_output("snapshots")
         except HastewardError as error:
             if error.code == "restic.stalled":
                 raise
             return ""  # it may open nevertheless, as with a damaged snapshot
-        self._pending["snapshots",] = _Answered(listing)
+        self._pending["snapshots",] = _FinishedQuery(listing)
         return witness.repository if witness.is_in(listing) else ""
 
     def init(self, like: Repository | None = None) -> RepositoryInfo:
-        """Create it, with the chunker of `like`; InvalidInput if one is already there."""
+        """Create the repository, with the chunker parameters of `like`. Raise InvalidInput if it exists."""
         from hasteward.adapters.restic.messages import InitializedMessage, find_message
 
-        launcher, arguments = self.launcher, ["init", "--json"]
+        launcher = self.launcher
+        arguments = ["init", "--json"]
         if like is not None:
             from hasteward.adapters.restic.pair import reading_from
 
@@ -206,30 +221,35 @@ class ResticRepository:
         return self._info(message.id) if message else self.open()
 
     def _info(self, repository_id: str) -> RepositoryInfo:
+        """Remember the repository's id, and return its description."""
         self._id = repository_id
         return RepositoryInfo(repository_id, self._where, self.launcher.program.version)
 
     def snapshots(self) -> list[Snapshot]:
-        """Every snapshot with our tags, or only the needed ones, in no particular order."""
-        found = self._listed()
-        if not {snapshot.id for snapshot in found}.issuperset(self._needed):
-            self._needed = ()
-            return self._listed()
-        return found
+        """Return the snapshots with our tags, in no particular order.
 
-    def _listed(self) -> list[Snapshot]:
+        If `needed` ids were given, only these are listed; if any of them is missing, all snapshots are.
+        """
+        snapshots = self._list_snapshots()
+        if not {snapshot.id for snapshot in snapshots}.issuperset(self._needed):
+            self._needed = ()
+            return self._list_snapshots()
+        return snapshots
+
+    def _list_snapshots(self) -> list[Snapshot]:
+        """Return our snapshots from restic's listing, and update the cache that identifies the repository."""
         from hasteward.adapters.restic.messages import parse_snapshots
 
-        answer = self._answer("snapshots")
+        answer = self._query_output("snapshots")
         try:
-            found = [document.to_snapshot() for document in parse_snapshots(answer) if document.ours]
+            snapshots = [document.to_snapshot() for document in parse_snapshots(answer) if document.ours]
         except ValueError as error:
             raise RunFailed(
                 f"restic's list of the snapshots in {self._where} was not understood", code="restic.answer"
             ) from error
-        if self._witness and self._id and found:
-            self._witness.keep(self._id, found)
-        return found
+        if self._witness and self._id and snapshots:
+            self._witness.keep(self._id, snapshots)
+        return snapshots
 
     def save(
         self, path: str, tags: SnapshotTags, time: datetime, *, stall_seconds: float
@@ -258,7 +278,7 @@ class ResticRepository:
     def list_tree(
         self, snapshot_id: str, path: str, *, recursive: bool, stall_seconds: float
     ) -> Iterator[TreeNode]:
-        """See `TreeSource.list_path`."""
+        """Yield the entries at `path` in a directory snapshot; see `TreeSource.list_path`."""
         from hasteward.adapters.restic.nodes import list_tree
 
         return list_tree(self.launcher, snapshot_id, path, recursive=recursive, stall_seconds=stall_seconds)
@@ -295,9 +315,9 @@ class ResticRepository:
     def read(
         self, snapshot_id: str, path: str, *, stall_seconds: float
     ) -> AbstractContextManager[Iterator[memoryview]]:
-        """The bytes of a stored file, in order. Each chunk is valid until the next one is requested."""
+        """Stream a stored file in chunks. Each chunk is valid until the next one is requested."""
         return reading(self.launcher, snapshot_id, path, stall_seconds=stall_seconds)
 
     def read_small(self, snapshot_id: str, path: str) -> bytes:
-        """A stored file of at most 16 MiB."""
-        return self._answer("read_small", snapshot_id, path)
+        """Return the content of a stored file of at most 16 MiB."""
+        return self._query_output("read_small", snapshot_id, path)

@@ -37,7 +37,7 @@ _HELPER = (
     ' [ "$w" = commit ]'
 )
 _COPY = b"copy\n"
-_WORD = b"commit\n"
+_COMMIT = b"commit\n"
 #: buffered until restic has opened the repository, so that the producer does not have to wait
 _EARLY_BYTES = PIPE_BYTES
 #: seconds that restic may need to remove its lock after its helper has failed
@@ -60,72 +60,76 @@ class ResticSaveStream:
         self._process, self._pipes = start()
         self._doing = f"saving {path}"
         self._path = path
-        self._stall = stall_seconds
-        self._early = bytearray()
-        self._listening = False
+        self._stall_seconds = stall_seconds
+        self._startup_buffer = bytearray()
+        self._is_connected = False
         self._ended = False
         self._written = 0
-        self._failed: HastewardError | None = None
+        self._error: HastewardError | None = None
 
     def write(self, data: bytes | memoryview) -> None:
-        """Write bytes. Raises the reason if restic has exited, or has stalled."""
+        """Pass bytes to restic, buffering them while it starts up. Raise if restic has exited or stalled."""
         self._check_alive()
         if self._ended:
             raise ValueError("write after end")
         view = memoryview(data).cast("B")
-        if not self._listening:
-            if len(self._early) + len(view) <= _EARLY_BYTES and not self._ready(0):
-                self._early += view
+        if not self._is_connected:
+            if len(self._startup_buffer) + len(view) <= _EARLY_BYTES and not self._wait_ready(0):
+                self._startup_buffer += view
                 self._written += len(view)
                 return
             self._begin()
-        self._put(view)
+        self._write_all(view)
         self._written += len(view)
 
     def _begin(self) -> None:
         """Wait until restic is ready, and write what was buffered."""
         try:
-            self._meet()
+            self._connect()
         except RepositoryLocked:
             # the lock may be that of a dead prune; restic has read nothing yet, so it can be restarted
             self._process.end(0)
             locks.remove_stale(self._launcher)
             self._process, self._pipes = self._start()
-            self._failed = None
-            self._meet()
-        self._listening = True
-        early, self._early = self._early, bytearray()
-        self._put(memoryview(early))
+            self._error = None
+            self._connect()
+        self._is_connected = True
+        early, self._startup_buffer = self._startup_buffer, bytearray()
+        self._write_all(memoryview(early))
 
-    def _meet(self) -> None:
-        if not self._process.wait_until(self._ready, self._stall):
-            raise self._remember(self._process.stall_error(self._doing, self._stall))
-        if not self._pipes.meet():
-            raise self._died()
+    def _connect(self) -> None:
+        """Wait until restic has started its helper, and open restic's input. Raise if it exits or stalls."""
+        if not self._process.wait_until(self._wait_ready, self._stall_seconds):
+            raise self._store_error(self._process.stall_error(self._doing, self._stall_seconds))
+        if not self._pipes.connect():
+            raise self._exit_error()
 
-    def _ready(self, seconds: float) -> bool:
-        """Whether the helper has started, or restic has exited, within `seconds`."""
+    def _wait_ready(self, seconds: float) -> bool:
+        """Return whether the helper has started, or restic has exited, within `seconds`."""
         poller = select.poll()
         poller.register(self._pipes.ready, select.POLLIN)
         return bool(poller.poll(seconds * 1000))
 
-    def _put(self, view: memoryview) -> None:
+    def _write_all(self, view: memoryview) -> None:
+        """Write all bytes to restic's input, waiting while the pipe is full. Raise if it exits or stalls."""
         while len(view):
             try:
                 count = os.write(self._pipes.data, view)
             except BlockingIOError:
                 writable = partial(self._wait_for, self._pipes.data, select.POLLOUT)
-                if not self._process.wait_until(writable, self._stall):
-                    raise self._remember(self._process.stall_error(self._doing, self._stall)) from None
+                if not self._process.wait_until(writable, self._stall_seconds):
+                    raise self._store_error(
+                        self._process.stall_error(self._doing, self._stall_seconds)
+                    ) from None
                 continue
             except BrokenPipeError:
-                raise self._died() from None
+                raise self._exit_error() from None
             view = view[count:]
 
     def end(self) -> None:
         """Signal the end of the data."""
         self._check_alive()
-        if not self._listening:
+        if not self._is_connected:
             self._begin()
         self._ended = True
         self._pipes.close_data()
@@ -141,15 +145,20 @@ class ResticSaveStream:
             )
         # POSIX guarantees that a write of seven bytes to an empty pipe is atomic and does not block
         with contextlib.suppress(BrokenPipeError):
-            os.write(self._pipes.word, _WORD)
+            os.write(self._pipes.word, _COMMIT)
         self._pipes.close_word()
         try:
-            outcome = self._process.wait_finished(self._stall)
+            outcome = self._process.wait_finished(self._stall_seconds)
         except ResticStalled:
-            raise self._stalled_after_word() from None
-        return self._accept(outcome)
+            raise self._stalled_after_commit() from None
+        return self._verify_saved(outcome)
 
-    def _accept(self, outcome: ResticExit) -> Saved:
+    def _verify_saved(self, outcome: ResticExit) -> Saved:
+        """Return the saved snapshot if restic succeeded and stored exactly as many bytes as were written.
+
+        Otherwise raise, and try to remove the snapshot, so that an incomplete dump does not pass for a
+        backup.
+        """
         from hasteward.adapters.restic.messages import SummaryMessage, find_message
 
         summary = find_message(SummaryMessage, outcome.stdout.decode("utf-8", "replace"))
@@ -159,7 +168,7 @@ class ResticSaveStream:
             return Saved(snapshot, size, summary.data_added)
         if not snapshot:
             if outcome.status != 0:
-                raise self._remember(self._process.failure(self._doing, self._launcher.location))
+                raise self._store_error(self._process.failure(self._doing, self._launcher.location))
             raise Unproven(
                 f"restic ended without naming a snapshot of {self._path}", code="proof.no_snapshot"
             )
@@ -171,7 +180,7 @@ class ResticSaveStream:
         )
 
     def _discard(self, snapshot: str) -> str:
-        """Remove a snapshot that should not exist; returns the result as text."""
+        """Try to remove an incomplete snapshot. Return a clause for the error that says if this worked."""
         try:
             self._launcher.run(["forget", "--json", snapshot], doing=f"forgetting {snapshot[:8]}")
             # an older restic reports success even if an append-only server has refused
@@ -186,71 +195,78 @@ class ResticSaveStream:
         """Stop, if nothing was committed. Can also be called after `commit`."""
         self._pipes.close()
         # after an error, do not wait: a restic that has stalled does not exit by itself
-        self._process.end(0 if self._failed else _ABORT_SECONDS)
+        self._process.end(0 if self._error else _ABORT_SECONDS)
 
     def _check_alive(self) -> None:
-        if self._failed:
-            raise self._failed
-        if self._listening and self._process.gone:
-            raise self._died()
+        if self._error:
+            raise self._error
+        if self._is_connected and self._process.gone:
+            raise self._exit_error()
 
     def _wait_for(self, descriptor: int, event: int, seconds: float) -> bool:
-        """Whether `event` occurred within `seconds`; raises the reason if restic has exited."""
+        """Return whether the poll `event` occurred within `seconds`. Raise restic's error if it has
+        exited.
+        """
         poller = select.poll()
         poller.register(descriptor, event)
         poller.register(self._process.bell, select.POLLIN)
         events = dict(poller.poll(seconds * 1000))
         if self._process.bell in events:
-            raise self._died()
+            raise self._exit_error()
         return bool(events)
 
-    def _died(self) -> HastewardError:
-        """The reason why the pipe is broken, as soon as restic has reported it."""
+    def _exit_error(self) -> HastewardError:
+        """Wait briefly for a restic that has stopped reading to exit; store and return its error."""
         # nobody reads the data any more; closing the pipes lets the helper and restic exit
         self._pipes.close()
         self._process.wait_gone(_ABORT_SECONDS)
         if not self._process.gone:
-            return self._remember(self._process.stall_error(self._doing, _ABORT_SECONDS))
-        return self._remember(self._process.failure(self._doing, self._launcher.location))
+            return self._store_error(self._process.stall_error(self._doing, _ABORT_SECONDS))
+        return self._store_error(self._process.failure(self._doing, self._launcher.location))
 
-    def _stalled_after_word(self) -> HastewardError:
-        error = self._process.stall_error(self._doing, self._stall)
+    def _stalled_after_commit(self) -> HastewardError:
+        """Stop a restic that stalled after the commit. Return an error saying that the snapshot may exist."""
+        error = self._process.stall_error(self._doing, self._stall_seconds)
         self._process.end(0)
         error.hint = (
             "the dump was complete, but whether restic finished the snapshot is not known:"
             " list the backups before running it again"
         )
-        return self._remember(error)
+        return self._store_error(error)
 
-    def _remember(self, error: HastewardError) -> HastewardError:
+    def _store_error(self, error: HastewardError) -> HastewardError:
         """Store the error, to raise it again on the next call."""
-        self._failed = error
+        self._error = error
         return error
 
 
 class _Pipes:
-    """Our ends of the pipes to the helper and to restic."""
+    """Our ends of the pipes to the helper and to restic; -1 when closed.
+
+    `ready` delivers the helper's process id, `data` takes the dump, and `word` takes "copy" or "commit".
+    """
 
     def __init__(self, ready: int, data: int, word: int) -> None:
         self.ready = ready
         self.data = data
         self.word = word
 
-    def meet(self) -> bool:
-        """Open restic's input pipe, once the helper has sent its process id. False if the
-        helper has exited.
+    def connect(self) -> bool:
+        """Read the helper's process id, and open restic's input pipe directly through /proc.
+
+        If that fails, the helper is asked to copy the data. Return False if the helper has exited.
         """
-        said = os.read(self.ready, 32)
-        if not said.endswith(b"\n"):
+        pid_line = os.read(self.ready, 32)
+        if not pid_line.endswith(b"\n"):
             return False
         try:
-            beside = os.open(f"/proc/{int(said)}/fd/1", os.O_WRONLY | os.O_NONBLOCK)
+            restic_input = os.open(f"/proc/{int(pid_line)}/fd/1", os.O_WRONLY | os.O_NONBLOCK)
         except OSError:
             with contextlib.suppress(BrokenPipeError):
                 os.write(self.word, _COPY)
         else:
             os.close(self.data)
-            self.data = beside
+            self.data = restic_input
         widen(self.data)
         return True
 
@@ -263,6 +279,7 @@ class _Pipes:
             self.ready = -1
 
     def close_word(self) -> None:
+        """Close the commit pipe. Unless "commit" was written, the helper fails and restic saves nothing."""
         if self.word >= 0:
             os.close(self.word)
             self.word = -1
@@ -288,23 +305,26 @@ def saving(
 
 
 def _start(launcher: Launcher, path: str, tags: SnapshotTags, time: datetime) -> tuple[ResticProcess, _Pipes]:
-    (ready_out, ready_in), (data_out, data_in), (word_out, word_in) = os.pipe(), os.pipe(), os.pipe()
-    theirs = (ready_in, data_out, word_out)
-    pipes = _Pipes(ready_out, data_in, word_in)
+    """Start ``restic backup`` with the helper script; return the process and our ends of the pipes."""
+    ready_reader, ready_writer = os.pipe()
+    data_reader, data_writer = os.pipe()
+    word_reader, word_writer = os.pipe()
+    helper_ends = (ready_writer, data_reader, word_reader)
+    pipes = _Pipes(ready_reader, data_writer, word_writer)
     try:
-        os.set_blocking(data_in, False)
-        arguments = backup_arguments(path, tags, time, ready=ready_in, data=data_out, word=word_out)
-        return launcher.start(arguments, descriptors=theirs), pipes
+        os.set_blocking(data_writer, False)
+        arguments = backup_arguments(path, tags, time, ready=ready_writer, data=data_reader, word=word_reader)
+        return launcher.start(arguments, descriptors=helper_ends), pipes
     except BaseException:
         pipes.close()
         raise
     finally:
-        for descriptor in theirs:
+        for descriptor in helper_ends:
             os.close(descriptor)
 
 
 def snapshot_flags(tags: SnapshotTags, time: datetime) -> list[str]:
-    """The host, time and tags of a new snapshot; the time is in UTC, the zone restic is started with."""
+    """Return restic's flags for the host, time and tags of a new snapshot. Restic runs with TZ=UTC."""
     if time.tzinfo is None:
         raise ValueError("the time of a snapshot needs a zone")
     flags = ["--host", HOST, "--time", time.astimezone(UTC).strftime("%Y-%m-%d %H:%M:%S")]
@@ -319,29 +339,26 @@ def snapshot_flags(tags: SnapshotTags, time: datetime) -> list[str]:
 def backup_arguments(
     path: str, tags: SnapshotTags, time: datetime, *, ready: int, data: int, word: int
 ) -> list[str]:
-    """Restic's arguments for one save."""
+    """Return restic's arguments for saving a stream. `ready`, `data` and `word` are the helper's pipes."""
     return [
         "backup",
         "--json",
         "--quiet",
         # no parent: a stream gains nothing from one, and restic fails if the parent is damaged
         "--force",
-        *("--stdin-filename", path),
+        "--stdin-filename",
+        path,
         *snapshot_flags(tags, time),
         *from_helper(_HELPER.format(ready=ready, data=data, word=word)),
     ]
 
 
 def from_helper(script: str) -> list[str]:
-    """The last arguments of a backup of what a shell script writes."""
-    return [
-        "--stdin-from-command",
-        "--",
-        # env -i: the shell must not inherit the backend's credentials from restic
-        *(_tool("env"), "-i", f"PATH={os.environ.get('PATH', os.defpath)}"),
-        *(_tool("sh"), "-c", script),
-    ]
+    """Return the final arguments that make ``restic backup`` save the output of a shell script."""
+    # The shell must not inherit the backend's credentials from restic.
+    clear_environment = [_program_path("env"), "-i", f"PATH={os.environ.get('PATH', os.defpath)}"]
+    return ["--stdin-from-command", "--", *clear_environment, _program_path("sh"), "-c", script]
 
 
-def _tool(name: str) -> str:
+def _program_path(name: str) -> str:
     return shutil.which(name) or name

@@ -28,7 +28,7 @@ from hasteward.ports.tree import DAMAGED_PARENT, Walk
 _INCOMPLETE = 3
 #: restic passes over a file that is gone when it looks at it, but not one that goes a moment later
 _VANISHED = "no such file or directory"
-_OF_PARENT = re.compile(r"; the repository could be damaged|not found in the repository index")
+_PARENT_DAMAGE = re.compile(r"; the repository could be damaged|not found in the repository index")
 _DAMAGED = re.compile(
     r"decrypting blob|ciphertext verification failed|invalid data|not found in (?:repository|index)"
     r"|wrong data returned|Unexpected content|Invalid file size"
@@ -44,7 +44,11 @@ def save_tree(
     stall_seconds: float,
     tell: Callable[[int], None],
 ) -> Saved:
-    """Save a snapshot. Raises RunFailed unless it has every file that still existed when its turn came."""
+    """Save the directories of `walk` as a snapshot, retrying once after removing stale locks.
+
+    Raises RunFailed if a file could not be read, unless it was merely deleted during the backup. `tell`
+    receives the number of bytes done.
+    """
     # restic's own choice of a parent goes by host and paths, which two machines may have in common
     parent = f"--parent={walk.parent}" if walk.parent else "--force"
     arguments = ["backup", "--json", "--no-scan", parent, *snapshot_flags(tags, time)]
@@ -57,8 +61,13 @@ def save_tree(
 
 
 def _save(
-    launcher: Launcher, walk: Walk, arguments: Sequence[str], stall: float, tell: Callable[[int], None]
+    launcher: Launcher,
+    walk: Walk,
+    arguments: Sequence[str],
+    stall_seconds: float,
+    tell: Callable[[int], None],
 ) -> Saved:
+    """Run ``restic backup`` once. Raise RunFailed if files were unreadable or the parent is damaged."""
     doing = f"saving {', '.join(walk.paths)}"
     process = launcher.start(arguments)
 
@@ -67,17 +76,18 @@ def _save(
             tell(status.bytes_done)
 
     try:
-        status = process.wait_finished(stall, progress).status
+        status = process.wait_finished(stall_seconds, progress).status
         summary = find_message(SummaryMessage, process.stdout_end())
         if status not in {0, _INCOMPLETE} or summary is None or not summary.snapshot_id:
             raise process.failure(doing, launcher.location)
-        said = process.redact(process.stderr_text())
+        stderr = process.redact(process.stderr_text())
     except ResticStalled:
-        raise process.stall_error(doing, stall) from None
+        raise process.stall_error(doing, stall_seconds) from None
     finally:
         process.end(0)
-    if status == _INCOMPLETE and (reasons := unread(said, walk.paths)):
-        if any(map(_OF_PARENT.search, reasons)):
+    reasons = unread(stderr, walk.paths) if status == _INCOMPLETE else []
+    if reasons:
+        if any(map(_PARENT_DAMAGE.search, reasons)):
             raise RunFailed(f"snapshot {walk.parent[:8]} is damaged", code=DAMAGED_PARENT)
         raise RunFailed(
             f"not everything could be read, so snapshot {summary.snapshot_id[:8]} is unproven and does not"
@@ -89,13 +99,19 @@ def _save(
 
 
 def unread(stderr: str, paths: Sequence[str]) -> list[str]:
-    """Why a snapshot of `paths` is incomplete; nothing if files in them have merely been deleted."""
+    """Return restic's reasons why a snapshot of `paths` is incomplete.
+
+    Files below `paths` that were deleted during the backup do not count, so the list may be empty.
+    """
     errors = find_messages(ErrorMessage, stderr)
     reasons = [line for line in stderr.splitlines() if line.endswith(", skipping")]
-    reasons += [
-        error.text for error in errors if error.item in paths or not error.error.message.endswith(_VANISHED)
-    ]
-    return reasons if reasons or errors else [ResticExit(_INCOMPLETE, b"", stderr).reason()]
+    if not reasons and not errors:
+        return [ResticExit(_INCOMPLETE, b"", stderr).reason()]
+    for error in errors:
+        has_vanished = error.error.message.endswith(_VANISHED)
+        if error.item in paths or not has_vanished:
+            reasons.append(error.text)
+    return reasons
 
 
 def restore_tree(
@@ -108,12 +124,20 @@ def restore_tree(
     verify: bool,
     stall_seconds: float,
 ) -> None:
-    """Restore one directory. It is taken out of its parent, so that it gets its own owner and mode too."""
-    stored, doing = PurePosixPath(path), f"restoring {path} from snapshot {snapshot_id[:8]}"
-    name = "/" + re.sub(r"([\\*?\[])", r"\\\1", stored.name)
+    """Restore the directory `path` of a snapshot below `into`. Raise Unproven if its data is damaged.
+
+    It is restored as an entry of its parent, so that it gets its own owner and mode too.
+    """
+    stored = PurePosixPath(path)
+    doing = f"restoring {path} from snapshot {snapshot_id[:8]}"
+    escaped_name = "/" + re.sub(r"([\\*?\[])", r"\\\1", stored.name)
     arguments = ["restore", "--json", "--quiet", "--no-lock", "--sparse", f"--target={into}"]
-    arguments += [f"--include={one}" for one in [f"{name}/{pattern}" for pattern in include] or [name]]
-    arguments += ["--verify"] if verify else []
+    if include:
+        arguments += [f"--include={escaped_name}/{pattern}" for pattern in include]
+    else:
+        arguments.append(f"--include={escaped_name}")
+    if verify:
+        arguments.append("--verify")
     process = launcher.start([*arguments, f"{snapshot_id}:{stored.parent}"])
     try:
         if process.wait_finished(stall_seconds).status == 0:

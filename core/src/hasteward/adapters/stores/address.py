@@ -20,7 +20,7 @@ _AWS = re.compile(
 )
 _REGION_IN_HOST = re.compile(r"[.-]([a-z]{2,4}(?:-[a-z]+)+-\d+)\.(?:vpce\.)?amazonaws\.com(?:\.cn)?$")
 #: the stores that get the bucket as a part of the host name
-_BY_HOST = (".amazonaws.com", ".amazonaws.com.cn", "storage.googleapis.com", "aliyuncs.com")
+_VIRTUAL_HOST_STORES = (".amazonaws.com", ".amazonaws.com.cn", "storage.googleapis.com", "aliyuncs.com")
 
 
 def is_s3(location: str) -> bool:
@@ -30,7 +30,7 @@ def is_s3(location: str) -> bool:
 
 @dataclass(frozen=True, slots=True)
 class Address:
-    """`host` includes the port. `prefix` is empty, or ends with a slash."""
+    """The parts of an S3 location. `host` includes the port. `prefix` is empty, or ends with a slash."""
 
     scheme: str
     host: str
@@ -45,12 +45,15 @@ class Address:
                 f"{location.partition(':')[0]} keeps no versions of its files: only a repository in S3 does",
                 code="repository.no_versions",
             )
-        scheme, host, path = "https", "", ""
+        scheme = "https"
+        host = path = ""
         rest = location.removeprefix(_SCHEME)
         if rest.startswith("http"):
             with contextlib.suppress(ValueError):
                 url = urlsplit(rest)
-                scheme, host, path = url.scheme, url.netloc.rpartition("@")[2], unquote(url.path)[1:]
+                scheme = url.scheme
+                host = url.netloc.rpartition("@")[2]
+                path = unquote(url.path)[1:]
         else:
             host, _, path = rest.removeprefix("//").partition("/")
         bucket, _, prefix = path.partition("/")
@@ -63,54 +66,56 @@ class Address:
         return cls(scheme, host, bucket, config.removesuffix("config"))
 
     @property
-    def _name(self) -> str:
+    def _hostname(self) -> str:
         """The host without its port."""
         return re.sub(r":\d+$", "", self.host).strip("[]").lower()
 
     @property
     def style(self) -> str:
-        """Where the bucket is named in a request, in botocore's words."""
+        """Botocore's addressing style: the bucket is in the host name ("virtual") or in the "path"."""
         # a certificate for *.HOST does not cover a name with dots
         dotted = "." in self.bucket and self.scheme == "https"
-        return "virtual" if self._name.endswith(_BY_HOST) and not dotted else "path"
+        return "virtual" if self._hostname.endswith(_VIRTUAL_HOST_STORES) and not dotted else "path"
 
     def region(self, environment: Mapping[str, str]) -> str:
-        """The region; "" if the store has to be asked. Restic does not read AWS_REGION for it."""
-        named = _REGION_IN_HOST.search(self._name)
+        """Return the bucket's region, or "" if the store has to be asked. Like restic, ignore AWS_REGION."""
+        named = _REGION_IN_HOST.search(self._hostname)
         return environment.get("AWS_DEFAULT_REGION") or (named[1] if named else "")
 
     def endpoint(self, region: str = "") -> str:
-        """The URL for requests. AWS serves a bucket only at the host of its region."""
-        if region and _AWS.fullmatch(self._name):
-            both = ".dualstack" if ".dualstack" in self._name else ""
-            return f"{self.scheme}://s3{both}.{region}.{_domain(region)}"
+        """Return the base URL for requests. AWS serves a bucket only at the host of its region."""
+        if region and _AWS.fullmatch(self._hostname):
+            dualstack = ".dualstack" if ".dualstack" in self._hostname else ""
+            return f"{self.scheme}://s3{dualstack}.{region}.{_aws_domain(region)}"
         return f"{self.scheme}://{self.host}"
 
 
 def sts_endpoint(region: str) -> str:
-    """The service of AWS that hands out the credentials of roles."""
-    return f"https://sts.{region}.{_domain(region)}" if region else "https://sts.amazonaws.com"
+    """Return the URL of AWS STS, the service that issues the credentials of roles."""
+    return f"https://sts.{region}.{_aws_domain(region)}" if region else "https://sts.amazonaws.com"
 
 
-def _domain(region: str) -> str:
+def _aws_domain(region: str) -> str:
     return "amazonaws.com.cn" if region.startswith("cn-") else "amazonaws.com"
 
 
 def proxy_for(endpoint: str, environment: Mapping[str, str]) -> str:
-    """The proxy that a Go program uses for this URL; "" for none."""
+    """Return the proxy that a Go program such as restic uses for this URL, or "" for none."""
     url = urlsplit(endpoint)
-    name, port = url.hostname or "", url.port or (443 if url.scheme == "https" else 80)
+    name = url.hostname or ""
+    port = url.port or (443 if url.scheme == "https" else 80)
 
     def variable(kind: str) -> str:
         return environment.get(f"{kind}_proxy".upper()) or environment.get(f"{kind}_proxy", "")
 
-    exempt = [one.strip().lower() for one in variable("no").split(",") if one.strip()]
-    if any(_covers(one, name, port) for one in ("localhost", "127.0.0.0/8", "::1", *exempt)):
+    exempt = [entry.strip().lower() for entry in variable("no").split(",") if entry.strip()]
+    if any(_matches_no_proxy(entry, name, port) for entry in ("localhost", "127.0.0.0/8", "::1", *exempt)):
         return ""
     return variable(url.scheme)
 
 
-def _covers(entry: str, name: str, port: int) -> bool:
+def _matches_no_proxy(entry: str, name: str, port: int) -> bool:
+    """Return whether a NO_PROXY entry (``10.0.0.0/8``, ``.example.com``, ``host:9000``, ``*``) matches."""
     with contextlib.suppress(ValueError):
         return ipaddress.ip_address(name) in ipaddress.ip_network(entry, strict=False)
     domain = entry.removesuffix(f":{port}").removeprefix("*")

@@ -22,7 +22,7 @@ _SESSION = "hasteward"
 
 @dataclass(frozen=True, slots=True)
 class Keys:
-    """Credentials that are given as they are."""
+    """A static access key with its secret, and optionally a session token."""
 
     id: str
     secret: str = field(repr=False)
@@ -67,9 +67,13 @@ Source = Keys | Process | WebIdentity | ContainerAgent | Machine
 
 
 def source_of(environment: Mapping[str, str]) -> Source:
-    """The first place that has credentials. Raises InvalidInput for a key without its secret."""
-    if found := _variables(environment) or _profile(environment) or _alias(environment):
-        return found
+    """Return the source of S3 credentials that restic would use. Raise InvalidInput for half a key pair."""
+    if (
+        source := _from_variables(environment)
+        or _from_aws_profile(environment)
+        or _from_minio_alias(environment)
+    ):
+        return source
     if file := environment.get("AWS_WEB_IDENTITY_TOKEN_FILE"):
         region = environment.get("AWS_REGION", "")
         parameters = {
@@ -77,29 +81,36 @@ def source_of(environment: Mapping[str, str]) -> Source:
             "RoleSessionName": environment.get("AWS_ROLE_SESSION_NAME") or _SESSION,
         }
         return WebIdentity(file, Role(sts_endpoint(region), region, parameters))
-    agent = any(environment.get(f"AWS_CONTAINER_CREDENTIALS_{kind}_URI") for kind in ("RELATIVE", "FULL"))
-    return ContainerAgent() if agent else Machine()
+    has_agent = any(environment.get(f"AWS_CONTAINER_CREDENTIALS_{kind}_URI") for kind in ("RELATIVE", "FULL"))
+    return ContainerAgent() if has_agent else Machine()
 
 
 def role_of(environment: Mapping[str, str]) -> Role | None:
-    """The role that restic assumes with the credentials it has found."""
-    said = {name.removeprefix(_ROLE): value for name, value in environment.items() if name.startswith(_ROLE)}
-    if not said.get("ARN"):
-        return None
-    region = said.get("REGION") or environment.get("AWS_DEFAULT_REGION", "")
-    parameters = {
-        "RoleArn": said["ARN"],
-        "RoleSessionName": said.get("SESSION_NAME") or _SESSION,
-        "ExternalId": said.get("EXTERNAL_ID", ""),
-        "Policy": said.get("POLICY", ""),
+    """Return the role that restic assumes according to RESTIC_AWS_ASSUME_ROLE_*, or None."""
+    settings = {
+        name.removeprefix(_ROLE): value for name, value in environment.items() if name.startswith(_ROLE)
     }
-    endpoint = said.get("STS_ENDPOINT") or sts_endpoint(region)
+    if not settings.get("ARN"):
+        return None
+    region = settings.get("REGION") or environment.get("AWS_DEFAULT_REGION", "")
+    parameters = {
+        "RoleArn": settings["ARN"],
+        "RoleSessionName": settings.get("SESSION_NAME") or _SESSION,
+        "ExternalId": settings.get("EXTERNAL_ID", ""),
+        "Policy": settings.get("POLICY", ""),
+    }
+    endpoint = settings.get("STS_ENDPOINT") or sts_endpoint(region)
     return Role(endpoint, region, {name: value for name, value in parameters.items() if value})
 
 
-def _variables(environment: Mapping[str, str]) -> Keys | None:
+def _from_variables(environment: Mapping[str, str]) -> Keys | None:
+    """Return the keys in the variables of AWS or else MinIO. Raise InvalidInput for half an AWS key pair."""
+
     def first(*names: str) -> str:
-        return next(filter(None, map(environment.get, names)), "")
+        for name in names:
+            if value := environment.get(name):
+                return value
+        return ""
 
     key = first("AWS_ACCESS_KEY_ID", "AWS_ACCESS_KEY")
     secret = first("AWS_SECRET_ACCESS_KEY", "AWS_SECRET_KEY")
@@ -111,46 +122,55 @@ def _variables(environment: Mapping[str, str]) -> Keys | None:
             hint="set both",
             code="repository.no_credentials",
         )
-    for names in (("MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD"), ("MINIO_ACCESS_KEY", "MINIO_SECRET_KEY")):
-        if all(pair := [first(name) for name in names]):
-            return Keys(*pair)
+    for key_name, secret_name in (
+        ("MINIO_ROOT_USER", "MINIO_ROOT_PASSWORD"),
+        ("MINIO_ACCESS_KEY", "MINIO_SECRET_KEY"),
+    ):
+        if environment.get(key_name) and environment.get(secret_name):
+            return Keys(environment[key_name], environment[secret_name])
     return None
 
 
-def _profile(environment: Mapping[str, str]) -> Keys | Process | None:
+def _from_aws_profile(environment: Mapping[str, str]) -> Keys | Process | None:
+    """Return the keys or the credential process of the selected profile in AWS's credentials file."""
     profiles = configparser.ConfigParser(interpolation=None, strict=False, inline_comment_prefixes=("#", ";"))
-    text = _file(environment, "AWS_SHARED_CREDENTIALS_FILE", ".aws/credentials")
+    text = _read_config_file(environment, "AWS_SHARED_CREDENTIALS_FILE", ".aws/credentials")
     try:
         # Go's parser ignores indentation, and accepts lines before the first section
         profiles.read_string("\n".join(["[ ]", *map(str.strip, text.splitlines())]))
-        said = profiles[environment.get("AWS_PROFILE") or "default"]
+        profile = profiles[environment.get("AWS_PROFILE") or "default"]
     except (configparser.Error, KeyError):
         return None
     key, secret, token = (
-        said.get(f"aws_{name}", "").strip("\"'")
+        profile.get(f"aws_{name}", "").strip("\"'")
         for name in ("access_key_id", "secret_access_key", "session_token")
     )
     if key and secret:
         return Keys(key, secret, token)
-    return Process(command) if (command := said.get("credential_process")) else None
+    command = profile.get("credential_process")
+    return Process(command) if command else None
 
 
-def _alias(environment: Mapping[str, str]) -> Keys | None:
+def _from_minio_alias(environment: Mapping[str, str]) -> Keys | None:
+    """Return the keys of the selected alias in the configuration of MinIO's client, or None."""
     try:
-        said = json.loads(_file(environment, "MINIO_SHARED_CREDENTIALS_FILE", ".mc/config.json"))
-        alias = said["aliases" if said.get("version") == "10" else "hosts"][
-            environment.get("MINIO_ALIAS") or "s3"
-        ]
+        config = json.loads(
+            _read_config_file(environment, "MINIO_SHARED_CREDENTIALS_FILE", ".mc/config.json")
+        )
+        section = "aliases" if config.get("version") == "10" else "hosts"
+        alias = config[section][environment.get("MINIO_ALIAS") or "s3"]
         keys = Keys(alias["accessKey"], alias["secretKey"])
     except (ValueError, KeyError, TypeError, AttributeError, RecursionError):
         return None
     return keys if keys.id and keys.secret else None
 
 
-def _file(environment: Mapping[str, str], variable: str, in_home: str) -> str:
-    """The text of the file that the variable names, or else of the one in the home; "" if there is none."""
+def _read_config_file(environment: Mapping[str, str], variable: str, in_home: str) -> str:
+    """Read the file that `variable` names, by default `in_home` below HOME. Return "" if that fails."""
     home = environment.get("HOME")
-    name = environment.get(variable) or (home and f"{home}/{in_home}")
+    name = environment.get(variable)
+    if not name and home:
+        name = f"{home}/{in_home}"
     try:
         return Path(name).read_text("utf-8-sig", "replace") if name else ""
     except OSError:

@@ -12,8 +12,12 @@ from pathlib import Path
 
 from hasteward.adapters.memory import memory_file
 
-AUTHORITY, CERTIFICATE, KEY = "ca.crt", "tls.crt", "tls.key"
-SSH_KEY, KNOWN_HOSTS, GOOGLE_KEY = "ssh-privatekey", "known_hosts", "key.json"
+AUTHORITY = "ca.crt"
+CERTIFICATE = "tls.crt"
+KEY = "tls.key"
+SSH_KEY = "ssh-privatekey"
+KNOWN_HOSTS = "known_hosts"
+GOOGLE_KEY = "key.json"
 #: the groups of files that a backend uses; each is only of use as a whole
 _TLS = ((AUTHORITY,), (CERTIFICATE, KEY))
 _GROUPS = {"": (), "sftp": ((SSH_KEY, KNOWN_HOSTS),), "gs": (*_TLS, (GOOGLE_KEY,))}
@@ -23,7 +27,7 @@ _SET_FOLDER = ("sh", "-c", f'{_FOLDER}=/proc/$$/fd exec "$@"', "sh")
 
 
 def groups_for(backend: str) -> tuple[tuple[str, ...], ...]:
-    """The names of the files that a backend uses, in groups that belong together."""
+    """Return the names of the certificate and key files that a backend uses, grouped as they are needed."""
     return _GROUPS.get(backend, _TLS)
 
 
@@ -37,31 +41,39 @@ class OpenFiles:
 
     @classmethod
     def of(cls, files: Mapping[str, str]) -> OpenFiles:
-        """`files` are contents by name, in whole groups."""
+        """Put certificates and keys into memory files, and return the settings that point restic to them.
+
+        `files` maps names to contents. Files that belong together, like a certificate and its key, must all
+        be there.
+        """
         descriptors: list[int] = []
 
-        def path(*texts: str) -> str:
+        def store(*texts: str) -> str:
             # ssh refuses a key without a final newline, and one that others could read
-            found = memory_file("".join(f"{text}\n" for text in texts).encode())
-            descriptors.append(int(Path(found).name))
+            path = memory_file("".join(f"{text}\n" for text in texts).encode())
+            descriptors.append(int(Path(path).name))
             os.fchmod(descriptors[-1], 0o600)
-            return found
+            return path
 
-        variables, options = {}, []
+        variables = {}
+        options = []
         if AUTHORITY in files:
             import ssl  # late, because restic cannot start before this module is imported
 
             # these variables replace the system's authorities, which the other repository of a copy may need
             system = ssl.get_default_verify_paths().cafile
-            known = [Path(system).read_text(encoding="ascii", errors="ignore")] if system else []
-            variables["RESTIC_CACERT"] = variables["RCLONE_CA_CERT"] = path(files[AUTHORITY], *known)
+            system_authorities = [Path(system).read_text(encoding="ascii", errors="ignore")] if system else []
+            variables["RESTIC_CACERT"] = variables["RCLONE_CA_CERT"] = store(
+                files[AUTHORITY], *system_authorities
+            )
         if CERTIFICATE in files:
             names = ("RESTIC_TLS_CLIENT_CERT", "RCLONE_CLIENT_CERT", "RCLONE_CLIENT_KEY")
-            variables |= dict.fromkeys(names, path(files[CERTIFICATE], files[KEY]))
+            variables |= dict.fromkeys(names, store(files[CERTIFICATE], files[KEY]))
         if GOOGLE_KEY in files:
-            variables["GOOGLE_APPLICATION_CREDENTIALS"] = path(files[GOOGLE_KEY])
+            variables["GOOGLE_APPLICATION_CREDENTIALS"] = store(files[GOOGLE_KEY])
         if SSH_KEY in files:
-            key, hosts = (f"${{{_FOLDER}}}/{Path(path(files[one])).name}" for one in (SSH_KEY, KNOWN_HOSTS))
+            key = _path_for_ssh(store(files[SSH_KEY]))
+            hosts = _path_for_ssh(store(files[KNOWN_HOSTS]))
             options.append(
                 f"sftp.args=-o IdentityFile={key} -o IdentitiesOnly=yes -o UserKnownHostsFile={hosts}"
                 " -o StrictHostKeyChecking=yes -o UpdateHostKeys=no -o BatchMode=yes"
@@ -69,6 +81,11 @@ class OpenFiles:
         return cls(variables, tuple(options), tuple(descriptors))
 
 
+def _path_for_ssh(memory_path: str) -> str:
+    """Turn ``/proc/self/fd/7`` into ``${SSH_FILES}/7``, because ssh closes inherited descriptors."""
+    return f"${{{_FOLDER}}}/{Path(memory_path).name}"
+
+
 def launching(descriptors: tuple[int, ...]) -> tuple[str, ...]:
-    """The words before a restic that inherits these descriptors."""
+    """Return the command prefix that lets ssh find the key files which restic inherits; empty without any."""
     return _SET_FOLDER if descriptors else ()

@@ -4,14 +4,15 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
+from itertools import chain
 
 from hasteward.adapters.secrets import SHORTEST
 
 #: Of restic's own variables, only those for the connection and the storage format are passed on. Others would
 #: change the meaning of a command: RESTIC_HOST, for example, would hide all snapshots. Passwords are passed
 #: by file descriptor.
-_OWN = "RESTIC_"
-_LEADING = (
+_RESTIC_PREFIX = "RESTIC_"
+_PASSED_ON = (
     "RESTIC_REST_",
     "RESTIC_AWS_",
     "RESTIC_CACERT",
@@ -44,9 +45,9 @@ _CREDENTIALS = {
     "swift": ("OS_", "ST_"),
     "rclone": ("RCLONE_",),
 }
-ALL_CREDENTIALS = tuple(prefix for prefixes in _CREDENTIALS.values() for prefix in prefixes)
+ALL_CREDENTIALS = tuple(chain.from_iterable(_CREDENTIALS.values()))
 #: what a cloud sets in a Pod instead of a secret: IRSA, Pod Identity and ECS, Azure's workload identity
-_WORKLOAD = (
+_WORKLOAD_IDENTITY = (
     "AWS_ROLE_",
     "AWS_WEB_IDENTITY_",
     "AWS_CONTAINER_",
@@ -60,39 +61,41 @@ _WORKLOAD = (
 
 
 def for_backend(given: Mapping[str, str]) -> dict[str, str]:
-    """The variables with which a backend is reached. Settings of hasteward are not passed on."""
+    """Return the environment without hasteward's settings and restic variables that would alter commands."""
     return {
         name: value
         for name, value in given.items()
-        if not name.startswith((_OWN, "HASTEWARD_")) or name.startswith(_LEADING)
+        if not name.startswith((_RESTIC_PREFIX, "HASTEWARD_")) or name.startswith(_PASSED_ON)
     }
 
 
 def with_credentials(given: Mapping[str, str], own: Mapping[str, str] | None) -> dict[str, str]:
-    """The environment for a repository whose `own` variables replace the credentials in `given`.
+    """Return the environment for a repository whose `own` variables replace the credentials in `given`.
 
     If they hold no secret, only a region or an account's name for example, the workload's identity stays.
     """
     if own is None:
         return dict(given)
-    kept = () if any(_SECRET_NAME.search(name) for name in own) else _WORKLOAD
-    identity = {name: value for name, value in given.items() if name.startswith(kept)}
-    return without_credentials(given) | identity | dict(own)
+    environment = without_credentials(given)
+    has_own_secret = any(_SECRET_NAME.search(name) for name in own)
+    if not has_own_secret:
+        environment |= {name: value for name, value in given.items() if name.startswith(_WORKLOAD_IDENTITY)}
+    return environment | dict(own)
 
 
 def without_credentials(given: Mapping[str, str]) -> dict[str, str]:
-    """The environment without credentials of any backend, for a repository that has its own."""
+    """Return the environment without credentials of any backend, for a repository that has its own."""
     return {name: value for name, value in given.items() if not name.startswith(ALL_CREDENTIALS)}
 
 
 def credentials_for(backend: str, given: Mapping[str, str]) -> dict[str, str]:
-    """The variables in `given` for one backend (``s3``, ``rest``); a local directory has none."""
+    """Return the credential variables of one backend (``s3``, ``rest``); a local directory has none."""
     prefixes = _CREDENTIALS.get(backend, ())
     return {name: value for name, value in given.items() if name.startswith(prefixes) and value}
 
 
 def secrets_in(environment: Mapping[str, str]) -> list[str]:
-    """The values of variables whose names mark them as secrets; no message may contain them."""
+    """Return the values of variables whose names mark them as secrets; no message may contain them."""
     return [
         value for name, value in environment.items() if _SECRET_NAME.search(name) and len(value) >= SHORTEST
     ]
