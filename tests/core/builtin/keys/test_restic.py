@@ -147,7 +147,7 @@ def test_a_secret_that_changes_meanwhile_is_not_overwritten(monkeypatch: pytest.
     place = PasswordInSecret(api, "db/restic/password", "a test")
     stale = api.get(SECRETS, "db", "restic")
     api.replace(SECRETS, "db", "restic", {**stale, "data": {**stale["data"], "user": "eW91"}})
-    monkeypatch.setattr(place, "_get", lambda: stale)
+    monkeypatch.setattr(place, "_get_secret", lambda: stale)
 
     with pytest.raises(ApiConflict):
         place.following()

@@ -25,9 +25,7 @@ class DamagedPart(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class DamagedBackup:
-    """A backup that cannot be restored. `snapshot` is that of the manifest if the data
-    snapshot is missing.
-    """
+    """A backup that cannot be restored. If its data snapshot is missing, `snapshot` is its manifest."""
 
     snapshot: Snapshot
     lack: DamagedPart
@@ -40,42 +38,47 @@ def damaged(
     no_index: bool = False,
     seen: Collection[str] = (),
 ) -> list[DamagedBackup]:
-    """The damaged backups, newest first. `broken` are the ids of snapshots that have unreadable files.
+    """Return the damaged backups, newest first. `broken` are the ids of snapshots with unreadable files.
 
-    A manifest is saved first, so one without data may be of a run that never became a backup. It only counts
-    if the backup is known to have existed: it has a verdict, or the manifest's `short` id is among `seen`.
+    A manifest is saved first, so a manifest without data may be from a run that never became a backup. It
+    counts only if the backup is known to have existed: it has a verdict, or its `short` id is in `seen`.
     """
-    # snapshots with the same tree share their files, and so the damage
-    trees = {one.tree for one in snapshots if one.id in broken}
-    found = [
-        DamagedBackup(entry.snapshot, lack)
-        for entry in entries(snapshots)
-        if (lack := DamagedPart.INDEX if no_index else _lack(entry, trees))
+    # Snapshots with the same tree share their files, and so the damage.
+    damaged_trees = {snapshot.tree for snapshot in snapshots if snapshot.id in broken}
+    backups = []
+    for entry in entries(snapshots):
+        part = DamagedPart.INDEX if no_index else _damaged_part(entry, damaged_trees)
+        if part:
+            backups.append(DamagedBackup(entry.snapshot, part))
+    verdicts = [snapshot for snapshot in snapshots if snapshot.tags.type == SnapshotType.VERDICT]
+    verified_manifest_trees = {verdict.tags.subject.partition("-")[2] for verdict in verdicts}
+    backups += [
+        DamagedBackup(manifest, DamagedPart.SNAPSHOT)
+        for manifest in orphaned_manifests(snapshots)
+        if short(manifest.id) in seen or manifest.tree in verified_manifest_trees
     ]
-    tried = {one.tags.subject.partition("-")[2] for one in snapshots if one.tags.type == SnapshotType.VERDICT}
-    found += [
-        DamagedBackup(one, DamagedPart.SNAPSHOT)
-        for one in orphaned_manifests(snapshots)
-        if short(one.id) in seen or one.tree in tried
-    ]
-    return sorted(found, key=lambda one: (one.snapshot.time, one.snapshot.id), reverse=True)
+    return sorted(backups, key=lambda backup: (backup.snapshot.time, backup.snapshot.id), reverse=True)
 
 
-def _lack(entry: SnapshotEntry, trees: Collection[str]) -> DamagedPart | None:
-    if entry.snapshot.tree in trees:
+def _damaged_part(entry: SnapshotEntry, damaged_trees: Collection[str]) -> DamagedPart | None:
+    """Return which part of a backup is damaged, or None if it is intact.
+
+    A missing manifest counts only if the backup's proof tag says that it had a manifest.
+    """
+    if entry.snapshot.tree in damaged_trees:
         return DamagedPart.DATA
     if entry.proven:
-        return DamagedPart.MANIFEST if entry.manifest_tree in trees else None
+        return DamagedPart.MANIFEST if entry.manifest_tree in damaged_trees else None
     return DamagedPart.MANIFEST if entry.snapshot.tags.proof == PROOF else None
 
 
 def orphaned_manifests(snapshots: Sequence[Snapshot]) -> list[Snapshot]:
-    """Manifests whose data snapshot is missing."""
-    there = {(one.tags.run, manifest_path(one.path)) for one in snapshots}
+    """Return the manifests whose data snapshot is missing."""
+    with_data = {(snapshot.tags.run, manifest_path(snapshot.path)) for snapshot in snapshots}
     return [
-        one
-        for one in snapshots
-        if one.tags.type == SnapshotType.MANIFEST and (one.tags.run, one.path) not in there
+        snapshot
+        for snapshot in snapshots
+        if snapshot.tags.type == SnapshotType.MANIFEST and (snapshot.tags.run, snapshot.path) not in with_data
     ]
 
 
@@ -91,16 +94,22 @@ class ClusterBackups:
 
 
 def by_cluster(snapshots: Sequence[Snapshot], lacking: Iterable[DamagedBackup]) -> list[ClusterBackups]:
-    """The backups of each cluster. Snapshots without the proof tag, for example of other
-    tools, do not count, nor do trees that never got a manifest.
+    """Return, for each cluster, how many backups it should have and which of them are intact.
+
+    `lacking` are the damaged backups. Snapshots without the proof tag, for example of other tools, do not
+    count, nor do trees that never got a manifest.
     """
-    lacks = {one.snapshot.id: one for one in lacking}
-    gone = [one.snapshot for one in lacks.values() if one.lack is DamagedPart.SNAPSHOT]
-    made: dict[tuple[str, str, str], list[Snapshot]] = {}
-    there = [one.snapshot for one in entries(snapshots) if one.proven or one.snapshot.tags.proof == PROOF]
-    for one in (*there, *gone):
-        made.setdefault((one.tags.engine, one.tags.namespace, one.tags.cluster), []).append(one)
-    return [
-        ClusterBackups(*name, len(found), tuple(one for one in found if one.id not in lacks))
-        for name, found in sorted(made.items())
+    damaged_by_id = {backup.snapshot.id: backup for backup in lacking}
+    lost = [backup.snapshot for backup in damaged_by_id.values() if backup.lack is DamagedPart.SNAPSHOT]
+    existing = [
+        entry.snapshot for entry in entries(snapshots) if entry.proven or entry.snapshot.tags.proof == PROOF
     ]
+    groups: dict[tuple[str, str, str], list[Snapshot]] = {}
+    for snapshot in existing + lost:
+        tags = snapshot.tags
+        groups.setdefault((tags.engine, tags.namespace, tags.cluster), []).append(snapshot)
+    clusters = []
+    for (engine, namespace, cluster), backups in sorted(groups.items()):
+        intact = tuple(backup for backup in backups if backup.id not in damaged_by_id)
+        clusters.append(ClusterBackups(engine, namespace, cluster, count=len(backups), whole=intact))
+    return clusters

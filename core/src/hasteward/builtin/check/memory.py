@@ -1,4 +1,4 @@
-"""What checks record in the repository, so that every machine knows it."""
+"""Store the results of checks in the repository, so that every machine knows them."""
 
 from __future__ import annotations
 
@@ -16,12 +16,13 @@ if TYPE_CHECKING:
     from hasteward.builtin.check.rotation import Share
     from hasteward.ports.repository import Repository
 
-#: the files that record a check without findings, and damage
-_NOTE, _DAMAGE = "hasteward/check.json", "hasteward/damage.json"
+#: records a check without findings
+_CHECK_FILE = "hasteward/check.json"
+_DAMAGE_FILE = "hasteward/damage.json"
 
 
 class CheckMemory:
-    """The records among `snapshots`, which were listed before the check began.
+    """Reads the records of earlier checks from `snapshots`, and writes the record of this check.
 
     `last` is the time of the last check that read data and found no damage; `packs` are the files to read
     again, as in `KnownDamage`.
@@ -30,50 +31,71 @@ class CheckMemory:
     def __init__(
         self, run: Execution, repository: Repository, stall_seconds: float, snapshots: Sequence[Snapshot]
     ) -> None:
-        self._run, self._repository, self._stall = run, repository, stall_seconds
-        notes = (one for one in snapshots if one.tags.type == SnapshotType.CHECK)
-        self._note = max(notes, key=lambda one: one.time, default=None)
-        self._known = known_damage(snapshots)
-        self.last = self._note.time if self._note else None
-        self.packs = self._known.packs if self._known else frozenset()
+        self._run = run
+        self._repository = repository
+        self._stall_seconds = stall_seconds
+        clean_checks = (snapshot for snapshot in snapshots if snapshot.tags.type == SnapshotType.CHECK)
+        self._last_clean_check = max(clean_checks, key=lambda snapshot: snapshot.time, default=None)
+        self._known_damage = known_damage(snapshots)
+        self.last = self._last_clean_check.time if self._last_clean_check else None
+        self.packs = self._known_damage.packs if self._known_damage else frozenset()
 
-    def seen(self) -> frozenset[str]:
-        """The manifests whose backups an earlier check has seen. Records of old versions name none."""
-        hurt = self._known.hurt if self._known else frozenset()
-        if self._note is None:
-            return hurt
+    def seen_manifests(self) -> frozenset[str]:
+        """Return the short ids of the manifests whose backups an earlier check has seen or found damaged.
+
+        This distinguishes a lost backup from a run that never finished. Records of old versions name no
+        manifests.
+        """
+        damaged_ids = self._known_damage.hurt if self._known_damage else frozenset()
+        if self._last_clean_check is None:
+            return damaged_ids
         try:
-            note = json.loads(self._repository.read_small(self._note.id, _NOTE))
+            note = json.loads(self._repository.read_small(self._last_clean_check.id, _CHECK_FILE))
         except (RunFailed, ValueError):
             # the record is damaged, which the check reports
-            return hurt
-        return hurt | frozenset(note.get("manifests", ()))
+            return damaged_ids
+        return damaged_ids | frozenset(note.get("manifests", ()))
 
-    def sound(self, share: Share, snapshots: Sequence[Snapshot]) -> None:
-        """Record that known damage is gone, and which data was read, so that the next check goes on."""
-        if self._known:
-            self._record(SOUND, frozenset(), frozenset())
+    def record_clean_check(self, share: Share, snapshots: Sequence[Snapshot]) -> None:
+        """Record a check without findings: earlier damage is gone, and the next check resumes after
+        `share`.
+        """
+        if self._known_damage:
+            self._save_damage_record(SOUND, frozenset(), frozenset())
         if share.parts:
-            manifests = [short(one.manifest_id) for one in entries(snapshots) if one.proven]
+            manifests = [short(entry.manifest_id) for entry in entries(snapshots) if entry.proven]
             note = {"parts": share.parts, "of": share.of, "manifests": manifests}
-            self._save(_NOTE, {"type": SnapshotType.CHECK}, note)
+            self._save(_CHECK_FILE, {"type": SnapshotType.CHECK}, note)
 
-    def damaged(self, lacking: Iterable[DamagedBackup], packs: frozenset[str]) -> None:
-        """Record all damage that there is now, unless exactly this is known."""
-        hurt = frozenset(short(one.snapshot.id) for one in lacking)
-        if self._known is None or (self._known.hurt, self._known.packs) != (hurt, packs):
-            self._record(DAMAGED, hurt, packs)
+    def record_damage(self, backups: Iterable[DamagedBackup], packs: frozenset[str]) -> None:
+        """Record the damaged backups and the packs to read again, unless exactly these are recorded
+        already.
+        """
+        damaged_ids = frozenset(short(backup.snapshot.id) for backup in backups)
+        if self._known_damage is None or (self._known_damage.hurt, self._known_damage.packs) != (
+            damaged_ids,
+            packs,
+        ):
+            self._save_damage_record(DAMAGED, damaged_ids, packs)
 
-    def _record(self, verdict: str, hurt: frozenset[str], packs: frozenset[str]) -> None:
-        for tags in record_tags(verdict, hurt, packs, self._known.runs if self._known else ()):
-            if not self._save(_DAMAGE, {"type": SnapshotType.DAMAGE, "run": self._run.run.id, **tags}, {}):
+    def _save_damage_record(self, status: str, damaged_ids: frozenset[str], packs: frozenset[str]) -> None:
+        """Save a damage record that supersedes the known record. It may take several snapshots."""
+        for tags in record_tags(
+            status, damaged_ids, packs, self._known_damage.runs if self._known_damage else ()
+        ):
+            if not self._save(
+                _DAMAGE_FILE, {"type": SnapshotType.DAMAGE, "run": self._run.run.id, **tags}, {}
+            ):
                 return
 
     def _save(self, path: str, tags: Mapping[str, str], content: Mapping[str, Any]) -> bool:
+        """Save a small JSON record as a snapshot. If that fails, warn and return False."""
         run = self._run
-        named = SnapshotTags(engine="", cluster="", namespace="", **tags)
+        snapshot_tags = SnapshotTags(engine="", cluster="", namespace="", **tags)
         try:
-            with self._repository.save(path, named, run.run.started, stall_seconds=self._stall) as stream:
+            with self._repository.save(
+                path, snapshot_tags, run.run.started, stall_seconds=self._stall_seconds
+            ) as stream:
                 stream.write(json.dumps({"run": run.run.id, **content}).encode())
                 stream.commit()
         except HastewardError as error:

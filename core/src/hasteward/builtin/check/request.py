@@ -99,16 +99,16 @@ class RepositoryCheckData(Result):
     @property
     def backups(self) -> int:
         """The number of backups, whole or not."""
-        return sum(one.backups for one in self.clusters)
+        return sum(cluster.backups for cluster in self.clusters)
 
     @property
     def status(self) -> ExitCode:
-        """UNPROVEN if anything is damaged."""
+        """The exit status: UNPROVEN if anything is damaged."""
         return ExitCode.OK if self.whole else ExitCode.UNPROVEN
 
     @property
     def errors_within(self) -> tuple[ErrorData, ...]:
-        """That there is damage."""
+        """An error that summarises the damage, or nothing if the repository is intact."""
         if self.whole:
             return ()
         lost = f"{counted(len(self.damaged), 'backup')} cannot be restored"
@@ -120,7 +120,7 @@ class RepositoryCheckData(Result):
         return (error_data(error),)
 
     def summarize(self) -> dict[str, Any]:
-        """The facts for the operator."""
+        """Return a summary of the check for the Kubernetes operator."""
         return {
             "whole": self.whole,
             "backups": self.backups,
@@ -144,66 +144,82 @@ class CheckRequest:
     everything: bool = False
 
     def perform(self, run: Execution) -> RepositoryCheckData:
-        """Check it, and read the files again in which damage was found before. The result is recorded in the
-        repository; nothing else is changed.
+        """Check the repository, and report the damage and the backups that it affects.
+
+        Files in which damage was found before are read again. The result is recorded in the repository;
+        nothing else is changed.
         """
         from hasteward.builtin.check.restic import examine
 
         repository = run.repository(self.repository)
         repository.prefetch("snapshots")
-        with _telling_damage(self.repository.location):
-            info, launcher = repository.open(), launcher_of(repository)
+        with _explain_open_failure(self.repository.location):
+            info = repository.open()
+            launcher = launcher_of(repository)
         before = repository.snapshots()
-        memory = CheckMemory(run, repository, self.repository.stall_seconds, before)
-        share, again = self._shares(run, memory)
+        records = CheckMemory(run, repository, self.repository.stall_seconds, before)
+        share, again = self._shares(run, records)
         what = f"the structure and {share} of the data" if share.parts else "the structure"
-        run.recorder.emit(PhaseStarted("check", f"checking {what}{_AGAIN if memory.packs else ''}"))
-        subsets = [f"{part}/{one.of}" for one in (share, again) for part in one.parts] or [""]
-        access, found = examine(launcher, subsets, lambda count: run.recorder.emit(Progress("check", count)))
-        broken = _broken(run, launcher, found, before)
+        run.recorder.emit(PhaseStarted("check", f"checking {what}{_AGAIN if records.packs else ''}"))
+        subsets = _subsets(share) + _subsets(again) or [""]
+        access, damage = examine(launcher, subsets, lambda count: run.recorder.emit(Progress("check", count)))
+        broken = _affected_snapshots(run, launcher, damage, before)
         # a check that ended early has not shown that the damage of before is gone
-        finished = not (found.undelivered or found.no_index)
+        finished = not (damage.undelivered or damage.no_index)
         if not finished:
-            broken |= {one.snapshot.id for one in entries(before) if one.damaged}
+            broken |= {entry.snapshot.id for entry in entries(before) if entry.damaged}
         # list the snapshots again, because the manifest of a running backup is saved before the backup;
         # leave out damaged ones, which this machine's cache may still have
-        snapshots = [one for one in repository.snapshots() if one.short_id not in found.snapshots]
-        alone = {short(one.id) for one in orphaned_manifests(snapshots)}
-        seen = alone if found.snapshots or not alone else memory.seen()
-        lacking = damaged(snapshots, broken, no_index=found.no_index, seen=seen)
-        findings = (*_access_findings(access), *found.messages)
-        if whole := not findings and not lacking:
-            memory.sound(share, snapshots)
+        snapshots = [
+            snapshot for snapshot in repository.snapshots() if snapshot.short_id not in damage.snapshots
+        ]
+        orphans = {short(manifest.id) for manifest in orphaned_manifests(snapshots)}
+        # If snapshot files are damaged, every orphaned manifest counts as a lost backup.
+        seen = orphans if damage.snapshots or not orphans else records.seen_manifests()
+        damaged_backups = damaged(snapshots, broken, no_index=damage.no_index, seen=seen)
+        findings = (*_access_findings(access), *damage.messages)
+        is_intact = not findings and not damaged_backups
+        if is_intact:
+            records.record_clean_check(share, snapshots)
         else:
-            memory.damaged(lacking, found.suspects if finished else found.suspects | memory.packs)
+            records.record_damage(
+                damaged_backups, damage.suspects if finished else damage.suspects | records.packs
+            )
         data = RepositoryCheckData(
             repository=info.id,
             location=info.location,
             time=run.begun,
-            whole=whole,
+            whole=is_intact,
             read=ShareData(share.parts, share.of),
-            last=memory.last,
+            last=records.last,
             findings=findings,
-            next=tuple(_next(info.location, access, found, lacking)),
-            damaged=tuple(_damaged_data(one) for one in lacking),
-            clusters=_clusters(snapshots, lacking),
-            read_again=bool(memory.packs),
-            leftovers=len(alone - {short(one.snapshot.id) for one in lacking}),
+            next=tuple(_repair_steps(info.location, access, damage, damaged_backups)),
+            damaged=tuple(_damaged_data(backup) for backup in damaged_backups),
+            clusters=_cluster_summaries(snapshots, damaged_backups),
+            read_again=bool(records.packs),
+            leftovers=len(orphans - {short(backup.snapshot.id) for backup in damaged_backups}),
         )
-        if whole and not data.backups:
+        if is_intact and not data.backups:
             run.warn("check.empty", f"the repository at {info.location} holds no backup of hasteward")
         return data
 
     def _shares(self, run: Execution, memory: CheckMemory) -> tuple[Share, Share]:
-        """The data that is due, and that which has to be read again in addition."""
+        """Return the share of the data that is due, and the extra share to reread because of earlier
+        damage.
+        """
         share = EVERYTHING if self.everything else share_due(run.begun, memory.last, self.days)
         again = share_again(memory.packs, share)
         return (again, NOTHING) if again.whole else (share, again)
 
 
+def _subsets(share: Share) -> list[str]:
+    """Return a share's parts as values for restic's ``--read-data-subset``, such as ``3/30``."""
+    return [f"{part}/{share.of}" for part in share.parts]
+
+
 @contextmanager
-def _telling_damage(location: str) -> Iterator[None]:
-    """If restic cannot open the repository because of damage, report that."""
+def _explain_open_failure(location: str) -> Iterator[None]:
+    """Turn a failure to open the repository into Unproven if damage to its config or keys is the cause."""
     from hasteward.builtin.check.restic import closed_by
 
     try:
@@ -219,52 +235,56 @@ def _telling_damage(location: str) -> Iterator[None]:
         raise
 
 
-def _broken(
-    run: Execution, launcher: Launcher, found: Findings, snapshots: Iterable[Snapshot]
+def _affected_snapshots(
+    run: Execution, launcher: Launcher, findings: Findings, snapshots: Iterable[Snapshot]
 ) -> frozenset[str]:
-    """The snapshots that need damaged data."""
-    if found.no_index or not found.messages:
+    """Return the ids of the snapshots that need damaged data. Without an index, no search is possible."""
+    if findings.no_index or not findings.messages:
         return frozenset()
     from hasteward.builtin.check.affected import affected
 
     run.recorder.emit(PhaseStarted("damage", "looking for the backups that need damaged data"))
-    return affected(launcher, found, {one.id: one.tree for one in snapshots})
+    return affected(launcher, findings, {snapshot.id: snapshot.tree for snapshot in snapshots})
 
 
 def _access_findings(access: AccessDamage) -> Iterator[str]:
-    yield from (f"key {one}: its file is damaged" for one in access.keys)
-    yield from (f"lock {one}: its file is damaged, so no backup can begin" for one in access.locks)
+    """Yield a message for each damaged key file and lock file."""
+    for key in access.keys:
+        yield f"key {key}: its file is damaged"
+    for lock in access.locks:
+        yield f"lock {lock}: its file is damaged, so no backup can begin"
 
 
-def _next(
-    location: str, access: AccessDamage, found: Findings, lacking: list[DamagedBackup]
+def _repair_steps(
+    location: str, access: AccessDamage, findings: Findings, backups: list[DamagedBackup]
 ) -> Iterator[str]:
-    """What to do, in this order."""
+    """Yield the steps by which the user can repair the damage, in the order in which to take them."""
     restic = shlex.join([program_name(), "-r", location])
     if access.keys:
         yield "restore the file in keys/ from a copy of the repository, or remove it if nobody needs the key"
     if access.locks:
         yield f"when no other restic is running: {restic} unlock --remove-all"
-    if found.undelivered:
+    if findings.undelivered:
         yield "find out why the backend does not deliver these files, then check again: the rest was not read"
-    if found.broken:
-        yield f"{restic} repair packs {' '.join(sorted(found.broken))}"
-    elif found.packs or found.trees or (found.no_index and not found.undelivered):
+    if findings.broken:
+        yield f"{restic} repair packs {' '.join(sorted(findings.broken))}"
+    elif findings.packs or findings.trees or (findings.no_index and not findings.undelivered):
         yield f"{restic} repair index"
-    if found.snapshots:
-        names = ", ".join(sorted(found.snapshots))
+    if findings.snapshots:
+        names = ", ".join(sorted(findings.snapshots))
         yield f"restore these files in snapshots/ from a copy of the repository, or remove them: {names}"
-    if any(one.lack is DamagedPart.DATA for one in lacking):
+    if any(backup.lack is DamagedPart.DATA for backup in backups):
         yield "then take a new backup, which also repairs older ones with data that the database still has"
-    if gone := [one.snapshot.short_id for one in lacking if one.lack is DamagedPart.SNAPSHOT]:
+    if gone := [backup.snapshot.short_id for backup in backups if backup.lack is DamagedPart.SNAPSHOT]:
         yield (
             f"only a manifest is left of a backup ({', '.join(gone)}): where a prune was interrupted, or the"
             " backup was removed on purpose, `hasteward prune` does the rest"
         )
 
 
-def _damaged_data(one: DamagedBackup) -> DamagedBackupData:
-    snapshot, tags = one.snapshot, one.snapshot.tags
+def _damaged_data(backup: DamagedBackup) -> DamagedBackupData:
+    snapshot = backup.snapshot
+    tags = snapshot.tags
     return DamagedBackupData(
         id=snapshot.id,
         time=snapshot.time,
@@ -273,20 +293,23 @@ def _damaged_data(one: DamagedBackup) -> DamagedBackupData:
         namespace=tags.namespace,
         cluster=tags.cluster,
         path=snapshot.path,
-        lacks=one.lack.value,
+        lacks=backup.lack.value,
     )
 
 
-def _clusters(snapshots: list[Snapshot], lacking: list[DamagedBackup]) -> tuple[ClusterBackupsData, ...]:
+def _cluster_summaries(
+    snapshots: list[Snapshot], damaged_backups: list[DamagedBackup]
+) -> tuple[ClusterBackupsData, ...]:
+    """Return, for each cluster, how many backups are intact and which of them is the newest."""
     return tuple(
         ClusterBackupsData(
-            engine=one.engine,
-            namespace=one.namespace,
-            cluster=one.cluster,
-            backups=one.count,
-            whole=len(one.whole),
-            newest=one.whole[0].id if one.whole else "",
-            time=one.whole[0].time if one.whole else None,
+            engine=backups.engine,
+            namespace=backups.namespace,
+            cluster=backups.cluster,
+            backups=backups.count,
+            whole=len(backups.whole),
+            newest=backups.whole[0].id if backups.whole else "",
+            time=backups.whole[0].time if backups.whole else None,
         )
-        for one in by_cluster(snapshots, lacking)
+        for backups in by_cluster(snapshots, damaged_backups)
     )

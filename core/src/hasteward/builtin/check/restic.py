@@ -23,14 +23,16 @@ from hasteward.domain.errors import (
 
 _ID = "[0-9a-f]{64}"
 #: lines that are not findings: advice and retries
-_ASIDE = re.compile(r"The repository |restic repair |Damaged pack files|Load\(|Fatal: repository contains")
+_NOT_A_FINDING = re.compile(
+    r"The repository |restic repair |Damaged pack files|Load\(|Fatal: repository contains"
+)
 _PACK = re.compile(rf"pack ({_ID})(:| contains)(?: unexpected file size: got (\d+))?")
 _BLOB = re.compile(rf"\bblob ({_ID}): ")
 _TREE = re.compile(r"error for tree ([0-9a-f]{8})")
 _SNAPSHOT = re.compile(r"failed to load snapshot ([0-9a-f]{8})")
 #: the beginning of the name of a file in data/ that restic has complained about
 _DATA_FILE = re.compile(r"(?:\bpack |<data/)([0-9a-f]{2})[0-9a-f]{8}")
-#: what backends answer if a file may not be read: for lack of rights, or because it is in cold storage
+#: what backends answer if a file may not be read: for lack of permission, or because it is in cold storage
 _WITHHELD = re.compile(
     r"permission denied|operation not permitted|Access ?Denied|Unauthorized|Forbidden|\(40[13]\)"
     r"|AuthorizationFailure|AuthorizationPermissionMismatch|token (?:has|is) expired"
@@ -40,7 +42,7 @@ _WITHHELD = re.compile(
 )
 _NO_INDEX = "error loading index"
 #: check at most this many lock files; there are rarely more
-_LOCKS = 8
+_MAX_LOCKS = 8
 _DAMAGED_KEY = re.compile(r"LoadKey\(\) failed: .*<key/([0-9a-f]+)>")
 
 
@@ -52,7 +54,7 @@ class Findings:
     to the number of bytes that are left of it; `broken` are those that still exist. `no_index` means that the
     index is damaged, so restic finds nothing in the repository. `undelivered` are files that the backend
     lists but does not deliver, for example ``data/3f…``; the check ends at such a file. `suspects` are
-    the first two characters of the names of all files in data/ that were found wanting.
+    the first two characters of the names of all files in data/ that restic has complained about.
     """
 
     messages: tuple[str, ...] = ()
@@ -66,17 +68,17 @@ class Findings:
     suspects: frozenset[str] = frozenset()
 
     def __or__(self, other: Findings) -> Findings:
-        """The findings of two checks."""
+        """Merge the findings of two checks, without repeating messages."""
         return Findings(
-            tuple(dict.fromkeys((*self.messages, *other.messages))),
-            self.snapshots | other.snapshots,
-            self.trees | other.trees,
-            self.blobs | other.blobs,
-            {**self.packs, **other.packs},
-            self.broken | other.broken,
-            self.no_index or other.no_index,
-            self.undelivered | other.undelivered,
-            self.suspects | other.suspects,
+            messages=tuple(dict.fromkeys(self.messages + other.messages)),
+            snapshots=self.snapshots | other.snapshots,
+            trees=self.trees | other.trees,
+            blobs=self.blobs | other.blobs,
+            packs={**self.packs, **other.packs},
+            broken=self.broken | other.broken,
+            no_index=self.no_index or other.no_index,
+            undelivered=self.undelivered | other.undelivered,
+            suspects=self.suspects | other.suspects,
         )
 
 
@@ -97,19 +99,24 @@ def examine(
     must still work, and a killed check must not leave one behind. If a prune has removed files during the
     check, it is repeated. Raises DependencyError if it could not be completed, or may not read a file.
     """
-    with closing(_files(launcher, "index")) as asked, closing(_files(launcher, "locks")) as locks:
+    with (
+        closing(_start_listing(launcher, "index")) as listing,
+        closing(_start_listing(launcher, "locks")) as locks,
+    ):
         access = _check_access_files(launcher, locks)
-        index = set(asked.answer().split())
+        index_before = set(listing.answer().split())
     for _ in range(2):
-        found = functools.reduce(operator.or_, (_once(launcher, subset, tell) for subset in subsets))
-        if not found.messages:
-            return access, found
-        with closing(_files(launcher, "index")) as asked:
-            now = set(asked.answer().split())
+        findings = functools.reduce(
+            operator.or_, (_check_subset(launcher, subset, tell) for subset in subsets)
+        )
+        if not findings.messages:
+            return access, findings
+        with closing(_start_listing(launcher, "index")) as listing:
+            index_after = set(listing.answer().split())
         # only a prune or a repair removes index files
-        if index <= now:
-            return access, found
-        index = now
+        if index_before <= index_after:
+            return access, findings
+        index_before = index_after
     raise DependencyError(
         "the repository was pruned during the check, so its state is not known",
         hint="run it again when the prune is done",
@@ -117,11 +124,15 @@ def examine(
     )
 
 
-def _files(launcher: Launcher, kind: str) -> Query:
+def _start_listing(launcher: Launcher, kind: str) -> Query:
     return Query(launcher, ["list", kind, "--no-lock"], doing=f"listing the files in {kind}")
 
 
-def _once(launcher: Launcher, subset: str, tell: Callable[[int], None]) -> Findings:
+def _check_subset(launcher: Launcher, subset: str, tell: Callable[[int], None]) -> Findings:
+    """Run ``restic check`` on one subset of the data ("" for the structure only), and return its findings.
+
+    Denied access and an unreachable backend raise an error, so that they are not mistaken for damage.
+    """
     doing = f"checking {redact_location(launcher.location)}"
     reading = ["--read-data-subset", subset] if subset else []
     process = launcher.start(["check", "--json", "--no-lock", *reading])
@@ -129,87 +140,102 @@ def _once(launcher: Launcher, subset: str, tell: Callable[[int], None]) -> Findi
         outcome = process.wait_finished(launcher.patience, tell)
         if outcome.status == 0:
             return Findings()
-        words = process.redact(process.stderr_text())
-        said = list(_said(words))
-        if outcome.status != 1 or not said:
+        stderr = process.redact(process.stderr_text())
+        complaints = list(_complaints(stderr))
+        if outcome.status != 1 or not complaints:
             raise process.failure(doing, launcher.location)
     except ResticStalled:
         stalled = process.stall_error(doing, launcher.patience)
-        return _undelivered(launcher, process.redact(process.stderr_text()), stalled)
+        return _undelivered_findings(launcher, process.redact(process.stderr_text()), stalled)
     finally:
         process.end(0)
     # restic also calls files missing whose directory it may not read, so none of its findings can be trusted
-    _require_allowed(launcher.location, said)
-    if unread := next((text for text in said if UNREACHABLE.search(text)), ""):
+    _require_allowed(launcher.location, complaints)
+    network_errors = [text for text in complaints if UNREACHABLE.search(text)]
+    if network_errors:
         error = DependencyError(
-            f"{doing} was not completed, so its state is not known: {unread}",
+            f"{doing} was not completed, so its state is not known: {network_errors[0]}",
             hint="run it again when the repository can be reached",
             code="check.unread",
         )
-        return _undelivered(launcher, words, error)
-    found = parse(said, outcome.stdout)
-    named = _DATA_FILE.findall("\n".join(messages(words)))
-    return replace(found, suspects=frozenset({*named, *(one[:2] for one in found.broken)}))
+        return _undelivered_findings(launcher, stderr, error)
+    findings = parse(complaints, outcome.stdout)
+    suspects = set(_DATA_FILE.findall("\n".join(messages(stderr))))
+    suspects.update(pack[:2] for pack in findings.broken)
+    return replace(findings, suspects=frozenset(suspects))
 
 
-def _require_allowed(location: str, said: Iterable[str]) -> None:
+def _require_allowed(location: str, complaints: Iterable[str]) -> None:
     """Raise PermissionDenied if one of the messages is about a file that may not be read."""
-    if withheld := next((text for text in said if _WITHHELD.search(text)), ""):
+    denials = [text for text in complaints if _WITHHELD.search(text)]
+    if denials:
         raise PermissionDenied(
-            f"a file in {redact_location(location)} may not be read, so its state is not known: {withheld}",
+            f"a file in {redact_location(location)} may not be read, so its state is not known: {denials[0]}",
             hint="give these credentials the right to read every file of the repository, then check again",
             code="check.denied",
         )
 
 
-def _undelivered(launcher: Launcher, words: str, error: HastewardError) -> Findings:
-    """Findings for a failed backend. It counts as damage only if certain files fail and others do not."""
-    files = undelivered(launcher, words, error)
+def _undelivered_findings(launcher: Launcher, stderr: str, error: HastewardError) -> Findings:
+    """Return findings for the files that the backend lists but does not deliver.
+
+    This is damage only if certain files fail and others do not; otherwise `error` is raised.
+    """
+    files = undelivered(launcher, stderr, error)
     _require_allowed(launcher.location, (f"{name}: {answer}" for name, answer in files.items()))
-    said = (f"{name}: the backend does not deliver this file: {answer}" for name, answer in files.items())
+    complaints = (
+        f"{name}: the backend does not deliver this file: {answer}" for name, answer in files.items()
+    )
     no_index = any(name.startswith("index/") for name in files)
     suspects = frozenset(_DATA_FILE.findall(" ".join(f"<{name}>" for name in files)))
-    return Findings(tuple(said), no_index=no_index, undelivered=frozenset(files), suspects=suspects)
+    return Findings(tuple(complaints), no_index=no_index, undelivered=frozenset(files), suspects=suspects)
 
 
-def _said(words: str) -> Iterator[str]:
-    """Restic's messages without advice and retries."""
-    for told in messages(words):
-        text = " ".join(told.split())
-        if text and not _ASIDE.match(text):
+def _complaints(stderr: str) -> Iterator[str]:
+    """Yield the messages of ``restic check`` that report a problem, without its advice and retries."""
+    for message in messages(stderr):
+        text = " ".join(message.split())
+        if text and not _NOT_A_FINDING.match(text):
             yield text
 
 
-def parse(said: Iterable[str], answer: bytes = b"") -> Findings:
-    """Interpret the findings `said`. Restic's `answer` also lists damaged packs."""
+def parse(complaints: Iterable[str], answer: bytes = b"") -> Findings:
+    """Work out from the messages of ``restic check`` which packs, blobs, trees and snapshots are damaged.
+
+    Samples: ``pack ID: unexpected file size: got 100``, ``pack ID contains ... blob ID: ...``,
+    ``error for tree 1a2b3c4d``. `answer` is restic's stdout, which also lists damaged packs.
+    """
+    snapshots: set[str] = set()
     trees: set[str] = set()
     blobs: set[str] = set()
     broken = frozenset(re.findall(_ID, answer.decode("utf-8", "replace")))
     packs = dict.fromkeys(broken, 0)
-    partly: set[str] = set()
-    said = tuple(said)
-    for text in said:
+    partly_damaged: set[str] = set()
+    complaints = tuple(complaints)
+    for text in complaints:
+        snapshots.update(_SNAPSHOT.findall(text))
         trees.update(_TREE.findall(text))
-        if found := _PACK.match(text):
-            if found[2] == ":":
-                packs[found[1]] = int(found[3] or 0)
+        if match := _PACK.match(text):
+            pack, separator, bytes_left = match.groups()
+            if separator == ":":
+                packs[pack] = int(bytes_left or 0)
             else:
                 # restic has read its blobs one by one; if none is damaged, only the pack's header is
-                partly.add(found[1])
+                partly_damaged.add(pack)
                 blobs.update(_BLOB.findall(text))
     return Findings(
-        messages=said,
-        snapshots=frozenset(one for text in said for one in _SNAPSHOT.findall(text)),
+        messages=complaints,
+        snapshots=frozenset(snapshots),
         trees=frozenset(trees),
         blobs=frozenset(blobs),
-        packs={pack: size for pack, size in packs.items() if pack not in partly},
+        packs={pack: size for pack, size in packs.items() if pack not in partly_damaged},
         broken=broken,
-        no_index=any(_NO_INDEX in text for text in said),
+        no_index=any(_NO_INDEX in text for text in complaints),
     )
 
 
 def closed_by(error: HastewardError, location: str) -> str:
-    """The damage that prevents the repository from being opened, as text; "" if damage is not the reason."""
+    """Describe the damage that keeps the repository from opening; "" if `error` has another cause."""
     if _WITHHELD.search(error.message) or UNREACHABLE.search(error.message):
         return ""
     damage = re.search(r"config or key \w+ is damaged|LoadRaw\(<key/\w+>\)|<config/", error.message)
@@ -235,24 +261,24 @@ def _check_access_files(launcher: Launcher, locks: Query) -> AccessDamage:
     process = launcher.start(["key", "list", "--json", "--no-lock"])
     with ExitStack() as stack:
         stack.callback(process.end, 0)
-        asked = []
-        for lock in locks.answer().decode().split()[:_LOCKS]:
-            one = Query(launcher, ["cat", "lock", lock, "--no-lock"], doing=f"reading lock {lock}")
-            asked.append((lock, stack.enter_context(closing(one))))
-        damaged = tuple(lock for lock, one in asked if _is_damaged(one))
+        queries = []
+        for lock in locks.answer().decode().split()[:_MAX_LOCKS]:
+            query = Query(launcher, ["cat", "lock", lock, "--no-lock"], doing=f"reading lock {lock}")
+            queries.append((lock, stack.enter_context(closing(query))))
+        damaged = tuple(lock for lock, query in queries if _is_damaged(query))
         try:
             process.wait_finished(launcher.patience)
         except ResticStalled:
             raise process.stall_error("listing the keys", launcher.patience) from None
-        words = process.redact(process.stderr_text())
+        stderr = process.redact(process.stderr_text())
         _require_allowed(
-            launcher.location, (line for line in words.splitlines() if _DAMAGED_KEY.search(line))
+            launcher.location, (line for line in stderr.splitlines() if _DAMAGED_KEY.search(line))
         )
-        return AccessDamage(tuple(_DAMAGED_KEY.findall(words)), damaged)
+        return AccessDamage(tuple(_DAMAGED_KEY.findall(stderr)), damaged)
 
 
 def _is_damaged(lock: Query) -> bool:
-    """Whether the lock file is damaged. A lock that was removed in the meantime is not."""
+    """Return whether reading a lock file failed because of damage, and not because it was removed."""
     try:
         lock.answer()
     except HastewardError as error:

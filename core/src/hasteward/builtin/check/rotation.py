@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
 #: restic assigns files to parts by the first byte of their names
-_MOST_PARTS = 256
+_MAX_PARTS = 256
 #: with more parts to read again than this, all data is read
-_MOST_AGAIN = 16
+_MAX_REREAD_PARTS = 16
 _EPOCH = datetime.fromtimestamp(0, UTC)
 
 
@@ -30,7 +30,7 @@ class Share:
         return len(self.parts) == self.of > 0
 
     def __str__(self) -> str:
-        """``all``, ``part 7 of 30``, ``parts 7, 8 of 30``."""
+        """Return ``all``, ``part 7 of 30`` or ``parts 7, 8 of 30``."""
         if self.whole:
             return "all"
         return f"part{'s' if len(self.parts) > 1 else ''} {', '.join(map(str, self.parts))} of {self.of}"
@@ -41,25 +41,35 @@ NOTHING = Share((), 0)
 
 
 def share_due(now: datetime, last: datetime | None, days: int) -> Share:
-    """The parts to read `now` so that everything is read within `days`. `last` is the last check without
-    findings.
+    """Return the parts of the data to read `now`, so that everything is read within `days`.
 
-    If `last` is in the future, a clock was wrong, and only today's part is read.
+    These are the parts of all days since `last`, the last check without findings. If there was no such check,
+    or `last` is in the future because a clock was wrong, only today's part is read.
     """
     if days < 1:
         return NOTHING
-    of = min(days, _MOST_PARTS)
-    day = timedelta(days=days) / of
-    today = (now - _EPOCH) // day
-    read = today - 1 if last is None or last > now else (last - _EPOCH) // day
+    part_count = min(days, _MAX_PARTS)
+    day_length = timedelta(days=days) / part_count
+    today = (now - _EPOCH) // day_length
+    last_read_day = today - 1 if last is None or last > now else (last - _EPOCH) // day_length
     # restic checks the structure again for each part, so reading everything is cheaper than many parts
-    if 2 * (today - read) > of:
+    if 2 * (today - last_read_day) > part_count:
         return EVERYTHING
-    return Share(tuple(sorted(number % of + 1 for number in range(read + 1, today + 1))), of)
+    return Share(
+        tuple(sorted(number % part_count + 1 for number in range(last_read_day + 1, today + 1))), part_count
+    )
 
 
 def share_again(packs: Collection[str], due: Share) -> Share:
-    """The smallest parts that hold the files whose names begin with `packs`, unless they are in `due`."""
-    firsts = sorted(int(one, 16) for one in packs)
-    parts = tuple(first + 1 for first in firsts if not due.parts or first % due.of + 1 not in due.parts)
-    return EVERYTHING if len(parts) > _MOST_AGAIN else Share(parts, _MOST_PARTS)
+    """Return the parts to read in addition to `due`, so that earlier damage is checked again.
+
+    `packs` are the first bytes, in hex, of the names of the suspect files; restic assigns files to parts
+    by that byte. If there are too many parts, everything is read.
+    """
+
+    def is_due(first_byte: int) -> bool:
+        return bool(due.parts) and first_byte % due.of + 1 in due.parts
+
+    first_bytes = sorted(int(prefix, 16) for prefix in packs)
+    parts = tuple(first_byte + 1 for first_byte in first_bytes if not is_due(first_byte))
+    return EVERYTHING if len(parts) > _MAX_REREAD_PARTS else Share(parts, _MAX_PARTS)

@@ -17,8 +17,8 @@ if TYPE_CHECKING:
     from hasteward.cli.paint import Paint
 
 #: a lost disk can cause thousands of lines
-_SHOWN = 20
-_LACKS = {
+_MAX_SHOWN = 20
+_REASONS = {
     DamagedPart.DATA: "a part of its data is damaged or missing",
     DamagedPart.MANIFEST: "its manifest is damaged or missing; its data can be exported by id",
     DamagedPart.SNAPSHOT: "only its manifest exists: the snapshot was lost or removed",
@@ -27,11 +27,11 @@ _LACKS = {
 
 
 def check(data: RepositoryCheckData, paint: Paint) -> Iterable[str]:
-    """The result, the damaged backups, the ones that can be restored, and the next commands."""
+    """Yield the report's lines: the result, the damaged and the restorable backups, and the next steps."""
     count = counted(data.backups, "backup")
     if data.whole:
         if data.backups:
-            yield f"{paint.good('No damage')} in {data.location}: {count}; {_read(data)}"
+            yield f"{paint.good('No damage')} in {data.location}: {count}; {_what_was_read(data)}"
         else:
             yield f"{paint.warn('No backups')} in {data.location}: nothing can be restored from it"
         if data.leftovers:
@@ -42,43 +42,42 @@ def check(data: RepositoryCheckData, paint: Paint) -> Iterable[str]:
         return
     if data.damaged:
         lost = f"{len(data.damaged)} of {count} cannot be restored"
-        yield f"{paint.bad('Damaged')}: {lost}; {_read(data)}"
-        rows = [
-            (
-                one.id[:8],
-                moment(one.time),
-                one.type,
-                one.namespace,
-                one.cluster,
-                _LACKS[DamagedPart(one.lacks)],
-            )
-            for one in data.damaged[:_SHOWN]
-        ]
-        yield from table(("ID", "TIME", "TYPE", "NAMESPACE", "CLUSTER", "WHY"), rows)
-        yield from _more(len(data.damaged))
+        yield f"{paint.bad('Damaged')}: {lost}; {_what_was_read(data)}"
+        yield from _damaged_backups_table(data)
     else:
-        yield f"{paint.warn('Damaged')}, but no backup is known to be hurt ({count}); {_read(data)}"
+        yield f"{paint.warn('Damaged')}, but no backup is known to be hurt ({count}); {_what_was_read(data)}"
     yield ""
     yield "Backups that can be restored, as far as their data was read:"
-    left = [
+    rows = [
         (
-            one.namespace,
-            one.cluster,
-            one.engine,
-            f"{one.whole} of {one.backups}",
-            f"{one.newest[:8]} {moment(one.time)}" if one.time else paint.bad("none"),
+            cluster.namespace,
+            cluster.cluster,
+            cluster.engine,
+            f"{cluster.whole} of {cluster.backups}",
+            f"{cluster.newest[:8]} {moment(cluster.time)}" if cluster.time else paint.bad("none"),
         )
-        for one in data.clusters
+        for cluster in data.clusters
     ]
-    yield from table(("NAMESPACE", "CLUSTER", "ENGINE", "BACKUPS", "NEWEST"), left)
+    yield from table(("NAMESPACE", "CLUSTER", "ENGINE", "BACKUPS", "NEWEST"), rows)
     yield ""
-    yield from (f"found: {text}" for text in data.findings[:_SHOWN])
-    yield from _more(len(data.findings))
+    yield from (f"found: {text}" for text in data.findings[:_MAX_SHOWN])
+    yield from _truncation_note(len(data.findings))
     for text in data.next:
         yield from indented_hint(text)
 
 
-def _read(data: RepositoryCheckData) -> str:
+def _damaged_backups_table(data: RepositoryCheckData) -> Iterable[str]:
+    rows = []
+    for backup in data.damaged[:_MAX_SHOWN]:
+        reason = _REASONS[DamagedPart(backup.lacks)]
+        rows.append(
+            (backup.id[:8], moment(backup.time), backup.type, backup.namespace, backup.cluster, reason)
+        )
+    yield from table(("ID", "TIME", "TYPE", "NAMESPACE", "CLUSTER", "WHY"), rows)
+    yield from _truncation_note(len(data.damaged))
+
+
+def _what_was_read(data: RepositoryCheckData) -> str:
     share = Share(data.read.parts, data.read.of)
     if data.read_again and not share.whole:
         due = f"{share} of the data and " if share.parts else ""
@@ -86,16 +85,16 @@ def _read(data: RepositoryCheckData) -> str:
     return f"{share} of the data was read" if share.parts else "no data was read, only the structure"
 
 
-def _more(count: int) -> Iterable[str]:
-    if count > _SHOWN:
-        yield f"... and {count - _SHOWN} more (--output json has them all)"
+def _truncation_note(count: int) -> Iterable[str]:
+    if count > _MAX_SHOWN:
+        yield f"... and {count - _MAX_SHOWN} more (--output json has them all)"
 
 
 def metrics(data: RepositoryCheckData) -> Iterator[str]:
-    """Whether there is damage, and how many backups it affects."""
-    where = {"repository": data.location}
-    yield from gauge("repository_check_result", "1: no damage was found.", [(where, float(data.whole))])
-    yield from gauge("repository_check_timestamp", "Time of the check.", [(where, data.time.timestamp())])
+    """Yield Prometheus gauges for the check's result, its time, and the number of damaged backups."""
+    labels = {"repository": data.location}
+    yield from gauge("repository_check_result", "1: no damage was found.", [(labels, float(data.whole))])
+    yield from gauge("repository_check_timestamp", "Time of the check.", [(labels, data.time.timestamp())])
     yield from gauge(
-        "repository_damaged_backups", "Backups that cannot be restored.", [(where, len(data.damaged))]
+        "repository_damaged_backups", "Backups that cannot be restored.", [(labels, len(data.damaged))]
     )

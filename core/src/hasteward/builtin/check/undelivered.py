@@ -18,33 +18,41 @@ _TRIED = re.compile(
 )
 
 
-def undelivered(launcher: Launcher, words: str, error: HastewardError) -> dict[str, str]:
-    """The files by kind and id, ``data/3f…``, each with the backend's last answer about it.
+def undelivered(launcher: Launcher, stderr: str, error: HastewardError) -> dict[str, str]:
+    """Return the files (``data/3f…``) that the backend lists but does not deliver, with its last answers.
 
-    `words` is the stderr of a check that did not finish. Raises `error` unless particular files caused that.
+    `stderr` is from a check that did not finish. Raises `error` unless particular files caused that.
     """
-    waiting: dict[tuple[str, str], str] = {}
-    for text in messages(words):
-        if found := _TRIED.match(text):
-            waiting.pop((found[1], found[2]), None)
-            if found[3]:
-                waiting[found[1], found[2]] = found[3]
-    names: dict[str, str] = {}
-    for kind in {kind for kind, _ in waiting}:
+    retrying = _unfinished_retries(stderr)
+    answers: dict[str, str] = {}
+    for kind in {kind for kind, _ in retrying}:
         listed = {"data": "packs", "index": "index"}[kind]
         try:
             ids = launcher.run(["list", listed, "--no-lock"], doing=f"listing the files in {kind}")
         except HastewardError:
             # the whole backend fails, not just one file
             raise error from None
-        answers = ((one, waiting.get((kind, one[:10]))) for one in ids.decode().split())
-        names.update({f"{kind}/{one}": answer for one, answer in answers if answer})
-    if not names:
+        for file_id in ids.decode().split():
+            if answer := retrying.get((kind, file_id[:10])):
+                answers[f"{kind}/{file_id}"] = answer
+    if not answers:
         raise error
-    return names
+    return answers
 
 
-def messages(words: str) -> Iterator[str]:
-    """Restic's messages, one for each line. Before 0.18 they are plain text, not JSON."""
-    for line in words.splitlines():
+def _unfinished_retries(stderr: str) -> dict[tuple[str, str], str]:
+    """Return the last error of each file that restic was still retrying, by kind and shortened id."""
+    retrying: dict[tuple[str, str], str] = {}
+    for text in messages(stderr):
+        if match := _TRIED.match(text):
+            kind, short_id, answer = match.groups()
+            retrying.pop((kind, short_id), None)
+            if answer:
+                retrying[kind, short_id] = answer
+    return retrying
+
+
+def messages(stderr: str) -> Iterator[str]:
+    """Yield the message in each line of restic's stderr. Before 0.18 the lines are plain text, not JSON."""
+    for line in stderr.splitlines():
         yield str(json.loads(line).get("message", "")) if line.startswith("{") else line

@@ -31,32 +31,36 @@ WITHIN = Setting(
 
 
 def _text(data: CopyData, paint: Paint) -> Iterable[str]:
+    """Yield the plan of a dry run, and for each target its error or what it has received."""
     from hasteward.cli.human import dry_run
     from hasteward.cli.render.hints import indented_hint
     from hasteward.domain.units import size
 
     if data.dry_run and data.plan:
         yield from dry_run(data.plan, paint)
-    for one in data.targets:
-        if one.error:
-            yield f"{paint.bad(one.location)}: {one.error.message}"
-            yield from indented_hint(one.error.hint)
-        elif not data.dry_run or not one.copied:
-            new = f"{len(one.copied)} copied ({size(one.size)})" if one.copied else "nothing new"
-            yield f"{paint.good(one.location)}: {new}" + (f", {one.there} already there" if one.there else "")
+    for target in data.targets:
+        if target.error:
+            yield f"{paint.bad(target.location)}: {target.error.message}"
+            yield from indented_hint(target.error.hint)
+        elif not data.dry_run or not target.copied:
+            new = f"{len(target.copied)} copied ({size(target.size)})" if target.copied else "nothing new"
+            existing = f", {target.there} already there" if target.there else ""
+            yield f"{paint.good(target.location)}: {new}{existing}"
 
 
 def _work(inputs: Inputs) -> Work:
+    """Build the copy request from the command line, validating --to and --within."""
     from hasteward.builtin.copy.request import CopyRequest
     from hasteward.cli.repositories import named_repository
     from hasteward.domain.retention_policy import SPAN, before
     from hasteward.domain.snapshot import SnapshotFilter
 
-    chosen = inputs.settings
-    names = chosen.items("to")
+    settings = inputs.settings
+    names = settings.items("to")
     if not names:
         raise InvalidInput("--to is required", hint="name the repository to copy to", code="setting.missing")
-    kind, within = chosen.text("type"), chosen.text("within")
+    kind = settings.text("type")
+    within = settings.text("within")
     if not re.fullmatch(SPAN, within):
         text = f"--within: {within!r} is not a duration"
         raise InvalidInput(text, hint="use years, months, days and hours, as in 1y5m7d2h")
@@ -64,9 +68,9 @@ def _work(inputs: Inputs) -> Work:
         inputs.repository(),
         tuple(named_repository(inputs, name) for name in names),
         SnapshotFilter(
-            chosen.text("engine").lower(),
-            chosen.text("namespace"),
-            chosen.text("cluster"),
+            settings.text("engine").lower(),
+            settings.text("namespace"),
+            settings.text("cluster"),
             "" if kind == "all" else kind,
             clusters=inputs.limits,
         ),

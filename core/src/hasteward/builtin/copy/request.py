@@ -51,27 +51,30 @@ class CopyData(Result):
 
     @property
     def status(self) -> ExitCode:
-        """PARTIAL if one of them has not received everything."""
-        return ExitCode.PARTIAL if any(one.error for one in self.targets) else ExitCode.OK
+        """The exit status: PARTIAL if a target has not received everything."""
+        return ExitCode.PARTIAL if any(target.error for target in self.targets) else ExitCode.OK
 
     @property
     def errors_within(self) -> tuple[ErrorData, ...]:
-        """Those of the targets."""
-        return tuple(one.error for one in self.targets if one.error)
+        """The errors of the targets that have failed."""
+        return tuple(target.error for target in self.targets if target.error)
 
     def summarize(self) -> dict[str, Any]:
-        """Totals for all repositories. `failed` has the errors of those that did not receive everything."""
+        """Return the totals over all targets, and under `failed` the error of each target that has failed."""
         return {
-            "copied": sum(len(one.copied) for one in self.targets),
-            "there": sum(one.there for one in self.targets),
-            "size": sum(one.size for one in self.targets),
-            "failed": {one.location: one.error.message for one in self.targets if one.error},
+            "copied": sum(len(target.copied) for target in self.targets),
+            "there": sum(target.there for target in self.targets),
+            "size": sum(target.size for target in self.targets),
+            "failed": {target.location: target.error.message for target in self.targets if target.error},
         }
 
 
 @dataclass(slots=True)
-class _Target:
-    """A target during the run."""
+class _CopyTarget:
+    """The state of one target repository during the run.
+
+    `lacks` are the backups to copy to it; `there` is the number that it already has.
+    """
 
     request: RepositoryRequest
     repository: Repository | None = None
@@ -85,7 +88,7 @@ class _Target:
 
     @property
     def size(self) -> int:
-        return sum(one.backup.size or 0 for one in self.lacks)
+        return sum(missing.backup.size or 0 for missing in self.lacks)
 
     def __str__(self) -> str:
         return f"{counted(len(self.lacks), 'backup')} ({size(self.size)}) to {self.location}"
@@ -109,39 +112,32 @@ class CopyRequest:
         return self.wanted.engine, self.wanted.namespace, self.wanted.cluster
 
     def perform(self, run: Execution) -> CopyData:
-        """Copy them. Existing copies are skipped, so the next run completes one that was killed."""
+        """Copy to each target the backups that it lacks. A target's error is raised only if all have failed.
+
+        Existing copies are skipped, so the next run completes a run that was killed.
+        """
         source = run.repository(self.repository)
         source.prefetch("snapshots")
-        targets = [self._begin(run, request) for request in self.targets]
+        targets = [self._start_opening(run, request) for request in self.targets]
         info = source.open()
-        found = source.snapshots()
+        snapshots = source.snapshots()
         for target in targets:
-            self._compare(target, info.id, found)
-        if all(target.error for target in targets):
-            raise targets[0].error or AssertionError
+            self._find_missing_backups(target, info.id, snapshots)
+        _raise_if_all_failed(targets)
         plan = _plan(info.location, targets)
         if plan is not None and run.approve(plan):
-            # the lock is on the whole repository, so any snapshot will do
-            with holding(
-                source, next(lack.backup.id for target in targets for lack in target.lacks)
-            ) as is_held:
-                is_held()
-                for target in targets:
-                    _copy(run, source, target)
-                    if target.repository and not target.error:
-                        after_writing(run, target.request, target.repository, target.size)
-            if all(target.error for target in targets):
-                raise targets[0].error or AssertionError
+            _copy_to_all(run, source, targets)
+            _raise_if_all_failed(targets)
         return CopyData(
             info.location,
-            tuple(_data(target) for target in targets),
+            tuple(_target_data(target) for target in targets),
             dry_run=run.dry_run,
             plan=plan_data(plan) if plan else None,
         )
 
-    def _begin(self, run: Execution, request: RepositoryRequest) -> _Target:
+    def _start_opening(self, run: Execution, request: RepositoryRequest) -> _CopyTarget:
         """Start opening and listing the target in the background."""
-        target = _Target(request)
+        target = _CopyTarget(request)
         try:
             target.repository = run.repository(request, beside=self.repository)
             target.repository.prefetch("snapshots")
@@ -149,56 +145,84 @@ class CopyRequest:
             target.error = error
         return target
 
-    def _compare(self, target: _Target, source: str, found: Sequence[Snapshot]) -> None:
+    def _find_missing_backups(
+        self, target: _CopyTarget, source_id: str, source_snapshots: Sequence[Snapshot]
+    ) -> None:
+        """Store in `target` which backups it lacks, or the error that prevents copying to it."""
         if target.repository is None:
             return
         try:
-            if target.repository.open().id == source:
+            if target.repository.open().id == source_id:
                 raise InvalidInput(
                     f"{target.location} is the repository itself, or a copy of its files",
                     hint="create a separate one: hasteward init --from",
                     code="copy.same",
                 )
-            there = target.repository.snapshots()
-            target.lacks, target.there = lacking(found, there, self.wanted, self.since)
+            existing = target.repository.snapshots()
+            target.lacks, target.there = lacking(source_snapshots, existing, self.wanted, self.since)
         except RepositoryMissing as error:
-            error.hint = self._creating(target.request, error.hint)
+            error.hint = self._init_hint(target.request, error.hint)
             target.error = error
         except HastewardError as error:
             target.error = error
 
-    def _creating(self, target: RepositoryRequest, hint: str) -> str:
-        """The hint for a missing target, with the source's chunker, so that both share common data."""
+    def _init_hint(self, target: RepositoryRequest, hint: str) -> str:
+        """Rewrite the hint for a missing target so that it suggests ``init --from SOURCE`` where possible.
+
+        The target then gets the source's chunker, so that copies and its own backups share their data.
+        """
         source = self.repository
-        plain = command_for(target.location, target.words, "init")
+        plain_init = command_for(target.location, target.words, "init")
         if target.words == target.flags:
             # its URL has a password and is not printed, so the command would create the source
-            return hint.replace(plain, "use `hasteward init --from`")
+            return hint.replace(plain_init, "use `hasteward init --from`")
         if source.words == source.flags or source.flags not in {(), target.flags}:
             return hint  # --from cannot say how to open the source
-        like = command_for(target.location, target.words, "init", "--from", source.words[1])
-        return hint.replace(plain, like)
+        init_from_source = command_for(target.location, target.words, "init", "--from", source.words[1])
+        return hint.replace(plain_init, init_from_source)
 
 
-def _plan(source: str, targets: Sequence[_Target]) -> Plan | None:
-    """The plan; None if there is nothing to copy."""
+def _raise_if_all_failed(targets: Sequence[_CopyTarget]) -> None:
+    errors = [target.error for target in targets if target.error]
+    if len(errors) == len(targets):
+        raise errors[0]
+
+
+def _plan(source: str, targets: Sequence[_CopyTarget]) -> Plan | None:
+    """Return a plan with a step for each target that lacks backups, or None if there is nothing to copy."""
     steps = tuple(Step(f"copy {target}", Reversal.REVERSIBLE) for target in targets if target.lacks)
     return Plan(f"copy backups from {source}", steps) if steps else None
 
 
-def _copy(run: Execution, source: Repository, target: _Target) -> None:
+def _copy_to_all(run: Execution, source: Repository, targets: Sequence[_CopyTarget]) -> None:
+    """Copy to one target after the other, while a lock keeps prunes away from the source."""
+    # The lock is on the whole repository, so any snapshot will do.
+    any_backup = next(target.lacks[0].backup for target in targets if target.lacks)
+    with holding(source, any_backup.id) as wait_for_lock:
+        wait_for_lock()
+        for target in targets:
+            _copy_to_target(run, source, target)
+            if target.repository and not target.error:
+                after_writing(run, target.request, target.repository, target.size)
+
+
+def _copy_to_target(run: Execution, source: Repository, target: _CopyTarget) -> None:
+    """Copy the missing backups to one target and check that they arrived. An error is stored in `target`."""
     from hasteward.builtin.copy.restic import copy
 
     if target.repository is None or not target.lacks:
         return
-    parts = {part.id: part.size or 0 for lack in target.lacks for part in lack.parts}
-    total = sum(parts.values())
+    sizes = {}
+    for missing in target.lacks:
+        for part in missing.parts:
+            sizes[part.id] = part.size or 0
+    total = sum(sizes.values())
     run.recorder.emit(PhaseStarted("copy", str(target)))
     try:
         copy(
             launcher_of(source),
             launcher_of(target.repository),
-            parts,
+            sizes,
             lambda done: run.recorder.emit(Progress("copy", done, total)),
         )
         _require_arrived(target.lacks, target.repository.snapshots())
@@ -209,9 +233,12 @@ def _copy(run: Execution, source: Repository, target: _Target) -> None:
         run.recorder.emit(StepDone("copy", f"copied {target}"))
 
 
-def _require_arrived(lacks: Sequence[MissingBackup], there: Sequence[Snapshot]) -> None:
-    """Restic passes over a snapshot that is gone, and reports success."""
-    if missing := [backup.short_id for backup in not_arrived(lacks, there)]:
+def _require_arrived(copied: Sequence[MissingBackup], target_snapshots: Sequence[Snapshot]) -> None:
+    """Raise RunFailed if a copied backup is not complete in the target.
+
+    Restic skips a snapshot that has vanished from the source, and still reports success.
+    """
+    if missing := [backup.short_id for backup in not_arrived(copied, target_snapshots)]:
         raise RunFailed(
             f"{some_of(missing)} was not copied completely: a prune has removed all or part of it",
             hint="run the same command again",
@@ -219,12 +246,11 @@ def _require_arrived(lacks: Sequence[MissingBackup], there: Sequence[Snapshot]) 
         )
 
 
-def _data(target: _Target) -> CopyTargetData:
-    failed = target.error is not None
-    return CopyTargetData(
-        target.location,
-        () if failed else tuple(lack.backup.id for lack in target.lacks),
-        target.there,
-        0 if failed else target.size,
-        error_data(target.error) if target.error else None,
-    )
+def _target_data(target: _CopyTarget) -> CopyTargetData:
+    """Return the result for one target. After an error, nothing is reported as copied."""
+    if target.error is not None:
+        return CopyTargetData(
+            target.location, copied=(), there=target.there, size=0, error=error_data(target.error)
+        )
+    copied = tuple(missing.backup.id for missing in target.lacks)
+    return CopyTargetData(target.location, copied=copied, there=target.there, size=target.size, error=None)

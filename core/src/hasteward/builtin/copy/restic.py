@@ -12,8 +12,8 @@ from hasteward.adapters.restic.process import Launcher
 
 #: the kernel limits the arguments to 2 MiB
 _IDS_AT_ONCE = 20_000
-_BEGUN = re.compile(rb"^snapshot ([0-9a-f]{8}) of ", re.MULTILINE)
-_SHARE = re.compile(rb"([0-9.]+)%  *\d+ / \d+ packs")
+_SNAPSHOT_START = re.compile(rb"^snapshot ([0-9a-f]{8}) of ", re.MULTILINE)
+_PERCENTAGE = re.compile(rb"([0-9.]+)%  *\d+ / \d+ packs")
 
 
 def copy(source: Launcher, target: Launcher, sizes: Mapping[str, int], tell: Callable[[int], None]) -> None:
@@ -23,25 +23,32 @@ def copy(source: Launcher, target: Launcher, sizes: Mapping[str, int], tell: Cal
     already added to the index, which it writes every 10 minutes, is not copied again.
     """
     pair = reading_from(target, source)
-    ids, before = list(sizes), 0
+    ids = list(sizes)
+    copied_bytes = 0
     for start in range(0, len(ids), _IDS_AT_ONCE):
-        some = {one: sizes[one] for one in ids[start : start + _IDS_AT_ONCE]}
-        listening = replace(pair, listen=_progress(some, before, tell))
+        batch = {snapshot_id: sizes[snapshot_id] for snapshot_id in ids[start : start + _IDS_AT_ONCE]}
+        listening = replace(pair, listen=_progress_listener(batch, copied_bytes, tell))
         # --no-lock applies only to the source; the target is locked
-        run_locking(listening, ["copy", "--no-lock", *some], doing="copying snapshots")
-        before += sum(some.values())
+        run_locking(listening, ["copy", "--no-lock", *batch], doing="copying snapshots")
+        copied_bytes += sum(batch.values())
 
 
-def _progress(sizes: Mapping[str, int], before: int, tell: Callable[[int], None]) -> Callable[[bytes], None]:
-    """Parse restic's output: it reports the start of each snapshot, and then its progress."""
-    short = {one[:8].encode(): size for one, size in sizes.items()}
+def _progress_listener(
+    sizes: Mapping[str, int], bytes_before: int, tell: Callable[[int], None]
+) -> Callable[[bytes], None]:
+    """Return a listener that estimates the copied bytes from restic's output, and passes them to `tell`.
+
+    Restic prints ``snapshot 1a2b3c4d of ...`` when it starts a snapshot, then ``50.00%  1 / 2 packs``.
+    """
+    size_by_short_id = {snapshot_id[:8].encode(): size for snapshot_id, size in sizes.items()}
 
     def listen(printed: bytes) -> None:
-        begun = list(_BEGUN.finditer(printed))
-        if not begun:
+        starts = list(_SNAPSHOT_START.finditer(printed))
+        if not starts:
             return
-        *earlier, last = (short.get(one[1], 0) for one in begun)
-        shares = _SHARE.findall(printed, begun[-1].end())
-        tell(before + sum(earlier) + int(last * float(shares[-1]) / 100 if shares else 0))
+        *finished_sizes, current_size = (size_by_short_id.get(start[1], 0) for start in starts)
+        percentages = _PERCENTAGE.findall(printed, starts[-1].end())
+        percent = float(percentages[-1]) if percentages else 0
+        tell(bytes_before + sum(finished_sizes) + int(current_size * percent / 100))
 
     return listen

@@ -33,73 +33,98 @@ def lacking(
     wanted: SnapshotFilter,
     since: datetime | None = None,
 ) -> tuple[list[MissingBackup], int]:
-    """The backups of `source` that match `wanted`, are not older than `since` and are not complete in
-    `target`, newest first; and the number of those that are complete. Recovered snapshots count only if
-    their type is asked for.
+    """Return the backups that are not complete in `target`, newest first, and the number that are.
+
+    Only backups of `source` that match `wanted` and are not older than `since` count. Recovered snapshots
+    count only if their type is asked for.
     """
-    present = {_content(one) for one in target}
-    by_id = {one.id: one for one in source}
-    verdicts: dict[str, list[Snapshot]] = defaultdict(list)
-    records: dict[str, list[Snapshot]] = defaultdict(list)
-    for one in source:
-        if one.tags.type == SnapshotType.VERDICT:
-            verdicts[one.tags.subject].append(one)
-        elif one.tags.type in {SnapshotType.ACCEPTED, SnapshotType.RETIRED}:
-            records[one.tags.subject].append(one)
+    present = {_copy_key(snapshot) for snapshot in target}
+    by_id = {snapshot.id: snapshot for snapshot in source}
+    verdicts = _by_subject(source, {SnapshotType.VERDICT})
+    records = _by_subject(source, {SnapshotType.ACCEPTED, SnapshotType.RETIRED})
     pins = _lacking_pins(source, present)
-    found, complete = [], 0
+    missing = []
+    complete = 0
     for entry in entries(source):
         backup = entry.snapshot
-        own = records.get(f"{backup.tags.engine}/{backup.cluster}", ())
-        news = [record for record in own if _is_about(record, entry) and _content(record) not in present]
-        for record, pin in pins[backup.path]:
-            # The target may have only an older backup, which this one would displace.
-            displaces = _content(backup) not in present and record.time <= backup.time < pin.until(
-                DEFAULT_DAYS
-            )
-            if (pin.names(backup) or displaces) and _content(record) not in present:
-                news.append(record)
-        # a record may be much newer than its backup
-        is_old = since is not None and backup.time < since and not (news and _content(backup) in present)
+        is_present = _copy_key(backup) in present
+        cluster_records = records.get(f"{backup.tags.engine}/{backup.cluster}", ())
+        related = [record for record in cluster_records if _is_about(record, entry)]
+        related += _pins_to_copy(backup, pins[backup.path], is_present=is_present)
+        new_records = [record for record in related if _copy_key(record) not in present]
+        # A record may be much newer than its backup, so an old copy still receives new records.
+        is_old = since is not None and backup.time < since and not (new_records and is_present)
         if not wanted.matches(backup) or is_old or (backup.is_recovered and not wanted.type):
             continue
-        about = subject(backup.tree, entry.manifest_tree)
-        beside = [by_id[entry.manifest_id], *verdicts[about]] if entry.proven else []
-        parts = tuple(one for one in (*news, *beside, backup) if _content(one) not in present)
-        present.update(map(_content, news))
+        own_verdicts = verdicts[subject(backup.tree, entry.manifest_tree)]
+        proof = [by_id[entry.manifest_id], *own_verdicts] if entry.proven else []
+        parts = tuple(part for part in (*new_records, *proof, backup) if _copy_key(part) not in present)
+        present.update(map(_copy_key, new_records))
         if parts:
-            found.append(MissingBackup(backup, parts, entry.proven))
+            missing.append(MissingBackup(backup, parts, entry.proven))
         else:
             complete += 1
-    return found, complete
+    return missing, complete
+
+
+def _by_subject(snapshots: Sequence[Snapshot], types: set[str]) -> defaultdict[str, list[Snapshot]]:
+    """Group the records of these types by their subject tag."""
+    groups = defaultdict(list)
+    for snapshot in snapshots:
+        if snapshot.tags.type in types:
+            groups[snapshot.tags.subject].append(snapshot)
+    return groups
+
+
+def _pins_to_copy(
+    backup: Snapshot, pins: Sequence[tuple[Snapshot, Pin]], *, is_present: bool
+) -> list[Snapshot]:
+    """Return the pin records that must be copied with `backup`.
+
+    These are its own pins and, if the target lacks the backup, the pins that were in force when it was
+    taken: the target may have only an older backup, which the new copy would displace.
+    """
+    records = []
+    for record, pin in pins:
+        displaces = not is_present and record.time <= backup.time < pin.until(DEFAULT_DAYS)
+        if pin.names(backup) or displaces:
+            records.append(record)
+    return records
 
 
 def _lacking_pins(
     source: Sequence[Snapshot], present: set[Hashable]
 ) -> dict[str, list[tuple[Snapshot, Pin]]]:
-    """The pins that are not released and not in the target, with their records, by the path of the backup."""
+    """Return the unreleased pins that the target lacks, with their records, by the path of the backup."""
     accepted = accepted_ids(source)
     pins = defaultdict(list)
     for record in source:
         pin = Pin.of(record)
-        if pin and not pin.is_released(accepted) and _content(record) not in present:
+        if pin and not pin.is_released(accepted) and _copy_key(record) not in present:
             pins[pin.path].append((record, pin))
     return pins
 
 
 def _is_about(record: Snapshot, entry: SnapshotEntry) -> bool:
+    """Return whether a record retires the backup's series or accepts one of the backup's gaps."""
     if record.tags.type == SnapshotType.RETIRED:
         return record.tags.selection == entry.snapshot.tags.selection and entry.snapshot.time <= record.time
     return any(gap.id in accepted_ids([record]) for gap in entry.gaps)
 
 
 def not_arrived(copied: Sequence[MissingBackup], target: Sequence[Snapshot]) -> list[Snapshot]:
-    """The backups that `target` lacks after they were copied, or has without their manifest."""
-    present = {
-        (_content(entry.snapshot), proven) for entry in entries(target) for proven in (False, entry.proven)
-    }
-    return [lack.backup for lack in copied if (_content(lack.backup), lack.proven) not in present]
+    """Return the backups that `target` still lacks after the copy, or that have lost their manifest."""
+    target_entries = list(entries(target))
+    present = {_copy_key(entry.snapshot) for entry in target_entries}
+    with_manifest = {_copy_key(entry.snapshot) for entry in target_entries if entry.proven}
+
+    def has_arrived(copy: MissingBackup) -> bool:
+        candidates = with_manifest if copy.proven else present
+        return _copy_key(copy.backup) in candidates
+
+    return [copy.backup for copy in copied if not has_arrived(copy)]
 
 
-def _content(snapshot: Snapshot) -> Hashable:
+def _copy_key(snapshot: Snapshot) -> Hashable:
+    """Return a key that is equal for a snapshot and its copies, whose ids differ."""
     return snapshot.time, snapshot.tree, snapshot.path, snapshot.tags

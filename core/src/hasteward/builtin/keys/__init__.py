@@ -7,7 +7,7 @@ from hasteward.hookspecs import CommandSpec, hookimpl
 
 @hookimpl
 def commands() -> tuple[CommandSpec, ...]:
-    """Its commands."""
+    """Register the ``key`` commands."""
     return (
         CommandSpec(
             "key list",

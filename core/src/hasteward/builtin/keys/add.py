@@ -50,19 +50,22 @@ def _text(data: KeyChangeData, paint: Paint) -> Iterable[str]:
     yield f"{paint.good('Key ' + data.added.id[:8])} is added for the password from {data.place}"
 
 
-def _new(inputs: Inputs) -> Password:
+def _new_password_source(inputs: Inputs) -> Password:
+    """Return the source of the new password. Raise InvalidInput unless exactly one source is given."""
     from hasteward.ports.request import PasswordCommand, PasswordFile, PasswordSecret
 
     settings = inputs.settings
-    given = [one for one in map(settings.resolved, (one.name for one in NEW)) if one.value]
+    sources = [settings.resolved(setting.name) for setting in NEW]
+    given = [source for source in sources if source.value]
     if len(given) != 1:
-        *others, last = (one.flag for one in NEW)
+        *others, last = (setting.flag for setting in NEW)
         raise InvalidInput(
             f"the new password is {'given twice' if given else 'not given'}",
             hint=f"give one of {', '.join(others)} and {last}",
             code="key.new_password",
         )
-    name, place = given[0].setting.name, given[0].place
+    name = given[0].setting.name
+    place = given[0].place
     if name == "new_password_command":
         return PasswordCommand(settings.items(name), place, inputs.environment())
     where = settings.text(name)
@@ -73,7 +76,7 @@ def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.keys.request import KeyAddRequest
 
     repository = inputs.repository()
-    request = KeyAddRequest(repository, _new(inputs), repository.access)
+    request = KeyAddRequest(repository, _new_password_source(inputs), repository.access)
     return Work(request, _text)
 
 

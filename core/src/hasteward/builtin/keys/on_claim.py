@@ -1,4 +1,4 @@
-"""The keys of a repository that only a worker can reach."""
+"""The keys of a repository on a PVC, which only a worker can reach."""
 
 from __future__ import annotations
 
@@ -13,14 +13,14 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class KeyCall:
-    """Call a method of the repository's `KeyRing`. Without one, return the password that has opened it."""
+    """A request to call a method of the repository's `KeyRing` in the worker."""
 
     repository: RepositoryRequest
     method: str = ""
     arguments: tuple[str | Key, ...] = field(default=(), repr=False)
 
     def perform(self, run: Execution) -> Any:
-        """Call it."""
+        """Call `method` on the repository's keys. If it is "", return the password that has opened it."""
         from hasteward.builtin.keys.restic import ResticKeys
 
         launcher = run.launcher(self.repository)
@@ -30,26 +30,27 @@ class KeyCall:
 
 
 class KeysOnClaim:
-    """Implements `hasteward.ports.keys.KeyRing`."""
+    """Implements `hasteward.ports.keys.KeyRing` by sending each call to the worker that mounts the PVC."""
 
     def __init__(self, run: Execution, repository: RepositoryRequest) -> None:
-        self._run, self._repository = run, repository
+        self._run = run
+        self._repository = repository
 
     def password(self) -> str:
-        """The password that was given, in the form that opens the repository."""
-        return str(self._call(""))
+        """Return the given password in the form that opens the repository, with or without its spaces."""
+        return str(self._call_in_worker(""))
 
     def list(self, password: str) -> list[Key]:
-        """Every key."""
-        return [*self._call("list", password)]
+        """Return all keys of the repository, which is opened with `password`."""
+        return list(self._call_in_worker("list", password))
 
     def add(self, password: str, new: str) -> None:
-        """Add a key."""
-        self._call("add", password, new)
+        """Open the repository with `password`, and add a key for the password `new`."""
+        self._call_in_worker("add", password, new)
 
     def remove(self, password: str, key: Key) -> None:
-        """Remove a key."""
-        self._call("remove", password, key)
+        """Open the repository with `password`, and remove `key`."""
+        self._call_in_worker("remove", password, key)
 
-    def _call(self, method: str, *arguments: str | Key) -> Any:
+    def _call_in_worker(self, method: str, *arguments: str | Key) -> Any:
         return self._run.perform(KeyCall(self._repository, method, arguments))

@@ -15,12 +15,12 @@ from hasteward.domain.errors import InvalidInput, Refused, RunFailed
 from hasteward.ports.keys import Key
 from hasteward.ports.kubernetes import SECRETS, Kubernetes
 
-_FOLLOWING = ".next"
-_REPLACED = ".old-"
+_NEXT_SUFFIX = ".next"
+_OLD_SUFFIX = ".old-"
 
 
 def new_password() -> str:
-    """A random password with 256 bits, which can be typed."""
+    """Return a random password of 256 bits that can be typed."""
     return secrets.token_urlsafe(32)
 
 
@@ -39,32 +39,35 @@ class PasswordInFile:
                 code="key.no_place",
             )
 
-    def _beside(self, suffix: str) -> Path:
+    def _sibling(self, suffix: str) -> Path:
         return self._path.with_name(self._path.name + suffix)
 
     def read(self) -> str:
-        """The password, read like every command reads it."""
+        """Return the current password, read as every command reads it."""
         return from_file(str(self._path), self.name).strip()
 
     def following(self) -> str:
-        """The next password. Its file has the same owner and mode."""
-        file = self._beside(_FOLLOWING)
+        """Return the next password from ``FILE.next``, generating it unless an interrupted rotation has.
+
+        The new file gets the owner and mode of the password file.
+        """
+        file = self._sibling(_NEXT_SUFFIX)
         if not file.exists():
             self._write(file, new_password())
         return from_file(str(file), self.name).strip()
 
     def replace(self, key: Key) -> None:
-        """Replace the file by a rename, which is atomic."""
-        self._write(self._beside(_REPLACED + key.short_id), self.read())
-        with self._told():
-            publish(self._beside(_FOLLOWING), self._path)
+        """Keep the current password of `key` in ``FILE.old-KEY``, and atomically move ``FILE.next`` in."""
+        self._write(self._sibling(_OLD_SUFFIX + key.short_id), self.read())
+        with self._translate_os_errors():
+            publish(self._sibling(_NEXT_SUFFIX), self._path)
 
     def replaced(self) -> set[str]:
-        """Taken from the names of the files."""
-        start = self._path.name + _REPLACED
-        with self._told():
-            names = [one.name for one in self._path.parent.iterdir()]
-        return {name.removeprefix(start) for name in names if name.startswith(start)}
+        """Return the short ids of the keys whose passwords were replaced, from the files ``FILE.old-KEY``."""
+        prefix = self._path.name + _OLD_SUFFIX
+        with self._translate_os_errors():
+            names = [file.name for file in self._path.parent.iterdir()]
+        return {name.removeprefix(prefix) for name in names if name.startswith(prefix)}
 
     def create(self) -> None:
         """Create the file with a first password."""
@@ -72,11 +75,14 @@ class PasswordInFile:
 
     def _write(self, file: Path, password: str) -> None:
         """Write the file completely or not at all."""
-        with self._told(), atomic_file(file, like=self._path if self._path.exists() else None) as stream:
+        with (
+            self._translate_os_errors(),
+            atomic_file(file, like=self._path if self._path.exists() else None) as stream,
+        ):
             stream.write(f"{password}\n".encode())
 
     @contextlib.contextmanager
-    def _told(self) -> Iterator[None]:
+    def _translate_os_errors(self) -> Iterator[None]:
         try:
             yield
         except OSError as error:
@@ -95,19 +101,20 @@ class PasswordInSecret:
 
     def __init__(self, kubernetes: Kubernetes, reference: str, place: str) -> None:
         self._kubernetes = kubernetes
-        self._reference, self._place = reference, place
-        self._namespace, self._object, self._key = secret_reference(reference, place)
-        self.name = f"the Secret {self._namespace}/{self._object}"
-        self._require_ours()
+        self._reference = reference
+        self._place = place
+        self._namespace, self._secret_name, self._key = secret_reference(reference, place)
+        self.name = f"the Secret {self._namespace}/{self._secret_name}"
+        self._require_replaceable()
 
-    def _get(self) -> dict[str, Any]:
-        return self._kubernetes.get(SECRETS, self._namespace, self._object)
+    def _get_secret(self) -> dict[str, Any]:
+        return self._kubernetes.get(SECRETS, self._namespace, self._secret_name)
 
-    def _require_ours(self) -> None:
+    def _require_replaceable(self) -> None:
         """Refuse a Secret that is immutable, or that has an owner, which would restore the old password."""
-        found = self._get()
-        owners = [one.get("kind", "") for one in found["metadata"].get("ownerReferences") or ()]
-        if owners or found.get("immutable"):
+        secret = self._get_secret()
+        owners = [owner.get("kind", "") for owner in secret["metadata"].get("ownerReferences") or ()]
+        if owners or secret.get("immutable"):
             why = f"is made by its {owners[0]}" if owners else "is immutable"
             raise Refused(
                 f"{self.name} {why}, so its password cannot be replaced here",
@@ -116,12 +123,15 @@ class PasswordInSecret:
             )
 
     def read(self) -> str:
-        """The password, read like every command reads it."""
+        """Return the current password, read as every command reads it."""
         return from_secret(self._kubernetes, self._reference, self._place).strip()
 
     def following(self) -> str:
-        """The next password. It is stored in the Secret before it opens the repository."""
-        name = self._key + _FOLLOWING
+        """Return the next password from ``KEY.next``, generating it unless an interrupted rotation has.
+
+        It is stored in the Secret before a repository key is added for it, so that it cannot be lost.
+        """
+        name = self._key + _NEXT_SUFFIX
 
         def keep(data: dict[str, str]) -> None:
             data.setdefault(name, base64.b64encode(new_password().encode()).decode())
@@ -129,23 +139,31 @@ class PasswordInSecret:
         return base64.b64decode(self._update(keep)[name]).decode().strip()
 
     def replace(self, key: Key) -> None:
-        """Replace the password in a single update."""
+        """Keep the current password of `key` as ``KEY.old-ID`` and move ``KEY.next`` in, in one update."""
 
         def swap(data: dict[str, str]) -> None:
-            data[f"{self._key}{_REPLACED}{key.short_id}"] = data[self._key]
-            data[self._key] = data.pop(self._key + _FOLLOWING)
+            data[f"{self._key}{_OLD_SUFFIX}{key.short_id}"] = data[self._key]
+            data[self._key] = data.pop(self._key + _NEXT_SUFFIX)
 
         self._update(swap)
 
     def replaced(self) -> set[str]:
-        """Taken from the names of the keys."""
-        start = self._key + _REPLACED
-        return {name.removeprefix(start) for name in self._get().get("data") or {} if name.startswith(start)}
+        """Return the short ids of the keys whose passwords were replaced, from the entries ``KEY.old-ID``."""
+        prefix = self._key + _OLD_SUFFIX
+        return {
+            name.removeprefix(prefix)
+            for name in self._get_secret().get("data") or {}
+            if name.startswith(prefix)
+        }
 
     def _update(self, change: Callable[[dict[str, str]], None]) -> dict[str, str]:
-        found = self._get()
-        data = dict(found.get("data") or {})
+        """Apply `change` to the Secret's data, write it if it differs, and return the new data.
+
+        The write fails if somebody else has changed the Secret in the meantime.
+        """
+        secret = self._get_secret()
+        data = dict(secret.get("data") or {})
         change(data)
-        if data != found.get("data"):
-            self._kubernetes.replace(SECRETS, self._namespace, self._object, {**found, "data": data})
+        if data != secret.get("data"):
+            self._kubernetes.replace(SECRETS, self._namespace, self._secret_name, {**secret, "data": data})
         return data

@@ -45,7 +45,7 @@ class KeyData(Result):
 
     @classmethod
     def of(cls, key: Key) -> KeyData:
-        """Convert a key."""
+        """Convert a repository key to its form in the output."""
         return cls(key.id, key.created, key.user, key.host, key.current)
 
 
@@ -75,8 +75,8 @@ class KeyListRequest:
     repository: RepositoryRequest
 
     def perform(self, run: Execution) -> KeysData:
-        """List them."""
-        keys, password = _opened(run, self.repository)
+        """Return the repository's keys, oldest first."""
+        keys, password = _open_key_ring(run, self.repository)
         return KeysData(tuple(KeyData.of(key) for key in keys.list(password)))
 
 
@@ -94,34 +94,37 @@ class KeyAddRequest:
     access: Access = field(default_factory=Access)
 
     def perform(self, run: Execution) -> KeyChangeData:
-        """Add a key for it. Existing passwords stay valid."""
+        """Add a key for the new password, and check that it opens the repository. Other keys stay valid."""
         from hasteward.builtin.keys.password_places import PasswordInFile
 
         file = self.new.name if isinstance(self.new, PasswordFile) else ""
-        makes = bool(file) and not Path(file).expanduser().exists()
-        making = (Step(f"write a new password to {file}", Reversal.REVERSIBLE),) if makes else ()
-        plan = Plan("add a key", (*making, Step("add a key for the password", Reversal.REVERSIBLE)))
-        keys, password = _opened(run, self.repository)
+        creates_file = bool(file) and not Path(file).expanduser().exists()
+        steps = []
+        if creates_file:
+            steps.append(Step(f"write a new password to {file}", Reversal.REVERSIBLE))
+        steps.append(Step("add a key for the password", Reversal.REVERSIBLE))
+        plan = Plan("add a key", tuple(steps))
+        keys, password = _open_key_ring(run, self.repository)
         if not run.approve(plan):
             return KeyChangeData(None, (), file, dry_run=True, plan=plan_data(plan))
-        if makes:
+        if creates_file:
             PasswordInFile(file).create()
         new = run.secret(self.new, self.access)
         value = new.value.strip()
-        if found := opened_by(keys, value):
+        if existing := opened_by(keys, value):
             raise InvalidInput(
-                f"the password from {new.source} opens the repository already, by key {found.short_id}",
+                f"the password from {new.source} opens the repository already, by key {existing.short_id}",
                 code="key.exists",
             )
         keys.add(password, value)
-        made = opened_by(keys, value)
-        if made is None:
+        added = opened_by(keys, value)
+        if added is None:
             raise RunFailed(
                 f"a key was added, but the password from {new.source} does not open it",
                 hint="remove the newest: hasteward key list",
                 code="key.not_added",
             )
-        return KeyChangeData(KeyData.of(made), (), new.source, dry_run=False, plan=plan_data(plan))
+        return KeyChangeData(KeyData.of(added), (), new.source, dry_run=False, plan=plan_data(plan))
 
 
 @dataclass(frozen=True, slots=True)
@@ -133,25 +136,25 @@ class KeyRemoveRequest:
     key: str
 
     def perform(self, run: Execution) -> KeyChangeData:
-        """Remove it. The key in use is refused, so that the repository stays accessible."""
-        keys, password = _opened(run, self.repository)
-        found = [key for key in keys.list(password) if key.id.startswith(self.key.lower())]
-        if len(found) != 1 or not self.key:
-            how_many = "several keys" if found else "no key"
+        """Remove the selected key. The key in use is refused, so that the repository stays accessible."""
+        keys, password = _open_key_ring(run, self.repository)
+        matches = [key for key in keys.list(password) if key.id.startswith(self.key.lower())]
+        if len(matches) != 1 or not self.key:
+            how_many = "several keys" if matches else "no key"
             raise InvalidInput(
-                f"there {'are' if found else 'is'} {how_many} whose id begins with {self.key!r}",
+                f"there {'are' if matches else 'is'} {how_many} whose id begins with {self.key!r}",
                 hint="hasteward key list",
                 code="key.unknown",
             )
-        key = found[0]
+        key = matches[0]
         if key.current:
             raise InvalidInput(
                 f"key {key.short_id} belongs to the password that was given",
                 hint="to replace it: hasteward key rotate",
                 code="key.in_use",
             )
-        whose = f"key {key.short_id} (made {key.created:%Y-%m-%d %H:%M} UTC by {key.user} on {key.host})"
-        plan = Plan("remove a key", (Step(f"remove {whose}", Reversal.FORWARD_ONLY),), (whose,))
+        label = f"key {key.short_id} (made {key.created:%Y-%m-%d %H:%M} UTC by {key.user} on {key.host})"
+        plan = Plan("remove a key", (Step(f"remove {label}", Reversal.FORWARD_ONLY),), (label,))
         if not run.approve(plan):
             return KeyChangeData(None, (), "", dry_run=True, plan=plan_data(plan))
         keys.remove(password, key)
@@ -173,10 +176,12 @@ class KeyRotateRequest:
     sharing: tuple[tuple[str, RepositoryRequest | None], ...] = ()
 
     def perform(self, run: Execution) -> KeyChangeData:
-        """Replace it. Whenever the run is killed, the stored password opens the repository."""
-        place = self._place(run)
-        keys, _ = _opened(run, self.repository)
-        self._require_alone(run, place)
+        """Rotate the password. At whatever point the run is killed, the stored password opens the
+        repository.
+        """
+        place = self._password_place(run)
+        keys, _ = _open_key_ring(run, self.repository)
+        self._require_unshared(run, place)
         plan = Plan(
             "replace the repository's password",
             (
@@ -188,15 +193,17 @@ class KeyRotateRequest:
         )
         if not run.approve(plan):
             return KeyChangeData(None, (), place.name, dry_run=True, plan=plan_data(plan))
-        self._require_alone(run, place)  # the question may have been open for long
+        self._require_unshared(run, place)  # again: the confirmation may have taken a long time
         done = rotate(keys, place, lambda text: run.recorder.emit(StepDone("key", text)))
         removed = tuple(KeyData.of(key) for key in done.removed)
         return KeyChangeData(KeyData.of(done.key), removed, place.name, dry_run=False, plan=plan_data(plan))
 
-    def _require_alone(self, run: Execution, place: PasswordPlace) -> None:
-        """Refuse to take the password away from another repository."""
-        sharing = dict((*self._declared(run), *self.sharing))
-        if others := [name for name, one in sharing.items() if self._is_other(run, one)]:
+    def _require_unshared(self, run: Execution, place: PasswordPlace) -> None:
+        """Raise Refused if another repository reads its password from `place`: rotating would lock it out."""
+        sharing = dict(self._plugin_repositories(run))
+        sharing.update(self.sharing)
+        others = [name for name, request in sharing.items() if self._may_be_other_repository(run, request)]
+        if others:
             raise Refused(
                 f"{place.name} also holds the password of {without_passwords(', '.join(others))}, which the"
                 " new password would not open",
@@ -205,21 +212,29 @@ class KeyRotateRequest:
                 code="key.shared",
             )
 
-    def _declared(self, run: Execution) -> Iterator[tuple[str, RepositoryRequest | None]]:
-        """The repositories of plugins with the same Secret; None for one whose credentials cannot be read."""
-        password, access = self.repository.password, self.repository.access
+    def _plugin_repositories(self, run: Execution) -> Iterator[tuple[str, RepositoryRequest | None]]:
+        """Yield the name and request of each plugin-declared repository that uses the same password Secret.
+
+        The request is None if the repository's credentials cannot be read.
+        """
+        password = self.repository.password
+        access = self.repository.access
         if not isinstance(password, PasswordSecret):
             return
         run.plugins.require("policies", f"finding the other users of the Secret {password.reference}")
-        for named in chain(*run.plugins.collect("repositories", run=run, access=access)):
+        for named in chain.from_iterable(run.plugins.collect("repositories", run=run, access=access)):
             if named.secret == password.reference:
                 try:
                     yield named.name, named.request()
                 except HastewardError:
                     yield named.name, None
 
-    def _is_other(self, run: Execution, other: RepositoryRequest | None) -> bool:
-        """Whether it may be another repository that needs the password. One can have several addresses."""
+    def _may_be_other_repository(self, run: Execution, other: RepositoryRequest | None) -> bool:
+        """Return whether `other` may be a different repository that needs the password. In doubt, it is.
+
+        Ids are compared, because a repository can have several addresses. None means that it cannot be
+        opened.
+        """
         if other is None:
             return True
         if other.location == self.repository.location:
@@ -231,7 +246,8 @@ class KeyRotateRequest:
         except HastewardError:
             return True
 
-    def _place(self, run: Execution) -> PasswordPlace:
+    def _password_place(self, run: Execution) -> PasswordPlace:
+        """Return the file or Secret that stores the password. Raise InvalidInput for any other source."""
         from hasteward.builtin.keys.password_places import PasswordInFile, PasswordInSecret
 
         match self.repository.password:
@@ -247,8 +263,8 @@ class KeyRotateRequest:
                 )
 
 
-def _opened(run: Execution, repository: RepositoryRequest) -> tuple[KeyRing, str]:
-    """The keys, and the password that was given."""
+def _open_key_ring(run: Execution, repository: RepositoryRequest) -> tuple[KeyRing, str]:
+    """Return the repository's key ring and its password, through a worker if only that can reach it."""
     from hasteward.builtin.keys.restic import ResticKeys
 
     if is_out_of_reach(repository):

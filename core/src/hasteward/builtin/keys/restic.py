@@ -19,7 +19,7 @@ from hasteward.ports.keys import Key
 MOST_KEYS = 20
 
 
-class _Key(BaseModel):
+class _KeyDocument(BaseModel):
     """One element of ``restic key list --json``; `created` is in restic's local zone, which is UTC here."""
 
     id: str
@@ -29,7 +29,7 @@ class _Key(BaseModel):
     current: bool
 
 
-_KEYS: TypeAdapter[list[_Key]] = TypeAdapter(list[_Key])
+_KEYS: TypeAdapter[list[_KeyDocument]] = TypeAdapter(list[_KeyDocument])
 
 
 class ResticKeys:
@@ -39,42 +39,45 @@ class ResticKeys:
         self._launcher = launcher
         self._where = redact_location(launcher.location)
 
-    def _with(self, password: str) -> Launcher:
+    def _launcher_with(self, password: str) -> Launcher:
         return replace(self._launcher, password=Password(lambda: password, "its new place", exact=True))
 
     def list(self, password: str) -> list[Key]:
-        """Every key, oldest first."""
-        return self._listed(self._with(password))
+        """Return all keys, oldest first. The key that `password` opens is marked as current."""
+        return self._list_keys(self._launcher_with(password))
 
     def current(self) -> str:
-        """The id of the key that the launcher's own password opens."""
-        return next(key.id for key in self._listed(self._launcher) if key.current)
+        """Return the id of the key that the launcher's own password opens."""
+        return next(key.id for key in self._list_keys(self._launcher) if key.current)
 
-    def _listed(self, launcher: Launcher) -> builtins.list[Key]:
+    def _list_keys(self, launcher: Launcher) -> builtins.list[Key]:
+        """Run ``restic key list``, and return the keys, oldest first."""
         answer = launcher.run(["key", "list", "--json", "--no-lock"], doing="listing the keys")
         try:
-            found = _KEYS.validate_json(answer)
+            entries = _KEYS.validate_json(answer)
         except ValueError as error:
             raise RunFailed(
                 f"restic's list of the keys of {self._where} was not understood", code="restic.answer"
             ) from error
         keys = [
-            Key(one.id, one.created.replace(tzinfo=UTC), one.userName, one.hostName, one.current)
-            for one in found
+            Key(entry.id, entry.created.replace(tzinfo=UTC), entry.userName, entry.hostName, entry.current)
+            for entry in entries
         ]
         return sorted(keys, key=lambda key: (key.created, key.id))
 
     def add(self, password: str, new: str) -> None:
-        """Add a key. Restic tests it before it reports success."""
+        """Add a key for the password `new`, unless there are too many. Restic tests the key itself."""
         if len(self.list(password)) >= MOST_KEYS:
             raise InvalidInput(
                 f"the repository at {self._where} has {MOST_KEYS} keys, and restic tries no more than that",
                 hint="remove one that is not needed: hasteward key list",
                 code="key.too_many",
             )
-        launcher = replace(self._with(password), passwords={"--new-password-file": new})
+        launcher = replace(self._launcher_with(password), passwords={"--new-password-file": new})
         run_locking(launcher, ["key", "add"], doing="adding a key")
 
     def remove(self, password: str, key: Key) -> None:
         """Remove a key. This needs an exclusive lock, so it waits for other users of the repository."""
-        run_locking(self._with(password), ["key", "remove", key.id], doing=f"removing key {key.short_id}")
+        run_locking(
+            self._launcher_with(password), ["key", "remove", key.id], doing=f"removing key {key.short_id}"
+        )

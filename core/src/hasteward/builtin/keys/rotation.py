@@ -23,19 +23,21 @@ class Rotated:
 
 
 def rotate(keys: KeyRing, place: PasswordPlace, tell: Callable[[str], None]) -> Rotated:
-    """Replace the password in `place`, or finish an earlier rotation that was interrupted before the old key
-    was removed.
+    """Replace the password in `place`, or finish a rotation that was interrupted before its last step.
+
+    The old key is removed only after the new password was read back and has opened the repository, so the
+    stored password works at every moment. `tell` receives progress messages.
     """
     old = place.read()
-    found = keys.list(old)
-    current = _current(found)
+    all_keys = keys.list(old)
+    current = _key_in_use(all_keys)
     replaced = place.replaced()
-    left = tuple(key for key in found if key.short_id in replaced and not key.current)
-    if left:
+    leftovers = tuple(key for key in all_keys if key.short_id in replaced and not key.current)
+    if leftovers:
         tell(f"an earlier run has replaced the password in {place.name}; removing the old key")
-        for key in left:
+        for key in leftovers:
             keys.remove(old, key)
-        return Rotated(current, left)
+        return Rotated(current, leftovers)
     new = place.following()
     if opened_by(keys, new) is None:
         keys.add(old, new)
@@ -49,14 +51,17 @@ def rotate(keys: KeyRing, place: PasswordPlace, tell: Callable[[str], None]) -> 
             code="key.not_stored",
         )
     tell(f"the new password is in {place.name}")
-    return Rotated(stored, _remove(keys, new, old))
+    return Rotated(stored, _remove_old_keys(keys, new, old))
 
 
-def _remove(keys: KeyRing, new: str, old: str) -> tuple[Key, ...]:
-    """Remove every key that `old` opens; there may be several."""
+def _remove_old_keys(keys: KeyRing, new: str, old: str) -> tuple[Key, ...]:
+    """Remove every key that the password `old` opens, using the password `new`; return these keys.
+
+    Raises RunFailed if a key is still there after its removal, as in an append-only repository.
+    """
     removed: list[Key] = []
     while (key := opened_by(keys, old)) is not None:
-        if key.id in {one.id for one in removed}:
+        if key.id in {earlier.id for earlier in removed}:
             raise RunFailed(
                 f"the new password is in use, and the key {key.short_id} of the old one cannot be removed",
                 hint="the repository may be append-only; run it again with credentials that may delete",
@@ -68,12 +73,12 @@ def _remove(keys: KeyRing, new: str, old: str) -> tuple[Key, ...]:
 
 
 def opened_by(keys: KeyRing, password: str) -> Key | None:
-    """The key that the password opens, or None."""
+    """Return the key that the password opens, or None if it opens none."""
     try:
-        return _current(keys.list(password))
+        return _key_in_use(keys.list(password))
     except WrongPassword:
         return None
 
 
-def _current(found: list[Key]) -> Key:
-    return next(key for key in found if key.current)
+def _key_in_use(keys: list[Key]) -> Key:
+    return next(key for key in keys if key.current)

@@ -18,43 +18,53 @@ from hasteward.ports.request import Password, PasswordFile, PasswordSecret, Repo
 
 
 def sharing_password(inputs: Inputs, password: Password) -> Iterator[tuple[str, RepositoryRequest | None]]:
-    """Every repository of the configuration that takes its password from the same file or Secret, also by
-    inheriting it, with its name. None stands for one whose other settings are wrong.
+    """Yield the name and request of each configured repository with the same password file or Secret.
+
+    Inherited passwords count too. The request is None if the repository's other settings are invalid.
     """
     file = inputs.settings.file
-    place = REPOSITORY_SETTINGS["backups_path"]
-    named = {name: table_values(file, name) for name in tables(file, "repositories")}
-    # a path or a URL uses the password at the top of the file, or that of the environment
-    jobs = [file.values, *(one.values for one in tables(file, "jobs").values())]
-    targets = [one for job in jobs for one in _listed(job.get("to"))]
-    for text in (*_listed(file.values.get(place.name)), *map(os.environ.get, place.env), *targets):
-        if text and text not in named:
-            named[text] = {place.name: Resolved(place, expand_home(text), Origin.FLAG)}
-    for name, said in named.items():
-        asked = Inputs(resolve_job(REPOSITORY, said, os.environ, file), inputs.execution)
-        if _takes_from(asked, password):
+    setting = REPOSITORY_SETTINGS["backups_path"]
+    repositories = {name: table_values(file, name) for name in tables(file, "repositories")}
+    # A plain path or URL uses the password at the top of the file, or the environment's password.
+    locations = _strings_in(file.values.get(setting.name))
+    locations += [os.environ.get(variable, "") for variable in setting.env]
+    locations += _strings_in(file.values.get("to"))
+    for job in tables(file, "jobs").values():
+        locations += _strings_in(job.values.get("to"))
+    for location in locations:
+        if location and location not in repositories:
+            repositories[location] = {setting.name: Resolved(setting, expand_home(location), Origin.FLAG)}
+    for name, values in repositories.items():
+        other = Inputs(resolve_job(REPOSITORY, values, os.environ, file), inputs.execution)
+        if _uses_password(other, password):
             try:
-                yield name, asked.repository()
+                yield name, other.repository()
             except HastewardError:
                 yield name, None
 
 
-def _listed(value: object) -> list[str]:
-    return [one for one in (value if isinstance(value, list | tuple) else [value]) if isinstance(one, str)]
+def _strings_in(value: object) -> list[str]:
+    """Return the strings in a configuration value, which may be a single value or a list."""
+    items = value if isinstance(value, list | tuple) else [value]
+    return [item for item in items if isinstance(item, str)]
 
 
-def _takes_from(inputs: Inputs, password: Password) -> bool:
+def _uses_password(inputs: Inputs, password: Password) -> bool:
+    """Return whether the repository of `inputs` reads its password from the same file or Secret.
+
+    A password command counts if any of its arguments names the file.
+    """
     settings = inputs.settings
     try:
-        found = ways.chosen(settings)
+        source = ways.chosen(settings)
     except InvalidInput:
         return False
-    if inputs.lookup(settings.text("backups_path")) and not found.origin.is_particular:
-        return False  # a BackupRepository inherits none
-    way = found.setting.name
+    if inputs.lookup(settings.text("backups_path")) and not source.origin.is_particular:
+        return False  # a BackupRepository does not inherit the password
+    setting = source.setting.name
     if isinstance(password, PasswordSecret):
-        return way == ways.SECRET and found.value == password.reference
-    if not isinstance(password, PasswordFile) or way not in {ways.FILE, ways.COMMAND}:
+        return setting == ways.SECRET and source.value == password.reference
+    if not isinstance(password, PasswordFile) or setting not in {ways.FILE, ways.COMMAND}:
         return False
-    words = settings.items(way) if way == ways.COMMAND else (settings.text(way),)
-    return Path(password.name).expanduser().resolve() in {Path(expand_home(one)).resolve() for one in words}
+    paths = settings.items(setting) if setting == ways.COMMAND else (settings.text(setting),)
+    return Path(password.name).expanduser().resolve() in {Path(expand_home(path)).resolve() for path in paths}

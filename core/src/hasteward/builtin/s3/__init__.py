@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 @hookimpl
 def commands() -> tuple[CommandSpec, ...]:
-    """Its command."""
+    """Register the command ``recover``."""
     return (
         CommandSpec(
             "recover",
@@ -28,7 +28,7 @@ def commands() -> tuple[CommandSpec, ...]:
 
 @hookimpl
 def repository_missing(request: RepositoryRequest) -> str:
-    """A bucket with versioning may still have its files."""
+    """Return a hint on recovering a missing repository from its bucket's file versions, or ""."""
     from hasteward.builtin.s3.lost import way_back
 
     return way_back(request)
@@ -36,7 +36,7 @@ def repository_missing(request: RepositoryRequest) -> str:
 
 @hookimpl
 def store_protection(run: Execution, request: RepositoryRequest) -> StoreProtection | None:
-    """A bucket may have object locks."""
+    """Return the handler of object locks for a repository in S3, or None for any other store."""
     from hasteward.adapters.stores.address import is_s3
 
     if not is_s3(request.location):

@@ -27,7 +27,7 @@ from hasteward.domain.units import counted
 __all__ = ["Bucket", "ObjectLock", "is_s3"]
 
 #: the files of a repository; whatever else is below its prefix, such as another repository, is not ours
-_OURS = re.compile(r"config|(?:keys|index|snapshots|locks|data(?:/[0-9a-f]{2})?)/[^/]+")
+_REPOSITORY_FILE = re.compile(r"config|(?:keys|index|snapshots|locks|data(?:/[0-9a-f]{2})?)/[^/]+")
 #: restic's own lock files are short-lived and need no protection
 _LOCKS = "locks/"
 _DENIED = frozenset({"AccessDenied", "Forbidden", "403"})
@@ -63,7 +63,8 @@ class Bucket:
         files: Mapping[str, str] | None = None,
     ) -> None:
         self._address = Address.of(location)
-        self.name, self.prefix = self._address.bucket, self._address.prefix
+        self.name = self._address.bucket
+        self.prefix = self._address.prefix
         self._environment = for_backend(
             {**with_credentials(os.environ, credentials), **OpenFiles.of(files or {}).variables}
         )
@@ -73,12 +74,12 @@ class Bucket:
         return connect(self._address, self._environment)
 
     def lock(self) -> ObjectLock | None:
-        """The default retention for new files; None if the bucket has none."""
+        """Return the bucket's default object lock for new files, or None if it has none."""
         with self._translate_errors("reading the object lock of"):
             try:
                 answer = self._client.get_object_lock_configuration(Bucket=self.name)
             except ClientError as error:
-                if _code(error) in _NO_LOCK or self._shows_no_lock(error):
+                if _error_code(error) in _NO_LOCK or self._shows_no_lock(error):
                     return None
                 raise
         rule = answer.get("ObjectLockConfiguration", {}).get("Rule", {}).get("DefaultRetention", {})
@@ -86,11 +87,13 @@ class Bucket:
         return ObjectLock(rule["Mode"], days) if days else None
 
     def _shows_no_lock(self, refusal: Any) -> bool:
-        """Whether a file proves that there is no lock, in a bucket that does not tell its configuration.
+        """Return whether the file ``config`` proves that a bucket which hides its settings locks nothing.
 
-        Restic needs no right to read that. But only files with versions can be locked.
+        `refusal` is the error from reading the lock configuration, a permission that restic does not need.
+        Only versioned files can be locked, so if access was denied and the file has a version,
+        PermissionDenied is raised.
         """
-        denied = _code(refusal) in _DENIED
+        denied = _error_code(refusal) in _DENIED
         if not denied and refusal.response["ResponseMetadata"].get("HTTPStatusCode") not in _UNSUPPORTED:
             return False
         head = self._client.head_object(Bucket=self.name, Key=f"{self.prefix}config")
@@ -105,7 +108,7 @@ class Bucket:
         return True
 
     def may_remove_versions(self) -> bool:
-        """Whether these credentials can permanently delete files. Tested with a file that does not exist."""
+        """Return whether these credentials can delete permanently. Tested on a file that does not exist."""
         missing = f"{self.prefix}data/{secrets.token_hex(32)}"
         try:
             with self._translate_errors("asking what may be removed from"):
@@ -115,7 +118,9 @@ class Bucket:
         return True
 
     def may_hide_files(self) -> bool:
-        """Whether these credentials can delete as a prune does. Tested with a file that does not exist."""
+        """Return whether these credentials can delete as a prune does. Tested on a file that does not
+        exist.
+        """
         try:
             with self._translate_errors("asking what may be removed from"):
                 self._client.delete_object(
@@ -126,36 +131,40 @@ class Bucket:
         return True
 
     def versions(self, start: str = "") -> Iterator[FileVersion]:
-        """Every version of every file, and the delete markers; only of the names that begin with `start`."""
+        """Yield all versions and delete markers of the repository's files whose names begin with `start`."""
         with self._translate_errors("listing the versions in"):
             pages = self._client.get_paginator("list_object_versions")
             for page in pages.paginate(Bucket=self.name, Prefix=self.prefix + start):
-                found = [
-                    _version(one, size=one["Size"], digest=one["ETag"]) for one in page.get("Versions", ())
+                versions = [
+                    _parse_version(entry, size=entry["Size"], digest=entry["ETag"])
+                    for entry in page.get("Versions", ())
                 ]
-                found += [_version(one, hidden=True) for one in page.get("DeleteMarkers", ())]
-                yield from (one for one in found if _OURS.fullmatch(one.path.removeprefix(self.prefix)))
+                versions += [_parse_version(entry, hidden=True) for entry in page.get("DeleteMarkers", ())]
+                for version in versions:
+                    if _REPOSITORY_FILE.fullmatch(version.path.removeprefix(self.prefix)):
+                        yield version
 
     def files(self) -> list[FileVersion]:
-        """The current version of every file, without locks. After a prune, these are exactly the files that
-        the snapshots need.
+        """Return the current version of every file except restic's lock files.
+
+        After a prune, these are exactly the files that the snapshots need.
         """
-        found = (one for one in self.versions() if one.latest and not one.hidden)
-        return [one for one in found if not self.is_lock(one)]
+        current = (version for version in self.versions() if version.latest and not version.hidden)
+        return [version for version in current if not self.is_lock(version)]
 
     def is_lock(self, version: FileVersion) -> bool:
-        """Whether it is a lock file of restic."""
+        """Return whether the version belongs to a lock file of restic. This is unrelated to object locks."""
         return version.path.startswith(self.prefix + _LOCKS)
 
     def content(self, version: FileVersion) -> Iterator[bytes]:
-        """The bytes of a version."""
+        """Yield the content of a file version in chunks."""
         with self._translate_errors("reading files in"):
             answer = self._client.get_object(Bucket=self.name, Key=version.path, VersionId=version.id)
             with closing(answer["Body"]) as body:
                 yield from body.iter_chunks(1024 * 1024)
 
     def locked_until(self, version: FileVersion) -> datetime | None:
-        """When the file can be deleted; None if it is not locked."""
+        """Return when the version's object lock expires, or None if it has no lock."""
         until: datetime | None = self._head(version).get("ObjectLockRetainUntilDate")
         return until
 
@@ -164,53 +173,54 @@ class Bucket:
             return self._client.head_object(Bucket=self.name, Key=version.path, VersionId=version.id)
 
     def extend_locks(self, versions: Iterable[FileVersion], lock: ObjectLock, now: datetime) -> int:
-        """Extend the locks, as if the files were new; returns their number."""
+        """Extend the object locks of these versions as if they were written `now`; return their number."""
         until = now + timedelta(days=lock.days)
 
-        def put(one: FileVersion, mode: str) -> None:
+        def set_retention(version: FileVersion, mode: str) -> None:
             retention = {"Mode": mode, "RetainUntilDate": until}
             with self._translate_errors("extending the locks in"):
                 self._client.put_object_retention(
-                    Bucket=self.name, Key=one.path, VersionId=one.id, Retention=retention
+                    Bucket=self.name, Key=version.path, VersionId=version.id, Retention=retention
                 )
 
-        def keep(one: FileVersion) -> None:
+        def extend(version: FileVersion) -> None:
             try:
-                put(one, lock.mode)
+                set_retention(version, lock.mode)
             except (PermissionDenied, RunFailed):
                 # The lock may date from a time with a longer retention or another mode, and neither can be
                 # taken back. Each store refuses that in its own words, so the file is asked.
-                head = self._head(one)
-                if (locked := head.get("ObjectLockRetainUntilDate")) and locked >= until:
+                head = self._head(version)
+                locked_until = head.get("ObjectLockRetainUntilDate")
+                if locked_until and locked_until >= until:
                     return
                 if head.get("ObjectLockMode", lock.mode) == lock.mode:
                     raise
-                put(one, head["ObjectLockMode"])
+                set_retention(version, head["ObjectLockMode"])
 
-        return _each(keep, versions)
+        return _apply_in_parallel(extend, versions)
 
     def restore(self, versions: Iterable[FileVersion]) -> int:
         """Make these versions the current ones, by copying them. This needs no permission to delete."""
 
-        def copy(one: FileVersion) -> None:
-            source = {"Bucket": self.name, "Key": one.path, "VersionId": one.id}
+        def copy(version: FileVersion) -> None:
+            source = {"Bucket": self.name, "Key": version.path, "VersionId": version.id}
             with self._translate_errors("restoring files in"):
                 # some stores refuse to copy a file onto itself with the same metadata, which restic does not
                 # read
                 self._client.copy_object(
-                    Bucket=self.name, Key=one.path, CopySource=source, MetadataDirective="REPLACE"
+                    Bucket=self.name, Key=version.path, CopySource=source, MetadataDirective="REPLACE"
                 )
 
-        return _each(copy, versions)
+        return _apply_in_parallel(copy, versions)
 
     def hide(self, versions: Iterable[FileVersion]) -> int:
         """Put a delete marker on these files. Their versions stay."""
 
-        def mark(one: FileVersion) -> None:
+        def mark(version: FileVersion) -> None:
             with self._translate_errors("hiding files in"):
-                self._client.delete_object(Bucket=self.name, Key=one.path)
+                self._client.delete_object(Bucket=self.name, Key=version.path)
 
-        return _each(mark, versions)
+        return _apply_in_parallel(mark, versions)
 
     @contextmanager
     def _translate_errors(self, doing: str) -> Iterator[None]:
@@ -219,15 +229,15 @@ class Bucket:
         try:
             yield
         except ClientError as error:
-            if _code(error) in _DENIED:
+            if _error_code(error) in _DENIED:
                 raise PermissionDenied(
                     f"{what} is not allowed with these credentials",
                     hint="the policy: hasteward get file deploy/s3/administrator-policy.json",
                     code="store.denied",
                 ) from error
-            if _code(error) in _UNKNOWN_KEY:
+            if _error_code(error) in _UNKNOWN_KEY:
                 raise PermissionDenied(
-                    f"{what} failed: the store does not accept these credentials ({_code(error)})",
+                    f"{what} failed: the store does not accept these credentials ({_error_code(error)})",
                     hint="check the backend's credentials",
                     code="store.denied",
                 ) from error
@@ -236,26 +246,30 @@ class Bucket:
             raise DependencyError(f"{what} failed: {error}", code="store.unreachable") from error
 
 
-def _version(one: Mapping[str, Any], **more: Any) -> FileVersion:
-    return FileVersion(one["Key"], one["VersionId"], one["LastModified"], one["IsLatest"], **more)
+def _parse_version(entry: Mapping[str, Any], **fields: Any) -> FileVersion:
+    return FileVersion(entry["Key"], entry["VersionId"], entry["LastModified"], entry["IsLatest"], **fields)
 
 
-def _code(error: Any) -> str:
+def _error_code(error: Any) -> str:
     return str(error.response.get("Error", {}).get("Code", ""))
 
 
-def _each(act: Callable[[FileVersion], None], versions: Iterable[FileVersion]) -> int:
-    """Call `act` for every version in parallel. The first error is raised after all were tried."""
-    done, failed = 0, None
+def _apply_in_parallel(act: Callable[[FileVersion], None], versions: Iterable[FileVersion]) -> int:
+    """Call `act` for every version in parallel, and return their number.
+
+    The first error is raised only after all versions were tried.
+    """
+    done = 0
+    first_error = None
     with ThreadPoolExecutor(AT_ONCE) as pool:
-        started = [pool.submit(act, one) for one in versions]
-        for waiting in started:
+        futures = [pool.submit(act, version) for version in versions]
+        for future in futures:
             try:
-                waiting.result()
+                future.result()
                 done += 1
             except HastewardError as error:
-                failed = failed or error
-    if failed is not None:
-        failed.message = f"{failed.message}; done: {done} of {counted(len(started), 'file')}"
-        raise failed
+                first_error = first_error or error
+    if first_error is not None:
+        first_error.message = f"{first_error.message}; done: {done} of {counted(len(futures), 'file')}"
+        raise first_error
     return done

@@ -1,4 +1,4 @@
-"""A botocore client that reaches what restic reaches, as whoever restic is.
+"""A botocore client that uses the same endpoint and credentials as restic.
 
 Everything comes from restic's environment. botocore's own settings (profiles, endpoints, its authorities) are
 not used, because restic does not know them.
@@ -41,7 +41,7 @@ from hasteward.domain.errors import InvalidInput, PermissionDenied
 
 #: parallel requests; each spends most of its time waiting for the network
 AT_ONCE = 16
-_FIRST_REGION = "us-east-1"
+_DEFAULT_REGION = "us-east-1"
 #: for each setting of a session: its key in a file, its variable, its default, a conversion
 _ISOLATED = {
     "profile": (None, None, None, None),
@@ -52,38 +52,41 @@ _ISOLATED = {
 
 
 def connect(address: Address, environment: Mapping[str, str]) -> Any:
-    """A client for the bucket, in its region. Raises our errors, and those of botocore."""
+    """Return an S3 client for the bucket's region, with restic's credentials.
+
+    Raises errors of hasteward and of botocore.
+    """
     credentials = credentials_from(source_of(environment), environment)
     if role := role_of(environment):
-        credentials = _assumed(role, credentials, environment)
+        credentials = _assume_role(role, credentials, environment)
 
     def client(endpoint: str, region: str) -> Any:
-        made = _client(
+        s3 = _create_client(
             "s3", endpoint, region, credentials, environment, s3={"addressing_style": address.style}
         )
-        made.meta.events.register("before-sign.s3.PutObjectRetention", _with_md5)
-        return made
+        s3.meta.events.register("before-sign.s3.PutObjectRetention", _with_md5)
+        return s3
 
     region = address.region(environment)
     if not region:
-        guess = environment.get("AWS_REGION") or _FIRST_REGION
-        region = _asked_region(client(address.endpoint(), guess), address.bucket) or guess
+        guess = environment.get("AWS_REGION") or _DEFAULT_REGION
+        region = _query_region(client(address.endpoint(), guess), address.bucket) or guess
     return client(address.endpoint(region), region)
 
 
-def _asked_region(client: Any, bucket: str) -> str:
-    """The bucket's region; "" if the store does not tell. A refusal often names it, too."""
+def _query_region(client: Any, bucket: str) -> str:
+    """Ask the store for the bucket's region; return "" if unknown. Even an error response often names it."""
     for ask in (client.get_bucket_location, client.head_bucket):
         try:
             answer = ask(Bucket=bucket)
         except ClientError as error:
             answer = error.response
         if "LocationConstraint" in answer:
-            said = answer["LocationConstraint"] or _FIRST_REGION
-            return "eu-west-1" if said == "EU" else str(said)
+            constraint = answer["LocationConstraint"] or _DEFAULT_REGION
+            return "eu-west-1" if constraint == "EU" else str(constraint)
         headers = answer.get("ResponseMetadata", {}).get("HTTPHeaders", {})
-        if named := answer.get("Error", {}).get("Region") or headers.get("x-amz-bucket-region"):
-            return str(named)
+        if region := answer.get("Error", {}).get("Region") or headers.get("x-amz-bucket-region"):
+            return str(region)
     return ""
 
 
@@ -97,34 +100,37 @@ def _with_md5(request: Any, **_: Any) -> None:
 
 
 def credentials_from(source: Source, environment: Mapping[str, str]) -> Any:
-    """The credentials for botocore, which renews them before they expire."""
+    """Return botocore credentials for `source`. Temporary credentials are renewed before they expire."""
     match source:
         case Keys(key, secret, token):
             return aws.Credentials(key, secret, token or None)
         case Process(command):
-            return _printed(command, environment)
+            return _process_credentials(command, environment)
         case WebIdentity(file, role):
-            sts = _client("sts", role.endpoint, role.region, None, environment)
+            sts = _create_client("sts", role.endpoint, role.region, None, environment)
             ask = partial(sts.assume_role_with_web_identity, **role.parameters)
-            return _renewed(role, lambda: ask(WebIdentityToken=_token(file)))
+            return _refreshable_credentials(
+                role, lambda: ask(WebIdentityToken=_read_web_identity_token(file))
+            )
         case ContainerAgent():
-            found = aws.ContainerProvider(environment).load()
+            credentials = aws.ContainerProvider(environment).load()
         case Machine():
             service = {"ec2_metadata_service_endpoint": environment.get("AWS_EC2_METADATA_SERVICE_ENDPOINT")}
             fetcher = InstanceMetadataFetcher(timeout=5, env=environment, config=service)
-            found = aws.InstanceMetadataProvider(fetcher).load()
+            credentials = aws.InstanceMetadataProvider(fetcher).load()
         case _:
             assert_never(source)
-    if found is None:
+    if credentials is None:
         raise InvalidInput(
             "no credentials for S3 were found",
             hint="set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or give --credentials-file",
             code="repository.no_credentials",
         )
-    return found
+    return credentials
 
 
-def _printed(command: str, environment: Mapping[str, str]) -> Any:
+def _process_credentials(command: str, environment: Mapping[str, str]) -> Any:
+    """Run a profile's ``credential_process``, and return the credentials that it prints."""
     profiles = {"profiles": {"": {"credential_process": command}}}
     try:
         return aws.ProcessProvider("", lambda: profiles, partial(subprocess.Popen, env=environment)).load()
@@ -137,7 +143,7 @@ def _printed(command: str, environment: Mapping[str, str]) -> Any:
         ) from None
 
 
-def _token(file: str) -> str:
+def _read_web_identity_token(file: str) -> str:
     try:
         return Path(file).read_text("utf-8", "replace").strip()
     except OSError as error:
@@ -147,12 +153,15 @@ def _token(file: str) -> str:
         ) from error
 
 
-def _assumed(role: Role, credentials: Any, environment: Mapping[str, str]) -> Any:
-    sts = _client("sts", role.endpoint, role.region, credentials, environment)
-    return _renewed(role, partial(sts.assume_role, **role.parameters))
+def _assume_role(role: Role, credentials: Any, environment: Mapping[str, str]) -> Any:
+    """Assume the role with `credentials`, and return the role's self-renewing credentials."""
+    sts = _create_client("sts", role.endpoint, role.region, credentials, environment)
+    return _refreshable_credentials(role, partial(sts.assume_role, **role.parameters))
 
 
-def _renewed(role: Role, ask: Callable[[], Any]) -> Any:
+def _refreshable_credentials(role: Role, ask: Callable[[], Any]) -> Any:
+    """Return credentials that are fetched by the STS call `ask`, now and whenever they expire."""
+
     def renew() -> dict[str, str]:
         try:
             given = ask()["Credentials"]
@@ -170,29 +179,34 @@ def _renewed(role: Role, ask: Callable[[], Any]) -> Any:
     return aws.RefreshableCredentials.create_from_metadata(renew(), renew, "sts")
 
 
-class _Given:
+class _FixedCredentialProvider:
     """Takes the place of botocore's search for credentials."""
 
     def __init__(self, credentials: Any) -> None:
         self.load_credentials = lambda: credentials
 
 
-def _client(
+def _create_client(
     service: str, endpoint: str, region: str, credentials: Any, environment: Mapping[str, str], **more: Any
 ) -> Any:
-    """A client that signs with `credentials`, or not at all if they are None."""
+    """Return a botocore client with restic's proxy and TLS settings, ignoring botocore's own files.
+
+    If `credentials` is None, requests are not signed.
+    """
     session = botocore.session.Session(_ISOLATED)
-    session.register_component("credential_provider", _Given(credentials))
-    secure, proxy = endpoint.startswith("https:"), proxy_for(endpoint, environment)
+    session.register_component("credential_provider", _FixedCredentialProvider(credentials))
+    secure = endpoint.startswith("https:")
+    scheme = "https" if secure else "http"
+    proxy = proxy_for(endpoint, environment)
     client = session.create_client(
         service,
         endpoint_url=endpoint,
-        region_name=region or _FIRST_REGION,
+        region_name=region or _DEFAULT_REGION,
         verify=authorities(environment) if secure else None,
         config=Config(
             signature_version=None if credentials else UNSIGNED,
             client_cert=environment.get("RESTIC_TLS_CLIENT_CERT") or None,
-            proxies={"https" if secure else "http": proxy} if proxy else {},
+            proxies={scheme: proxy} if proxy else {},
             defaults_mode="legacy",
             use_dualstack_endpoint=False,
             use_fips_endpoint=False,
@@ -213,6 +227,6 @@ def _client(
 
 
 def _trust_like_go(client: Any) -> None:
-    """Go trusts every certificate that it is given, also one that is no root; botocore has no setting."""
+    """Make the client trust CA certificates that are not roots, as restic does. Botocore has no setting."""
     pools = client._endpoint.http_session._manager  # noqa: SLF001 (the only way to its TLS context)
     pools.connection_pool_kw["ssl_context"].verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN

@@ -39,20 +39,21 @@ def _text(data: RecoverData, paint: Paint) -> Iterable[str]:
         yield "next: hasteward check"
 
 
-def _time(text: str) -> datetime:
+def _parse_time(text: str) -> datetime:
+    """Parse the value of --to. A time without an offset is in UTC."""
     try:
-        found = datetime.fromisoformat(text)
+        moment = datetime.fromisoformat(text)
     except ValueError:
         raise InvalidInput(
             f"--to: {text!r} is not a time", hint="for example --to 2026-12-20T03:00"
         ) from None
-    return found.astimezone(UTC) if found.tzinfo else found.replace(tzinfo=UTC)
+    return moment.astimezone(UTC) if moment.tzinfo else moment.replace(tzinfo=UTC)
 
 
 def _work(inputs: Inputs) -> Work:
     from hasteward.builtin.s3.request import RecoverRequest
 
-    when = _time(inputs.settings.required("to"))
+    when = _parse_time(inputs.settings.required("to"))
     return Work(RecoverRequest(inputs.repository(), when), _text)
 
 

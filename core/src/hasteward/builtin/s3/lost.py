@@ -1,4 +1,4 @@
-"""A repository that is gone from a bucket may still be there in the versions of its files."""
+"""Suggest ``hasteward recover`` if a missing repository still exists in its bucket's file versions."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 def way_back(request: RepositoryRequest) -> str:
-    """A hint with the command that brings back a deleted or replaced repository; "" if none is known."""
+    """Return a hint with the command that recovers a deleted or replaced repository; "" if none is known."""
     if not is_s3(request.location):
         return ""
     # a hint must not replace the error that it is for
@@ -27,13 +27,13 @@ def way_back(request: RepositoryRequest) -> str:
         config = f"{bucket.prefix}config"
         # one small request first, because most places never had a repository
         if before_loss(bucket.versions("config"), config) is not None:
-            when = before_loss((one for one in bucket.versions() if not bucket.is_lock(one)), config)
+            when = before_loss((file for file in bucket.versions() if not bucket.is_lock(file)), config)
             return recover_hint(request, when) if when else ""
     return ""
 
 
 def recover_hint(request: RepositoryRequest, when: datetime) -> str:
-    """The hint to go back to this time."""
+    """Return a hint with the ``recover`` command that restores the repository as it was at `when`."""
     time = when.replace(tzinfo=None).isoformat(timespec="milliseconds" if when.microsecond else "seconds")
     command = command_for(request.location, request.words, "recover", "--to", time)
     return f"the bucket still has the earlier files, which its administrator can restore: {command}"

@@ -40,13 +40,14 @@ class RecoverData(Result):
 
 
 @dataclass(frozen=True, slots=True)
-class _Found:
-    """What can be told without the password. Files are named without the repository's prefix."""
+class _BucketSurvey:
+    """What the bucket's versions show without the password. Names lack the repository's prefix."""
 
     to_restore: list[FileVersion]
     malformed: dict[str, FileVersion]
     #: the other newer files that restic reads
     newer: dict[str, FileVersion]
+    #: the names of all remaining files
     older: set[str]
 
 
@@ -61,42 +62,49 @@ class RecoverRequest:
     time: datetime
 
     def perform(self, run: Execution) -> RecoverData:
-        """Restore them. The repository is opened only afterwards, because its key files may be missing."""
+        """Restore the files as they were at `time`, and hide newer files that would make restic fail.
+
+        The repository is opened only after the restore, because its key files may be missing.
+        """
         # imported late: the schemas and `app.front` load this module, also without botocore
         from hasteward.builtin.s3.bucket import Bucket
 
         if self.time > run.clock.now():
             raise InvalidInput(f"{self.time:%Y-%m-%d %H:%M} UTC is in the future", code="setting.invalid")
         bucket = Bucket(self.repository.location, self.repository.credentials, self.repository.files)
-        found = self._look(bucket)
-        total, hidden = sum(one.size for one in found.to_restore), dict(found.malformed)
+        survey = self._survey_bucket(bucket)
+        total = sum(file.size for file in survey.to_restore)
+        hidden = dict(survey.malformed)
         # restic can judge the rest only when the repository opens
-        later = bool(found.to_restore or found.malformed)
-        if not later:
-            hidden = self._foreign(run, found)
+        check_later = bool(survey.to_restore or survey.malformed)
+        if not check_later:
+            hidden = self._foreign_files(run, survey)
         _require_versions(bucket, hidden)
-        if (later or hidden) and run.approve(self._plan(found, hidden, later=later)):
-            bucket.restore(found.to_restore)
-            if any(one.path == f"{bucket.prefix}config" for one in found.to_restore):
+        if (check_later or hidden) and run.approve(self._plan(survey, hidden, check_later=check_later)):
+            bucket.restore(survey.to_restore)
+            if any(file.path == f"{bucket.prefix}config" for file in survey.to_restore):
                 # this machine may have accepted another repository there meanwhile
                 run.world.forget(self.repository.location)
             bucket.hide(hidden.values())
-            if later:
-                hidden |= (more := self._foreign(run, found))
-                _require_versions(bucket, more)
-                bucket.hide(more.values())
+            if check_later:
+                foreign = self._foreign_files(run, survey)
+                hidden |= foreign
+                _require_versions(bucket, foreign)
+                bucket.hide(foreign.values())
         plan = run.recorder.plan
-        return RecoverData(self.time, len(found.to_restore), total, run.dry_run, plan, tuple(sorted(hidden)))
+        return RecoverData(self.time, len(survey.to_restore), total, run.dry_run, plan, tuple(sorted(hidden)))
 
-    def _look(self, bucket: Bucket) -> _Found:
-        def name(one: FileVersion) -> str:
-            return one.path.removeprefix(bucket.prefix)
+    def _survey_bucket(self, bucket: Bucket) -> _BucketSurvey:
+        """Find the versions to restore and the malformed newer files, without opening the repository.
 
-        versions = [one for one in bucket.versions() if not bucket.is_lock(one) or one.latest]
-        files = [one for one in versions if not bucket.is_lock(one)]
-        old = to_bring_back(files, self.time)
-        there = {*map(name, old), *(name(one) for one in files if one.latest and not one.hidden)}
-        if "config" not in there:
+        Raises InvalidInput if there would be no repository even after the restore.
+        """
+        versions = [version for version in bucket.versions() if not bucket.is_lock(version) or version.latest]
+        files = [version for version in versions if not bucket.is_lock(version)]
+        to_restore = to_bring_back(files, self.time)
+        current_files = [file for file in files if file.latest and not file.hidden]
+        names = {_name_of(bucket, file) for file in to_restore + current_files}
+        if "config" not in names:
             when = before_loss(files, f"{bucket.prefix}config")
             raise InvalidInput(
                 f"bucket {bucket.name} has no version of a repository there from that time",
@@ -104,28 +112,28 @@ class RecoverRequest:
                 code="recover.nothing",
             )
         added = added_since(files, self.time)
-        read = {first: now for first, now in added if not now.hidden}
-        read |= {one: one for one in versions if bucket.is_lock(one) and not one.hidden}
-        read = {first: now for first, now in read.items() if strays.is_read(name(first))}
-        with ThreadPoolExecutor(_AT_ONCE) as pool:
-            verdicts = list(pool.map(lambda one: _is_malformed(bucket, one, name(one)), read))
-        malformed = {name(one): read[one] for one, bad in zip(read, verdicts, strict=True) if bad}
-        newer = {name(first): now for first, now in read.items() if name(first) not in malformed}
-        # a newer index that stays must not name data that is gone
-        needed = ("data/",) if any(one.startswith("index/") for one in newer) else ()
-        own = [
-            first
-            for first, now in added
-            if not same_content(first, now) and (name(first) in newer or name(first).startswith(needed))
-        ]
-        return _Found([*old, *own], malformed, newer, there - {*newer, *malformed})
+        visible = {first: current for first, current in added if not current.hidden}
+        visible |= {lock: lock for lock in versions if bucket.is_lock(lock) and not lock.hidden}
+        malformed, newer = _split_malformed(bucket, visible)
+        # A newer index that stays must not refer to data that is gone.
+        keeps_newer_index = any(name.startswith("index/") for name in newer)
+        for first, current in added:
+            name = _name_of(bucket, first)
+            is_needed = name in newer or (keeps_newer_index and name.startswith("data/"))
+            if is_needed and not same_content(first, current):
+                to_restore.append(first)
+        return _BucketSurvey(to_restore, malformed, newer, older=names.difference(newer, malformed))
 
-    def _foreign(self, run: Execution, found: _Found) -> dict[str, FileVersion]:
-        if not found.newer:
+    def _foreign_files(self, run: Execution, survey: _BucketSurvey) -> dict[str, FileVersion]:
+        """Return the newer files that do not belong to this repository, by name.
+
+        This needs the password. Without the right password, warn and return nothing.
+        """
+        if not survey.newer:
             return {}
         try:
             launcher = cast("Any", run.repository(self.repository)).launcher
-            return {name: found.newer[name] for name in strays.foreign(launcher, found.newer, found.older)}
+            return {name: survey.newer[name] for name in strays.foreign(launcher, survey.newer, survey.older)}
         except (WrongPassword, InvalidInput) as error:
             run.warn(
                 "recover.unchecked",
@@ -133,22 +141,50 @@ class RecoverRequest:
             )
             return {}
 
-    def _plan(self, found: _Found, hidden: Collection[str], *, later: bool) -> Plan:
+    def _plan(self, survey: _BucketSurvey, hidden: Collection[str], *, check_later: bool) -> Plan:
+        """Return the plan. With `check_later`, the newer files can be examined only after the other steps."""
         texts = []
-        if files := found.to_restore:
-            amount = f"{counted(len(files), 'file')} ({size(sum(one.size for one in files))})"
+        if files := survey.to_restore:
+            amount = f"{counted(len(files), 'file')} ({size(sum(file.size for file in files))})"
             texts.append(f"restore {amount} from the bucket's versions")
         if hidden:
             texts.append(f"hide {counted(len(hidden), 'newer file')} that restic cannot read")
-        if later and found.newer:
+        if check_later and survey.newer:
             texts.append(
-                f"read {counted(len(found.newer), 'newer file')}, and hide those of another repository"
+                f"read {counted(len(survey.newer), 'newer file')}, and hide those of another repository"
             )
         title = f"the repository as it was on {self.time:%Y-%m-%d at %H:%M:%S} UTC"
         return Plan(title, tuple(Step(text, Reversal.REVERSIBLE) for text in texts))
 
 
+def _name_of(bucket: Bucket, version: FileVersion) -> str:
+    """Return a file's name within the repository, such as ``index/ID``."""
+    return version.path.removeprefix(bucket.prefix)
+
+
+def _split_malformed(
+    bucket: Bucket, current_by_first: dict[FileVersion, FileVersion]
+) -> tuple[dict[str, FileVersion], dict[str, FileVersion]]:
+    """Return the malformed and the well-formed files, each as current versions by name.
+
+    Only files that restic reads unasked are included. A file is judged by its first version, because
+    restic never overwrites a file.
+    """
+    firsts = [first for first in current_by_first if strays.is_read(_name_of(bucket, first))]
+    with ThreadPoolExecutor(_AT_ONCE) as pool:
+        results = list(pool.map(lambda first: _is_malformed(bucket, first, _name_of(bucket, first)), firsts))
+    malformed = {}
+    well_formed = {}
+    for first, is_malformed in zip(firsts, results, strict=True):
+        if is_malformed:
+            malformed[_name_of(bucket, first)] = current_by_first[first]
+        else:
+            well_formed[_name_of(bucket, first)] = current_by_first[first]
+    return malformed, well_formed
+
+
 def _is_malformed(bucket: Bucket, version: FileVersion, name: str) -> bool:
+    """Download a version, and return whether restic cannot have written it. A vanished lock is fine."""
     try:
         return strays.is_malformed(name, bucket.content(version))
     except RunFailed:
@@ -159,7 +195,7 @@ def _is_malformed(bucket: Bucket, version: FileVersion, name: str) -> bool:
 
 def _require_versions(bucket: Bucket, to_hide: dict[str, FileVersion]) -> None:
     """Refuse to hide a file that was written without versioning, because that would delete it."""
-    if names := sorted(name for name, one in to_hide.items() if one.id == "null"):
+    if names := sorted(name for name, version in to_hide.items() if version.id == "null"):
         raise RunFailed(
             f"restic cannot read {', '.join(names)}, and bucket {bucket.name} keeps no version"
             " of a file that is hidden",

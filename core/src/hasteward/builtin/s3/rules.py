@@ -25,62 +25,85 @@ class FileVersion:
 
 
 def to_bring_back(versions: Iterable[FileVersion], when: datetime) -> list[FileVersion]:
-    """The versions that were current at `when` and are deleted or overwritten now."""
-    return [
-        then
-        for history in _histories(versions)
-        if (then := _at(history, when)) and not same_content(then, history[0])
-    ]
+    """Return the versions that were current at `when` and are deleted or overwritten now."""
+    lost = []
+    for history in _histories(versions):
+        earlier = _version_at(history, when)
+        if earlier and not same_content(earlier, history[0]):
+            lost.append(earlier)
+    return lost
 
 
 def added_since(versions: Iterable[FileVersion], when: datetime) -> list[tuple[FileVersion, FileVersion]]:
-    """For each file that was not there at `when` and was written later: its first and its current version.
+    """Return the first and the current version of each file that was created after `when`.
 
-    Restic never changes a file, so only the first one can be its own.
+    Restic never changes a file, so only the first version can have been written by restic.
     """
-    found = []
+    added = []
     for history in _histories(versions):
-        written = [one for one in history if one.time > when and not one.hidden]
-        if written and _at(history, when) is None:
-            found.append((written[-1], history[0]))
-    return found
+        written = [version for version in history if version.time > when and not version.hidden]
+        if written and _version_at(history, when) is None:
+            added.append((written[-1], history[0]))
+    return added
 
 
 def before_loss(versions: Iterable[FileVersion], config: str) -> datetime | None:
-    """The time of the last write to a repository whose file `config` was deleted or replaced; else None.
+    """Return the time to recover to if the repository's file `config` was deleted or replaced, else None.
 
-    It is before the first file was overwritten, because only an accident or an attack does that.
+    This is the time of the last write before the damage began: before `config` was lost, and before any
+    file was overwritten, which only an accident or an attack does.
     """
-    histories = list(_histories(versions))
-    own = next((one for one in histories if one[0].path == config), [])
-    lost = next((one for one in own if not one.hidden and not same_content(one, own[0])), None)
-    if lost is None:
+    histories = {history[0].path: history for history in _histories(versions)}
+    configs = histories.get(config, [])
+    lost_configs = [
+        version for version in configs if not version.hidden and not same_content(version, configs[0])
+    ]
+    if not lost_configs:
         return None
-    end = own[own.index(lost) - 1].time
-    harmful = {
-        newer
-        for history in histories
+    lost = lost_configs[0]
+    successor = configs[configs.index(lost) - 1]
+    write_times: list[datetime] = []
+    overwrite_times: list[datetime] = []
+    for history in histories.values():
+        write_times += [version.time for version in history if not version.hidden]
+        overwrite_times += _overwrite_times(history)
+    later_overwrites = [time for time in overwrite_times if time > lost.time]
+    damage_time = min([successor.time, *later_overwrites])
+    # A write in the same second as a mere deletion counts as earlier than the deletion.
+    is_deletion = successor.hidden and damage_time not in overwrite_times
+    safe_times = [time for time in write_times if time < damage_time or (is_deletion and time == damage_time)]
+    return max(safe_times, default=lost.time)
+
+
+def _overwrite_times(history: Sequence[FileVersion]) -> list[datetime]:
+    """Return the times at which a file was overwritten with other content. `history` is newest first."""
+    return [
+        newer.time
         for newer, older in itertools.pairwise(history)
         if not (newer.hidden or older.hidden or same_content(newer, older))
-    }
-    end = min([end, *(one.time for one in harmful if one.time > lost.time)])
-    written = (one.time for history in histories for one in history if not one.hidden)
-    hidden = own[own.index(lost) - 1].hidden and all(one.time != end for one in harmful)
-    return max((time for time in written if time < end or (hidden and time == end)), default=lost.time)
+    ]
 
 
-def same_content(one: FileVersion, other: FileVersion) -> bool:
-    """Whether both are files with the same content."""
-    return not (one.hidden or other.hidden) and (one.size, one.digest) == (other.size, other.digest)
+def same_content(first: FileVersion, second: FileVersion) -> bool:
+    """Return whether two versions have the same content. A delete marker is equal to nothing."""
+    return not (first.hidden or second.hidden) and (first.size, first.digest) == (second.size, second.digest)
 
 
 def _histories(versions: Iterable[FileVersion]) -> Iterator[list[FileVersion]]:
-    """The versions of each file, newest first."""
-    ordered = sorted(versions, key=lambda one: (one.path, not one.latest, -one.time.timestamp(), one.hidden))
-    return (list(group) for _, group in itertools.groupby(ordered, key=lambda one: one.path))
+    """Group the versions by file, each group newest first."""
+    ordered = sorted(
+        versions,
+        key=lambda version: (version.path, not version.latest, -version.time.timestamp(), version.hidden),
+    )
+    return (list(group) for _, group in itertools.groupby(ordered, key=lambda version: version.path))
 
 
-def _at(history: Sequence[FileVersion], when: datetime) -> FileVersion | None:
-    """The version of that time. Stores tell times to the second, so a deletion at `when` counts as later."""
-    then = next((one for one in history if one.time < when or (one.time == when and not one.hidden)), None)
-    return None if then is None or then.hidden else then
+def _version_at(history: Sequence[FileVersion], when: datetime) -> FileVersion | None:
+    """Return the version that was current at `when`, or None if the file did not exist then.
+
+    `history` is newest first. Stores report times to the second, so a deletion at `when` counts as later.
+    """
+    for version in history:
+        if version.time < when or (version.time == when and not version.hidden):
+            return None if version.hidden else version
+    return None

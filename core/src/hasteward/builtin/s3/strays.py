@@ -1,4 +1,4 @@
-"""Find the files that restic stumbles over, among those that were added to a repository.
+"""Find the files that make restic fail, among those that were added to a repository.
 
 One file in ``keys`` or ``index`` that it cannot read stops every command, one in ``locks`` every backup, and
 one in ``snapshots`` every prune. Files in ``data`` that no index names do no harm, and restic passes over
@@ -29,7 +29,7 @@ _NAME = re.compile(rf"(?:{'|'.join(_READ)})/[0-9a-fA-F]{{64}}")
 _SHORTEST = 32
 _LARGEST_KEY = 64 * 1024
 #: of scrypt, N * r * p: restic chooses half a second's worth, and this is about ten seconds
-_MOST_WORK = 2**26
+_MAX_SCRYPT_COST = 2**26
 _FOREIGN_KEY = re.compile(r"config or key ([0-9a-f]{64}) is damaged")
 _TOO_MANY_KEYS = "maximum number of keys"
 _FOREIGN = re.compile(r"ciphertext verification failed|nonce is invalid")
@@ -54,13 +54,17 @@ class _KeyFile(BaseModel):
 
 
 def is_read(name: str) -> bool:
-    """Whether restic reads a file of this name, such as ``index/ID``, though nothing refers to it."""
+    """Return whether restic reads a file of this name, such as ``index/ID``, though nothing refers to it."""
     return bool(_NAME.fullmatch(name))
 
 
 def is_malformed(name: str, content: Iterable[bytes]) -> bool:
-    """Whether no restic can have written it. This needs no password: a file's name is its hash."""
-    digest, start = hashlib.sha256(), b""
+    """Return whether restic cannot have written this file. No password is needed for that.
+
+    A file's name must be its hash. A key file must also parse, and have plausible scrypt parameters.
+    """
+    digest = hashlib.sha256()
+    start = b""
     for chunk in content:
         digest.update(chunk)
         start = (start + chunk)[:_LARGEST_KEY]
@@ -73,50 +77,56 @@ def is_malformed(name: str, content: Iterable[bytes]) -> bool:
         key = _KeyFile.model_validate_json(start)
     except ValueError:
         return True
-    return key.n.bit_count() != 1 or key.n * key.r * key.p > _MOST_WORK
+    is_power_of_two = key.n.bit_count() == 1
+    return not is_power_of_two or key.n * key.r * key.p > _MAX_SCRYPT_COST
 
 
 def foreign(launcher: Launcher, newer: Collection[str], older: Collection[str]) -> list[str]:
-    """Those of the well-formed files `newer` that belong to another repository, or to none. `older` are the
-    names of all other files. Raises the reason if the repository cannot be opened with any key.
+    """Return the well-formed files among `newer` that this repository's key cannot decrypt, and harmful keys.
+
+    `older` are the names of all other files. Raises an error if no key opens the repository.
     """
-    opening, keys = _keys(launcher, _ids("keys", newer), _ids("keys", older))
-    launcher = _trying_first(launcher, opening)
+    working_key, harmful_keys = _classify_keys(
+        launcher, _ids_in_folder("keys", newer), _ids_in_folder("keys", older)
+    )
+    launcher = _trying_first(launcher, working_key)
     # every call derives the key anew, so files are asked for one by one only if there is a doubt
-    doubted = [f"locks/{one}" for one in _ids("locks", newer)]
-    if snapshots := _ids("snapshots", newer):
+    suspects = [f"locks/{file_id}" for file_id in _ids_in_folder("locks", newer)]
+    if snapshots := _ids_in_folder("snapshots", newer):
         listed = launcher.run(
             ["snapshots", "--json", "--no-lock", "--no-cache"], doing="listing the snapshots"
         )
-        sound = {one.id for one in parse_snapshots(listed)}
-        doubted += [f"snapshots/{one}" for one in snapshots if one not in sound]
-    if (indexes := _ids("index", newer)) and _refuses(launcher, "list", "blobs"):
-        doubted += [f"index/{one}" for one in indexes]
+        readable = {snapshot.id for snapshot in parse_snapshots(listed)}
+        suspects += [f"snapshots/{file_id}" for file_id in snapshots if file_id not in readable]
+    indexes = _ids_in_folder("index", newer)
+    if indexes and _fails_to_decrypt(launcher, "list", "blobs"):
+        suspects += [f"index/{file_id}" for file_id in indexes]
 
     def is_foreign(name: str) -> bool:
         folder, _, id_ = name.partition("/")
         try:
-            return _refuses(launcher, "cat", _READ[folder], id_)
+            return _fails_to_decrypt(launcher, "cat", _READ[folder], id_)
         except RunFailed:
             if folder == "locks":
                 return False  # its run has ended meanwhile
             raise
 
     with ThreadPoolExecutor(_AT_ONCE) as pool:
-        found = [name for name, bad in zip(doubted, pool.map(is_foreign, doubted), strict=True) if bad]
-    return [*(f"keys/{one}" for one in keys), *found]
+        unreadable = [name for name, bad in zip(suspects, pool.map(is_foreign, suspects), strict=True) if bad]
+    return [f"keys/{key}" for key in harmful_keys] + unreadable
 
 
-def _ids(folder: str, names: Iterable[str]) -> list[str]:
+def _ids_in_folder(folder: str, names: Iterable[str]) -> list[str]:
     return [name.partition("/")[2] for name in names if name.startswith(f"{folder}/")]
 
 
 def _trying_first(launcher: Launcher, key: str) -> Launcher:
+    """Return a launcher whose restic tries this key before all others."""
     return replace(launcher, environment={**launcher.environment, "RESTIC_KEY_HINT": key})
 
 
-def _refuses(launcher: Launcher, *command: str) -> bool:
-    """Whether the command meets a file that is not encrypted with the repository's key."""
+def _fails_to_decrypt(launcher: Launcher, *command: str) -> bool:
+    """Run a restic command; return whether it fails on a file not encrypted with the repository's key."""
     try:
         launcher.run([*command, "--json", "--no-lock", "--no-cache"], doing="reading the newer files")
     except RunFailed as error:
@@ -126,25 +136,30 @@ def _refuses(launcher: Launcher, *command: str) -> bool:
     return False
 
 
-def _keys(launcher: Launcher, newer: Sequence[str], older: Sequence[str]) -> tuple[str, list[str]]:
-    """A key that opens the repository, and the newer ones that do harm: those that our password opens but
-    that belong to another repository, and those of other passwords if there are more than restic tries.
+def _classify_keys(launcher: Launcher, newer: Sequence[str], older: Sequence[str]) -> tuple[str, list[str]]:
+    """Return the id of a key that opens the repository, and the ids of the newer keys that do harm.
+
+    A key does harm if our password opens it but it belongs to another repository. If there are more keys than
+    restic tries, the newer keys of other passwords do harm too.
     """
-    opening: set[str] = set()
-    alien: set[str] = set()
-    failed: HastewardError = WrongPassword("the repository has no key")
+    working: set[str] = set()
+    foreign_keys: set[str] = set()
+    last_error: HastewardError = WrongPassword("the repository has no key")
     for key in (*newer, *older):
-        if opening and key in older:
+        if working and key in older:
             break
         try:
-            opening.add(ResticKeys(_trying_first(launcher, key)).current())
+            working.add(ResticKeys(_trying_first(launcher, key)).current())
         except (RunFailed, WrongPassword) as error:
-            failed = error
-            if named := _FOREIGN_KEY.search(error.message):
-                alien.add(named[1])
+            last_error = error
+            if match := _FOREIGN_KEY.search(error.message):
+                foreign_keys.add(match[1])
             elif isinstance(error, RunFailed) and _TOO_MANY_KEYS not in error.message:
                 raise
-    if not opening:
-        raise WrongPassword("no key that the password opens fits the repository") if alien else failed
-    crowded = len({*newer, *older} - alien) > MOST_KEYS
-    return min(opening), [one for one in newer if one in alien or (crowded and one not in opening)]
+    if not working:
+        if foreign_keys:
+            raise WrongPassword("no key that the password opens fits the repository")
+        raise last_error
+    has_too_many = len({*newer, *older} - foreign_keys) > MOST_KEYS
+    harmful = [key for key in newer if key in foreign_keys or (has_too_many and key not in working)]
+    return min(working), harmful

@@ -25,24 +25,34 @@ _CERTIFICATE = re.compile(rb"-----BEGIN CERTIFICATE-----[\sA-Za-z0-9+/=]+-----EN
 
 
 def authorities(environment: Mapping[str, str]) -> str | None:
-    """A file with those of RESTIC_CACERT, or else of the system; None if there are none."""
+    """Return the path of a bundle with the CAs in RESTIC_CACERT, or else the system's; None without any."""
     listed = environment.get("RESTIC_CACERT", "")
     try:
         texts = [Path(name).read_bytes() for name in listed.split(",") if name]
     except OSError as error:
         raise InvalidInput(f"{error.filename} in RESTIC_CACERT cannot be read: {error.strerror}") from error
-    found = dict.fromkeys(one for text in texts or _system(environment) for one in _CERTIFICATE.findall(text))
+    certificates: list[bytes] = []
+    for text in texts or _system_ca_files(environment):
+        certificates += _CERTIFICATE.findall(text)
+    unique = dict.fromkeys(certificates)
     # Go passes over a broken certificate, while OpenSSL would refuse the whole file
-    sound = [one for one in found if _sound(one)]
-    if listed and not sound:
+    valid = [certificate for certificate in unique if _is_valid_certificate(certificate)]
+    if listed and not valid:
         raise InvalidInput(f"{listed} in RESTIC_CACERT holds no certificate")
-    return memory_file(b"\n".join(sound)) if sound else None
+    return memory_file(b"\n".join(valid)) if valid else None
 
 
-def _system(environment: Mapping[str, str]) -> Iterator[bytes]:
-    named = environment.get("SSL_CERT_FILE")
-    files = [Path(named)] if named else [path for path in map(Path, _FILES) if path.exists()][:1]
-    for directory in filter(None, (environment.get("SSL_CERT_DIR") or _DIRECTORIES).split(":")):
+def _system_ca_files(environment: Mapping[str, str]) -> Iterator[bytes]:
+    """Yield the content of the system's CA files, from the places where Go, and so restic, looks."""
+    if configured := environment.get("SSL_CERT_FILE"):
+        files = [Path(configured)]
+    else:
+        bundles = [path for path in map(Path, _FILES) if path.exists()]
+        files = bundles[:1]
+    directories = environment.get("SSL_CERT_DIR") or _DIRECTORIES
+    for directory in directories.split(":"):
+        if not directory:
+            continue
         with contextlib.suppress(OSError):
             files += sorted(Path(directory).iterdir())
     for file in files:
@@ -50,7 +60,7 @@ def _system(environment: Mapping[str, str]) -> Iterator[bytes]:
             yield file.read_bytes() if file.is_file() else b""
 
 
-def _sound(certificate: bytes) -> bool:
+def _is_valid_certificate(certificate: bytes) -> bool:
     try:
         ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT).load_verify_locations(cadata=certificate.decode())
     except ssl.SSLError:
