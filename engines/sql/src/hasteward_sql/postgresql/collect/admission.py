@@ -25,15 +25,20 @@ _REJECTED = re.compile(
 
 @dataclass(frozen=True, slots=True)
 class Rejection:
-    """The server's `reason` for rejecting the loading role, or else the user's own login."""
+    """A login that the server rejects: the loading role if `of_load_role`, else the user's own login."""
 
     reason: str
     of_load_role: bool
 
 
 def usual_role_hosts(login: Login) -> tuple[str, ...]:
-    """Return "" for the way of `login`; beside a socket also the host where most servers allow passwords."""
-    return ("", "127.0.0.1") if login.address.socket or not login.address.host else ("",)
+    """Return the hosts through which the loading role tries to log in; "" means the host of `login`.
+
+    If `login` uses a Unix socket, the loopback address is added, where most servers allow passwords.
+    """
+    if login.address.socket or not login.address.host:
+        return ("", "127.0.0.1")
+    return ("",)
 
 
 def staging_name(context: EngineContext) -> str:
@@ -44,14 +49,17 @@ def staging_name(context: EngineContext) -> str:
 def find_rejection(
     context: EngineContext, login: Login, role_hosts: Sequence[str], database: str
 ) -> Rejection | None:
-    """Try `database` as `login`, and as the loading role through each of `role_hosts`."""
+    """Try the logins that a restore needs for `database`, and return the server's rejection, if any.
+
+    The loading role counts as rejected only if it is rejected through every one of `role_hosts`.
+    """
     role = replace(login, user=f"{LOAD_ROLE_PREFIX}{context.run.job}", password="")
     logins = [login, *(replace(role, host=host or login.host) for host in role_hosts)]
     questions = []
     for attempt in logins:
         argv = [*psql(context, attempt, database, settings=LOAD_SETTINGS), "-c", "SELECT 1"]
         questions.append(Question(attempt.place, argv, attempt.feed))
-    own_reason, *role_reasons = map(_reason, capture_each(context, questions))
+    own_reason, *role_reasons = map(_rejection_reason, capture_each(context, questions))
     if own_reason:
         return Rejection(own_reason, of_load_role=False)
     if role_reasons and all(role_reasons):
@@ -59,7 +67,11 @@ def find_rejection(
     return None
 
 
-def _reason(answer: Captured | HastewardError) -> str:
+def _rejection_reason(answer: Captured | HastewardError) -> str:
+    """Return the server's reason for rejecting a login, or "" if the answer does not prove a rejection.
+
+    A wrong password or an unknown role is no rejection: it shows that pg_hba.conf admits the login.
+    """
     if isinstance(answer, HastewardError) or not answer.exit_status or _ADMITTED.search(answer.stderr):
         return ""
     rejected = _REJECTED.search(answer.stderr)
@@ -67,5 +79,5 @@ def _reason(answer: Captured | HastewardError) -> str:
 
 
 def own_login_remedy(login: Login) -> str:
-    """Return what lets `login` into the databases that a restore creates."""
+    """Return advice on how to admit `login` to the databases that a restore creates."""
     return f"admit {login.user} to the database `all` in pg_hba.conf, and reload the server"

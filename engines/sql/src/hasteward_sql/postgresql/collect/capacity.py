@@ -20,16 +20,16 @@ from hasteward import (
 from hasteward_sql.postgresql.collect.client import one_line
 from hasteward_sql.postgresql.facts.capacity import Volume, parse_df, parse_memory
 
-_MEMORY = """trap 'exit 143' TERM
+_MEMORY_SCRIPT = """trap 'exit 143' TERM
 cd /sys/fs/cgroup && cat memory.max memory.current && grep '^inactive_file ' memory.stat"""
 #: pg_wal may be a symbolic link to a volume of its own
 DISK = 'd=${PGDATA:-$1}; exec df -Pk "$d" "$d/pg_wal/."'
 
 
 def free_memory(context: EngineContext, place: Place, name: str) -> Reading[int]:
-    """Bytes that the container `name` may still use before it is killed."""
+    """Read how many more bytes the container `name` may use before it is killed."""
     try:
-        answer = capture(context, place, ["sh", "-c", _MEMORY])
+        answer = capture(context, place, ["sh", "-c", _MEMORY_SCRIPT])
     except HastewardError as error:
         return Unread(error.message)
     free = parse_memory(answer.stdout.decode("utf-8", "replace"))
@@ -39,35 +39,39 @@ def free_memory(context: EngineContext, place: Place, name: str) -> Reading[int]
 
 
 def volumes(context: EngineContext, place: Place, directory: str) -> tuple[Volume, Volume]:
-    """The file systems of the data directory and of the WAL (often the same).
+    """Return the file systems of the data directory and of the WAL, which are often the same.
 
     `directory` is used if PGDATA is not set in the environment.
     """
-    (found,) = volumes_each(context, [place], directory)
-    if isinstance(found, Exception):
-        raise found
-    return found
+    (result,) = volumes_each(context, [place], directory)
+    if isinstance(result, Exception):
+        raise result
+    return result
 
 
 def volumes_each(
     context: EngineContext, places: Sequence[Place], directory: str
 ) -> list[tuple[Volume, Volume] | HastewardError | ValueError]:
-    """The same for many places in parallel; an error takes the place of its answer."""
+    """Return the data and WAL file systems of each place, read in parallel.
+
+    For a place that cannot be read, the list holds the error instead.
+    """
     argv = ["env", "LC_ALL=C", "sh", "-c", DISK, "sh", directory]
     answers = capture_each(context, [Question(place, argv) for place in places])
-    found: list[tuple[Volume, Volume] | HastewardError | ValueError] = []
+    results: list[tuple[Volume, Volume] | HastewardError | ValueError] = []
     for place, answer in zip(places, answers, strict=True):
         try:
-            found.append(_volumes(place, answer))
+            results.append(_parse_volumes(place, answer))
         except (HastewardError, ValueError) as error:
-            found.append(error)
-    return found
+            results.append(error)
+    return results
 
 
-def _volumes(place: Place, answer: Captured | HastewardError) -> tuple[Volume, Volume]:
+def _parse_volumes(place: Place, answer: Captured | HastewardError) -> tuple[Volume, Volume]:
+    """Return the data and WAL file systems from the output of df, or raise if df failed."""
     if isinstance(answer, HastewardError):
         raise answer
     if answer.exit_status != 0:
         raise RunFailed(f"df in {place} exited with {answer.exit_status}: {one_line(answer.stderr)}")
-    found = parse_df(answer.stdout.decode("utf-8", "replace"))
-    return found[0], found[-1]
+    file_systems = parse_df(answer.stdout.decode("utf-8", "replace"))
+    return file_systems[0], file_systems[-1]

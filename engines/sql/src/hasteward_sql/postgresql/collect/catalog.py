@@ -18,11 +18,11 @@ from hasteward_sql.postgresql.facts.marks import RECORDS
 from hasteward_sql.postgresql.names import AIDS_SCHEMA, LOAD_ROLE_PREFIX, NEW_PREFIX, OLD_PREFIX
 
 #: seconds; the statistics of a large catalog take long
-_SECONDS = 60
+_TIMEOUT_SECONDS = 60
 #: objects of initdb have lower oids
 FIRST_OWN_OID = 16384
 
-#: Our session overrides some settings, and its database may: for those, the value in the files counts.
+#: For a setting that our session or its database overrides, the value in the configuration files is used.
 _IN_FILES = """(SELECT f.setting FROM pg_file_settings f
      WHERE lower(f.name) = lower(s.name) AND f.applied ORDER BY seqno DESC LIMIT 1)"""
 CONFIGURATION = f"""
@@ -36,8 +36,8 @@ CONFIGURATION = f"""
 TRUSTED_V = """to_jsonb(v) @> '{"trusted": true}'"""
 #: the size of database `d`; null if we may not ask for it
 BYTES_OF_D = "CASE WHEN has_database_privilege(d.oid, 'CONNECT') THEN pg_database_size(d.oid) END"
-#: Not what the restore of a table leaves if it is killed: the schema that it loads into, and the privileges
-#: of its role. What a loading role owns in an incomplete database is dumped with its own privileges.
+#: These conditions exclude what a killed table restore leaves behind: its staging schema, and the privileges
+#: of its loading role. In an incomplete database, that role's privileges on its own objects are kept.
 _NO_LOAD_ROLE = f"!~ '^{LOAD_ROLE_PREFIX}'"
 LASTING_GRANT = f"(pg_get_userbyid(grantee) {_NO_LOAD_ROLE} OR grantee = grantor)"
 USER_SCHEMA = (
@@ -94,7 +94,7 @@ SELECT json_build_object(
     ORDER BY (d.datname <> 'template1'), d.datname), '[]') FROM pg_database d))
 """  # noqa: S608  constants of this file
 
-#: the same for a role that may read neither passwords nor the server's files
+#: `GLOBALS_SQL` for a role that may read neither passwords nor the server's files
 _WITHOUT_SUPERUSER = (
     GLOBALS_SQL.replace(" pg_authid", " pg_roles")
     .replace("to_jsonb(r)", "to_jsonb(r) - 'rolpassword'")
@@ -115,12 +115,16 @@ _LISTS = f"""WITH s AS (SELECT oid FROM pg_namespace WHERE {USER_SCHEMA}),
  e AS (SELECT classid, objid FROM pg_depend WHERE refclassid = 'pg_extension'::regclass AND deptype = 'e')"""  # noqa: S608  constants
 
 
-def _own(catalog: str, oid: str = "oid") -> str:
+def _non_member(catalog: str, oid: str = "oid") -> str:
+    """Return an SQL condition that excludes the members of extensions, which the CTE ``e`` lists."""
     return f"('{catalog}'::regclass, {oid}) NOT IN (TABLE e)"
 
 
 def of_users(schema: str) -> str:
-    """A condition for objects in the schemas ``s``. It lets an index skip the thousands of initdb."""
+    """Return an SQL condition for user objects whose `schema` column is among the schemas of the CTE ``s``.
+
+    The bound on the OID lets an index skip the thousands of objects that initdb creates.
+    """
     return f"oid >= {FIRST_OWN_OID} AND ({schema} IN (TABLE s)) IS TRUE"
 
 
@@ -131,21 +135,21 @@ EXTENSION_INDEXES = "extension_indexes"
 _COUNTED = {
     "tables": "r WHERE relkind IN ('r','p','f')",
     "indexes": "i",
-    EXTENSION_INDEXES: f"i WHERE NOT {_own('pg_class', 'indrelid')}",
+    EXTENSION_INDEXES: f"i WHERE NOT {_non_member('pg_class', 'indrelid')}",
     "views": "r WHERE relkind = 'v'",
     "materialized_views": "r WHERE relkind = 'm'",
     "sequences": "r WHERE relkind = 'S'",
-    "functions": f"pg_proc WHERE {of_users('pronamespace')} AND {_own('pg_proc')}",
+    "functions": f"pg_proc WHERE {of_users('pronamespace')} AND {_non_member('pg_proc')}",
     "triggers": "r, LATERAL (SELECT FROM pg_trigger WHERE tgrelid = r.oid AND NOT tgisinternal OFFSET 0) t",
     "constraints": f"pg_constraint WHERE contype IN ('c','f','p','u','x') AND {of_users('connamespace')}"
-    f" AND {_own('pg_class', 'conrelid')}",
-    "types": f"pg_type WHERE {of_users('typnamespace')} AND {_own('pg_type')} AND typelem = 0"  # noqa: S608  constants
+    f" AND {_non_member('pg_class', 'conrelid')}",
+    "types": f"pg_type WHERE {of_users('typnamespace')} AND {_non_member('pg_type')} AND typelem = 0"  # noqa: S608  constants
     " AND typtype IN ('b','c','d','e','r')"
     " AND (typrelid = 0 OR (SELECT relkind FROM pg_class c WHERE c.oid = typrelid) = 'c')",
     # "public" is counted even if it was dropped: every new database has it, and a dump does not drop it
-    "schemas": f"(SELECT nspname FROM pg_namespace WHERE {USER_SCHEMA} AND {_own('pg_namespace')}"  # noqa: S608  constants
+    "schemas": f"(SELECT nspname FROM pg_namespace WHERE {USER_SCHEMA} AND {_non_member('pg_namespace')}"  # noqa: S608  constants
     " UNION SELECT 'public') n",
-    "event_triggers": f"pg_event_trigger WHERE {_own('pg_event_trigger')}",
+    "event_triggers": f"pg_event_trigger WHERE {_non_member('pg_event_trigger')}",
     "large_objects": "pg_largeobject_metadata",
     "extensions": "pg_extension",
 }
@@ -153,7 +157,7 @@ _COUNTED = {
 #: partitioned tables.
 COUNTS = f"""
 SELECT ({_LISTS},
- r AS (SELECT oid, relkind FROM pg_class WHERE {of_users("relnamespace")} AND {_own("pg_class")}),
+ r AS (SELECT oid, relkind FROM pg_class WHERE {of_users("relnamespace")} AND {_non_member("pg_class")}),
  i AS (SELECT indrelid FROM r, LATERAL (SELECT * FROM pg_index WHERE indexrelid = r.oid OFFSET 0) x
   WHERE indisvalid OR relkind = 'I')
  SELECT json_build_object(
@@ -172,29 +176,32 @@ SELECT coalesce(json_object_agg(name, bytes), '{{}}') FROM (
 
 @dataclass(frozen=True, slots=True)
 class Globals:
-    """The shared catalogs as JSON rows. `roles` contain password hashes: never log or store them.
+    """The shared catalogs of a server, as JSON rows."""
 
-    `settings` are ``name=value`` entries for all roles. `garbled` names texts that were written from a
-    database of another encoding: psql drops the bytes that are no UTF-8. `configuration` has the settings of
-    the server on which a load depends. `records` are those of its restores. `keywords` need quotes as names.
-    """
-
+    #: These rows contain password hashes: never log or store them.
     roles: tuple[Mapping[str, Any], ...]
     superuser: str
     memberships: tuple[Mapping[str, Any], ...]
     tablespaces: tuple[Mapping[str, Any], ...]
     databases: tuple[Mapping[str, Any], ...]
     algorithm: Algorithm
+    #: ``name=value`` entries that apply to all roles
     settings: tuple[str, ...] = ()
+    #: describes the texts that were written from a database with another encoding; psql drops invalid UTF-8
     garbled: tuple[str, ...] = ()
+    #: the server's settings that affect a load
     configuration: Mapping[str, str] = field(default_factory=dict)
+    #: the records of earlier restores into this server
     records: tuple[str, ...] = ()
+    #: the words that need quotes when used as names
     keywords: frozenset[str] = frozenset()
 
 
 def read_globals(context: EngineContext, login: Login) -> Globals:
-    """The shared catalogs of one server, and the digest program that its container has."""
-    answer = ask(context, login, GLOBALS_SQL if login.superuser else _WITHOUT_SUPERUSER, seconds=_SECONDS)
+    """Read the shared catalogs of a server, and which digest program its container has."""
+    answer = ask(
+        context, login, GLOBALS_SQL if login.superuser else _WITHOUT_SUPERUSER, seconds=_TIMEOUT_SECONDS
+    )
     document = decode(answer.stdout, login)
     return Globals(
         roles=tuple(document["roles"]),
@@ -212,7 +219,7 @@ def read_globals(context: EngineContext, login: Login) -> Globals:
 
 
 def read_databases(context: EngineContext, login: Login) -> dict[str, Mapping[str, Any]]:
-    """The ``oid`` and ``comment`` of every database, by name."""
+    """Return the ``oid`` and ``comment`` of every database, by name."""
     row = "json_build_object('oid', oid::bigint, 'comment', shobj_description(oid, 'pg_database'))"
     return dict(query(context, login, f"SELECT json_object_agg(datname, {row}) FROM pg_database"))  # noqa: S608  constants
 
@@ -223,12 +230,12 @@ def _is_utf8(hexadecimal: str) -> bool:
 
 
 def parameters_query(context: EngineContext, login: Login, major: int) -> Query[list[dict[str, Any]]] | None:
-    """Grants on parameters; None before PostgreSQL 15."""
+    """Return the query for privileges on parameters, or None before PostgreSQL 15, which has none."""
     return json_query(context, login, PARAMETERS_SQL) if major >= _PARAMETERS_FROM else None
 
 
 def read_counts(context: EngineContext, login: Login, database: str) -> dict[str, int]:
-    """Object counts per kind in one database, without the members of extensions."""
-    # through standard input: arguments are sent in the URL of an exec, which proxies limit to 8 KiB
-    (document,) = query_all(context, login, [COUNTS], database=database, seconds=_SECONDS)
+    """Count the objects of each kind in a database, without the members of extensions."""
+    # The query goes through stdin: arguments are sent in the URL of an exec, which proxies limit to 8 KiB
+    (document,) = query_all(context, login, [COUNTS], database=database, seconds=_TIMEOUT_SECONDS)
     return dict(document)

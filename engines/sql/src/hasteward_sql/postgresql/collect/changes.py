@@ -31,20 +31,27 @@ _NAMED = (
 
 
 def tables_sql(without_rows: Sequence[Name]) -> str:
-    """``STATE table NAME`` for each table whose rows are dumped; the state is its file and its columns."""
+    """Return a query with one row ``STATE table NAME`` for each table whose rows are dumped.
+
+    STATE consists of the table's file number and a hash of its column names. It changes when the table is
+    rewritten or truncated, or when its columns change.
+    """
     excluded = ", ".join(f"({literal(schema)}, {literal(name)})" for schema, name in without_rows)
+    exclusion = f"AND (nspname::text, relname::text) NOT IN (VALUES {excluded})" if excluded else ""
     return f"""SELECT format('%s/%s table %I.%I', relfilenode, (SELECT sum(hashtext(attnum || attname))
  FROM pg_attribute WHERE attrelid = c.oid), nspname, relname)
 FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE relkind = 'r' AND {USER_SCHEMA}
 AND NOT (relpersistence = 'u' AND pg_is_in_recovery()) AND c.oid NOT IN (SELECT objid FROM pg_depend
  WHERE refclassid = 'pg_extension'::regclass AND classid = 'pg_class'::regclass AND deptype = 'e'
  EXCEPT SELECT unnest(extconfig) FROM pg_extension)
-{excluded and f"AND (nspname::text, relname::text) NOT IN (VALUES {excluded})"}"""
+{exclusion}"""
 
 
 def changes_sql(without_rows: Sequence[Name]) -> str:
-    """One row: the ``objects`` as they are; whether the earlier ones in $1 are still the ``same``; and some
-    that have ``changed``.
+    """Return a query that compares the database's objects with an earlier list, which is passed as $1.
+
+    Its single row has the current list (``objects``), whether all earlier objects are unchanged (``same``),
+    and the names of up to three objects that have ``changed``. Such a change during a dump can falsify it.
     """
     named = (
         f"SELECT format('%s/%s {kind} %I', oid, {schema or 0}, {name}) FROM {catalog}"

@@ -1,4 +1,4 @@
-"""The check of `doctor` for what stands in the way of a restore."""
+"""The checks of ``hasteward doctor`` for problems that would prevent a restore."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ from hasteward_sql.postgresql.facts.obstacles import obstacles
 from hasteward_sql.postgresql.facts.quoting import identifier
 from hasteward_sql.postgresql.names import NEW_PREFIX, OLD_PREFIX
 
-#: The login's own databases; those of others only if it has none, since a shared server may have thousands.
-#: Then the roles whose sessions in them the login may not end.
+#: Returns the major version, the databases to check, and the connected roles whose sessions the login may not
+#: terminate. Other users' databases are checked only if the login owns none: a server may have thousands.
 _DATABASES = f"""
 WITH d AS (SELECT datname, pg_has_role(datdba, 'USAGE') AS owned FROM pg_database WHERE datallowconn
  AND datconnlimit <> -2 AND has_database_privilege(oid, 'CONNECT')
@@ -29,31 +29,31 @@ SELECT json_build_array(current_setting('server_version_num')::int / 10000,
 
 
 def restore_checks(context: EngineContext, login: Login, role_hosts: Sequence[str] = ()) -> Iterator[Check]:
-    """The warnings that a backup by `login` would give about its restore, and those about its way in.
+    """Yield a warning for each missing privilege or pg_hba.conf rule that would hinder a restore by `login`.
 
     `role_hosts` are the hosts through which the loading role would log in.
     """
     try:
-        major, names, strangers = query(context, login, _DATABASES)
+        major, databases, other_roles = query(context, login, _DATABASES)
     except HastewardError as error:
         yield Check("restore", error.message, Verdict.SKIPPED)
         return
     try:
-        answers = printable(query_each(context, login, statements(major)["superuser"], names))
+        answers = printable(query_each(context, login, statements(major)["superuser"], databases))
     except HastewardError as error:
         yield Check("restore", error.message, Verdict.SKIPPED)
-        # pg_hba.conf may close one of these databases, and the one that a restore loads into
+        # pg_hba.conf may be the cause, and may also reject the database that a restore loads into.
         yield from _admission_checks(context, login, role_hosts)
         return
-    texts = [
-        text
-        for name, answer in zip(names, answers, strict=True)
-        for _, text in obstacles(name, answer["superuser"], answer["lacks"])
-    ]
-    warnings = [Check("restore", text, Verdict.WARNING) for text in texts]
+    warnings = []
+    for name, answer in zip(databases, answers, strict=True):
+        for _, text in obstacles(name, answer["superuser"], answer["lacks"]):
+            warnings.append(Check("restore", text, Verdict.WARNING))
     warnings += _admission_checks(context, login, role_hosts)
-    if strangers:
-        text = f"a restore has to end the sessions of {some(printable(strangers))}, and {login.user} may not"
+    if other_roles:
+        text = (
+            f"a restore has to end the sessions of {some(printable(other_roles))}, and {login.user} may not"
+        )
         remedy = f"have this run: GRANT pg_signal_backend TO {identifier(login.user)}"
         warnings.append(Check("restore", text, Verdict.WARNING, remedy))
     yield from warnings
@@ -62,6 +62,7 @@ def restore_checks(context: EngineContext, login: Login, role_hosts: Sequence[st
 
 
 def _admission_checks(context: EngineContext, login: Login, role_hosts: Sequence[str]) -> Iterator[Check]:
+    """Yield a warning if a restore could not connect to the new database that it loads into."""
     if login.pooled:
         text = f"{login} is a connection pooler, and a restore needs the server itself"
         yield Check("restore", text, Verdict.WARNING, "check its --db-host and --db-port with doctor, too")
@@ -69,7 +70,8 @@ def _admission_checks(context: EngineContext, login: Login, role_hosts: Sequence
     rejection = find_rejection(context, login, role_hosts if login.superuser else (), staging_name(context))
     if rejection is None:
         return
-    who, remedy = login.user, own_login_remedy(login)
+    who = login.user
+    remedy = own_login_remedy(login)
     if rejection.of_load_role:
         who = "the unprivileged role that loads the dump"
         remedy = (

@@ -1,4 +1,4 @@
-"""Runs SQL through the server's own client programs; every answer is a proven capture.
+"""Runs SQL through the server's own client programs, and checks the digest of every answer.
 
 Queries run in a read-only session: with ``-c``, or through stdin if they are several or concern one database.
 Writes go through stdin too, so that no name or hash shows in a process list or an audit log. Their last
@@ -16,6 +16,7 @@ import re
 import shlex
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
+from itertools import islice
 from typing import Any, Final, Generic, TypeVar
 
 from hasteward import (
@@ -35,6 +36,7 @@ from hasteward import (
 from hasteward_sql.address import Address, Tls
 from hasteward_sql.postgresql.facts.encoding import ANY_BYTES, decoded, encoded
 from hasteward_sql.postgresql.facts.quoting import connect, conninfo, set_clause
+from hasteward_sql.postgresql.names import NAME_BYTES
 
 T = TypeVar("T")
 U = TypeVar("U")
@@ -68,7 +70,7 @@ SETTINGS: Final = (
 #: for superusers: disables event triggers, which may belong to others or block a restore
 NO_TRIGGERS: Final = "session_replication_role=replica"
 #: the server refuses the connection of any other role that sends these
-_OF_SUPERUSERS = ("lc_messages=", "session_replication_role=")
+_SUPERUSER_SETTINGS = ("lc_messages=", "session_replication_role=")
 #: the password prompt of the client programs
 _PROMPT = re.compile(r"Password(?: for user [^\n]*)?:(?: \n*|$)")
 _SSL_MODES = {Tls.DISABLE: "disable", Tls.REQUIRE: "require", Tls.VERIFY: "verify-full"}
@@ -78,26 +80,29 @@ _SSL_MODES = {Tls.DISABLE: "disable", Tls.REQUIRE: "require", Tls.VERIFY: "verif
 class Login:
     """How to log in to a server: where its client programs are, and as which user.
 
-    `address` is the one that the user has given, and `host` one of ours that replaces its host; without them
-    the programs use their default connection. `home` is the database for queries that concern no other.
-    `variables` are more of libpq's, as ``NAME=value``, and never a secret.
-
-    Known once connected: `major`, the server's version; `programs`, their folder if they are not those on the
-    PATH; whether the user is a `superuser`; and whether the connection is `pooled`. A pooler passes on no
-    settings when a client connects. `algorithm` is the digest that `place` offers; set it before writing.
+    Without `host` and `address`, the programs use their default connection. `major`, `programs`, `pooled` and
+    `superuser` are filled in after connecting.
     """
 
     place: Place
     user: str
+    #: a host that hasteward has chosen; it overrides the host of `address`
     host: str = ""
     password: str = field(default="", repr=False)
+    #: the database for queries that concern no particular database
     home: str = "postgres"
+    #: the server's major version
     major: int | None = None
+    #: the address that the user has given
     address: Address = field(default_factory=Address)
+    #: further environment variables of libpq, as ``NAME=value``; never a secret
     variables: tuple[str, ...] = ()
+    #: the folder of the client programs; "" for the PATH
     programs: str = ""
+    #: whether the connection goes through a pooler, which does not pass on a client's startup settings
     pooled: bool = False
     superuser: bool = True
+    #: the digest that is available in `place`; set it before writing
     algorithm: Algorithm = Algorithm.SHA256
 
     def __str__(self) -> str:
@@ -111,55 +116,70 @@ class Login:
     @property
     def options(self) -> list[str]:
         """The connection options of every client program."""
-        host, port = self.host or self.address.host, self.address.port
-        where = [*(["-h", host] if host else []), *(["-p", str(port)] if port else [])]
-        return ["-W" if self.password else "-w", "-U", self.user, *where]
+        password_flag = "-W" if self.password else "-w"
+        options = [password_flag, "-U", self.user]
+        host = self.host or self.address.host
+        if host:
+            options += ["-h", host]
+        if self.address.port:
+            options += ["-p", str(self.address.port)]
+        return options
 
     @property
     def connection_variables(self) -> list[str]:
-        """`variables`, overridden by those for the TLS of `address`."""
+        """The environment for libpq as ``NAME=value``: `variables`, overridden by the TLS of `address`."""
         address = self.address
-        given = {
+        tls = {
             "PGSSLMODE": _SSL_MODES[address.tls] if address.tls else "",
             "PGSSLROOTCERT": address.ca,
             "PGSSLCERT": address.cert,
             "PGSSLKEY": address.key or address.cert,
         }
-        return [*self.variables, *(f"{name}={value}" for name, value in given.items() if value)]
+        return [*self.variables, *(f"{name}={value}" for name, value in tls.items() if value)]
 
     def shell_command(self, *more: str, terminal: bool = False) -> str:
-        """A psql command to paste into a shell; psql asks for the password if it needs one."""
+        """Return a psql command to paste into a shell. psql asks for the password if it needs one."""
         return shlex.join(self.shown_argv(*more, exec_flags=["-it"] if terminal else []))
 
     def shown_argv(self, *more: str, exec_flags: Sequence[str]) -> list[str]:
-        """The words of a psql command for the user, without secrets. `exec_flags` are for kubectl exec."""
+        """Return a psql command for the user to run, without secrets. `exec_flags` are for kubectl exec."""
         match self.place:
             case PodRef() as pod:
-                way = ["kubectl", "exec", *exec_flags, "-n", pod.namespace, pod.name]
-                way += [*(["-c", pod.container] if pod.container else []), "--"]
+                prefix = ["kubectl", "exec", *exec_flags, "-n", pod.namespace, pod.name]
+                if pod.container:
+                    prefix += ["-c", pod.container]
+                prefix.append("--")
             case host:
-                way = list(host.shown_prefix)
-        variables = ["env", *self.connection_variables] if self.connection_variables else []
-        return [*way, *variables, "psql", *self.options[1:], *more]
+                prefix = list(host.shown_prefix)
+        if self.connection_variables:
+            prefix += ["env", *self.connection_variables]
+        _password_flag, *options = self.options
+        return [*prefix, "psql", *options, *more]
 
     @property
     def settings(self) -> tuple[str, ...]:
-        """Like `LOAD_SETTINGS`, but those for which an older server would refuse the connection."""
+        """The settings that turn off the timeouts of newer PostgreSQL versions.
+
+        They are not in `LOAD_SETTINGS`, because a server refuses a connection that sends an unknown setting.
+        """
         major = self.major or _IDLE_SESSION_TIMEOUT_FROM
         if major >= _TRANSACTION_TIMEOUT_FROM:
             return ("idle_session_timeout=0", "transaction_timeout=0")
         return ("idle_session_timeout=0",) if major >= _IDLE_SESSION_TIMEOUT_FROM else ()
 
     def with_password(self, chunks: Iterable[bytes | memoryview]) -> Iterator[bytes | memoryview]:
-        """The password, if any, followed by `chunks`: what a program reads from standard input."""
+        """Yield a client program's standard input: the password, if any, followed by `chunks`."""
         if self.password:
             yield self.feed.encode()
         yield from chunks
 
 
 def application_name(context: EngineContext, role: str = "") -> str:
-    """The application name of our sessions in pg_stat_activity (at most 63 bytes)."""
-    return f"hasteward-{context.run.id}{'-' + role if role else ''}"[:63]
+    """Return the name of this run's sessions in pg_stat_activity. `role` says what a session is for."""
+    name = f"hasteward-{context.run.id}"
+    if role:
+        name += f"-{role}"
+    return name[:NAME_BYTES]
 
 
 def environment(
@@ -169,8 +189,11 @@ def environment(
     settings: Sequence[str] = SETTINGS,
     login: Login | None = None,
 ) -> list[str]:
-    """``env`` with the variables that make a client program behave the same everywhere, and with those of
-    `login`.
+    """Return the ``env ...`` prefix that makes a client program behave the same everywhere.
+
+    `settings` and then `options` are ``name=value`` settings for the session. They are left out where they
+    would fail the connection: all of them behind a pooler, and superuser settings for other users. `role`
+    becomes part of the application name.
     """
     argv = [
         "env",
@@ -180,13 +203,14 @@ def environment(
         f"PGCONNECT_TIMEOUT={_CONNECT_SECONDS}",
     ]
     if login:
-        path = ["sh", "-c", 'PATH=$0:$PATH exec "$@"', login.programs] if login.programs else []
-        argv = [*path, *argv, *login.connection_variables]
+        if login.programs:
+            argv = ["sh", "-c", 'PATH=$0:$PATH exec "$@"', login.programs, *argv]
+        argv += login.connection_variables
         if login.pooled:
             # the time zone is among the few settings that PgBouncer knows
             return [*argv, "PGTZ=UTC", "PGOPTIONS="]
         if not login.superuser:
-            options = tuple(one for one in options if not one.startswith(_OF_SUPERUSERS))
+            options = tuple(option for option in options if not option.startswith(_SUPERUSER_SETTINGS))
     return [*argv, "PGOPTIONS=" + " ".join(f"-c {setting}" for setting in (*settings, *options))]
 
 
@@ -198,29 +222,32 @@ def psql(
     settings: Sequence[str] = SETTINGS,
     role: str = "",
 ) -> list[str]:
-    """``psql`` without start-up files, stopping at the first error."""
-    # within one host TLS protects nothing and would cost a third of a load
-    plain = ["PGSSLMODE=allow"] if login.host == _LOOPBACK else []
-    return [
-        *environment(context, *login.settings, *options, role=role, settings=settings, login=login),
-        *plain,
-        *("psql", "-X", "-A", "-t", "-q", "-v", "ON_ERROR_STOP=1", *login.options),
-        *("-d", conninfo(database or login.home)),
-    ]
+    """Return the command for a psql that reads no start-up files and stops at the first error.
+
+    An empty `database` means the login's home database. `options` are further ``name=value`` settings.
+    """
+    argv = environment(context, *login.settings, *options, role=role, settings=settings, login=login)
+    if login.host == _LOOPBACK:
+        # Within one host, TLS protects nothing and would cost a third of a load's time.
+        argv.append("PGSSLMODE=allow")
+    argv += ["psql", "-X", "-A", "-t", "-q", "-v", "ON_ERROR_STOP=1", *login.options]
+    argv += ["-d", conninfo(database or login.home)]
+    return argv
 
 
 def one_line(text: str) -> str:
-    """An error text without its line breaks."""
+    """Return `text` on one line, with single spaces between its words."""
     return " ".join(text.split())
 
 
 def without_prompt(error: RunFailed) -> RunFailed:
-    """The failure of a program, without the password prompt in its message."""
+    """Return a copy of `error` without the client program's password prompt in its message."""
     return type(error)(_PROMPT.sub("", error.message), hint=error.hint, code=error.code)
 
 
 @contextlib.contextmanager
-def _without_prompt() -> Iterator[None]:
+def _errors_without_prompt() -> Iterator[None]:
+    """Remove the password prompt from the message of any RunFailed that the block raises."""
     try:
         yield
     except RunFailed as error:
@@ -236,17 +263,17 @@ class Query(Generic[T]):
         self.answer: Captured | HastewardError | None = None
 
     def map(self, parse: Callable[[T], U]) -> Query[U]:
-        """The same query, with `parse` applied to its result."""
-        own = self._parse
-        return Query(self.question, lambda answer: parse(own(answer)))
+        """Return a query that runs the same command and applies `parse` to this query's result."""
+        parse_answer = self._parse
+        return Query(self.question, lambda answer: parse(parse_answer(answer)))
 
     def run(self, context: EngineContext) -> T:
-        """Run it now and return the result. Raises RunFailed or Unproven."""
-        one = self.question
-        return self._parse(capture(context, one.place, one.argv, feed=one.feed))
+        """Run the query now and return its result. Raises RunFailed or Unproven."""
+        question = self.question
+        return self._parse(capture(context, question.place, question.argv, feed=question.feed))
 
     def result(self) -> T:
-        """The result, after `run_each`. Raises as `run` does."""
+        """Return the result of a query that `run_each` has run. Raises RunFailed or Unproven."""
         assert self.answer is not None, "the query was not run"  # noqa: S101  a mistake of ours
         if isinstance(self.answer, HastewardError):
             raise self.answer
@@ -254,10 +281,11 @@ class Query(Generic[T]):
 
 
 def run_each(context: EngineContext, *asked: Query[Any] | None) -> None:
-    """Run the given queries in parallel; read their `result` afterwards."""
-    there = [one for one in asked if one]
-    for one, answer in zip(there, capture_each(context, [one.question for one in there]), strict=True):
-        one.answer = answer
+    """Run the given queries in parallel, skipping None. Call each query's `result` afterwards."""
+    queries = [pending for pending in asked if pending]
+    answers = capture_each(context, [pending.question for pending in queries])
+    for pending, answer in zip(queries, answers, strict=True):
+        pending.answer = answer
 
 
 def ask(context: EngineContext, login: Login, sql: str, *, database: str = "", seconds: int = 0) -> Captured:
@@ -268,14 +296,17 @@ def ask(context: EngineContext, login: Login, sql: str, *, database: str = "", s
 def text_query(
     context: EngineContext, login: Login, sql: str, *, database: str = "", seconds: int = 0
 ) -> Query[Captured]:
-    """Like `ask`, but returns a `Query` that can run in parallel with others."""
-    first = _set_in_session(login, seconds)
-    argv = [*psql(context, login, database, *_read_only(seconds)), *(["-c", first] if first else [])]
+    """Return a `Query` for one read-only statement, whose result is the raw output of psql."""
+    setup = _pooler_setup_sql(login, seconds)
+    argv = psql(context, login, database, *_read_only_settings(seconds))
+    if setup:
+        argv += ["-c", setup]
     argv += ["-c", sql.strip()]
-    return Query(Question(login.place, argv, login.feed), lambda answer: _checked(login, answer))
+    return Query(Question(login.place, argv, login.feed), lambda answer: _require_success(login, answer))
 
 
-def _read_only(seconds: int) -> tuple[str, ...]:
+def _read_only_settings(seconds: int) -> tuple[str, ...]:
+    """Return the settings of a read-only session with a statement timeout; 0 means the default timeout."""
     return (
         f"statement_timeout={seconds or _STATEMENT_SECONDS}s",
         "jit=off",
@@ -283,18 +314,29 @@ def _read_only(seconds: int) -> tuple[str, ...]:
     )
 
 
-def _set_in_session(login: Login, seconds: int) -> str:
-    """Behind a pooler, statements take the place of the settings of a read-only connection."""
-    settings = (*SETTINGS, *login.settings, *_read_only(seconds)) if login.pooled else ()
-    return "".join(f"{set_clause(one)};\n" for one in settings)
+def _pooler_setup_sql(login: Login, seconds: int) -> str:
+    """Return the SET statements for a read-only session behind a pooler, or "" without a pooler.
+
+    A pooler does not pass on the settings that a client sends when it connects.
+    """
+    if not login.pooled:
+        return ""
+    return _set_statements([*SETTINGS, *login.settings, *_read_only_settings(seconds)])
+
+
+def _set_statements(settings: Iterable[str]) -> str:
+    return "".join(f"{set_clause(setting)};\n" for setting in settings)
 
 
 def read_only_session(login: Login, seconds: int) -> str:
-    """Statements that make a session with our usual settings read-only, and limit each query to `seconds`."""
-    return _set_in_session(login, seconds) or "".join(f"{set_clause(one)};\n" for one in _read_only(seconds))
+    """Return SQL that makes a session with our usual settings read-only, and limits queries to `seconds`."""
+    if login.pooled:
+        return _pooler_setup_sql(login, seconds)
+    return _set_statements(_read_only_settings(seconds))
 
 
-def _checked(login: Login, answer: Captured) -> Captured:
+def _require_success(login: Login, answer: Captured) -> Captured:
+    """Return `answer`, or raise RunFailed if psql exited with an error."""
     if answer.exit_status != 0:
         message = one_line(_PROMPT.sub("", answer.stderr)) or "no message"
         raise RunFailed(f"psql in {login} exited with {answer.exit_status}: {message}", code="psql.failed")
@@ -302,7 +344,7 @@ def _checked(login: Login, answer: Captured) -> Captured:
 
 
 def decode(document: bytes, login: Login) -> Any:
-    """A JSON document that psql has printed."""
+    """Parse a JSON document that psql has printed. Raises Unproven if it is not JSON."""
     try:
         return json.loads(decoded(document))
     except ValueError as error:
@@ -317,20 +359,19 @@ def query(context: EngineContext, login: Login, sql: str, *, database: str = "",
 def json_query(
     context: EngineContext, login: Login, sql: str, *, database: str = "", seconds: int = 0
 ) -> Query[Any]:
-    """Like `query`, but returns a `Query` that can run in parallel with others."""
+    """Return a `Query` for one read-only statement that returns one JSON document."""
     if database:
-        return json_queries(context, login, [(database, [sql])], seconds=seconds).map(
-            lambda found: found[0][0]
-        )
+        batch = json_queries(context, login, [(database, [sql])], seconds=seconds)
+        return batch.map(lambda documents_by_database: documents_by_database[0][0])
     return text_query(context, login, sql, seconds=seconds).map(lambda answer: decode(answer.stdout, login))
 
 
 def query_all(
     context: EngineContext, login: Login, statements: Sequence[str], *, database: str, seconds: int = 0
 ) -> list[Any]:
-    """Run several such statements in one session and return their documents in order.
+    """Run several read-only statements in one session, and return the JSON document of each.
 
-    For short queries most of the time is the exec into the pod, so they share one.
+    The statements share one exec into the pod, because the exec takes longer than a short query.
     """
     return json_queries(context, login, [(database, statements)], seconds=seconds).run(context)[0]
 
@@ -338,35 +379,37 @@ def query_all(
 def json_queries(
     context: EngineContext, login: Login, asked: Sequence[tuple[str, Sequence[str]]], *, seconds: int = 0
 ) -> Query[list[list[Any]]]:
-    r"""The same for several databases, one after the other; returns the documents per database.
+    r"""Return a `Query` that runs read-only statements in several databases with a single psql.
 
-    With ``-W`` psql asks for the password at each ``\connect``.
+    `asked` pairs each database with its statements. The result has a list of JSON documents per database. The
+    script repeats the password, because ``psql -W`` asks for it at each ``\connect``.
     """
     script = ""
     for database, statements in asked:
         if script:
             script += f"{connect(database)}\n{login.feed}"
-        script += _set_in_session(login, seconds)
+        script += _pooler_setup_sql(login, seconds)
         script += ANY_BYTES + "".join(f"{sql.strip()};\n" for sql in statements)
     total = sum(len(statements) for _, statements in asked)
-    argv = [*psql(context, login, asked[0][0], *_read_only(seconds)), "-0"]
+    argv = [*psql(context, login, asked[0][0], *_read_only_settings(seconds)), "-0"]
 
     def parse(answer: Captured) -> list[list[Any]]:
-        found = iter(_documents(login, _checked(login, answer), total))
-        return [[next(found) for _ in statements] for _, statements in asked]
+        documents = iter(_parse_documents(login, _require_success(login, answer), total))
+        return [list(islice(documents, len(statements))) for _, statements in asked]
 
     return Query(Question(login.place, argv, login.feed + script), parse)
 
 
 def query_each(context: EngineContext, login: Login, sql: str, databases: Sequence[str]) -> list[Any]:
-    """Run one such statement in each of `databases`."""
+    """Run a read-only statement in each of `databases`, and return one JSON document per database."""
     asked = [(name, (sql,)) for name in databases]
     if not asked:
         return []
     return [document for (document,) in json_queries(context, login, asked).run(context)]
 
 
-def _documents(login: Login, answer: Captured, count: int) -> list[Any]:
+def _parse_documents(login: Login, answer: Captured, count: int) -> list[Any]:
+    """Parse the NUL-separated JSON documents of ``psql -0``. Raises Unproven unless there are `count`."""
     documents = answer.stdout.rstrip(b"\0").split(b"\0")
     if len(documents) != count:
         raise Unproven(f"psql in {login} answered {len(documents)} of {count} queries")
@@ -374,12 +417,11 @@ def _documents(login: Login, answer: Captured, count: int) -> list[Any]:
 
 
 def feed_script(context: EngineContext, login: Login, argv: list[str], script: str, *, what: str) -> str:
-    """Run a program with a script on standard input, after the password. Returns the last that it printed."""
-    given = login.with_password([encoded(script)])
-    with _without_prompt():
-        return upload(
-            context, login.place, argv, given, what=what, algorithm=login.algorithm, short=True
-        ).said
+    """Run a program with the password and then `script` on stdin, and return the end of its output."""
+    stdin = login.with_password([encoded(script)])
+    with _errors_without_prompt():
+        result = upload(context, login.place, argv, stdin, what=what, algorithm=login.algorithm, short=True)
+    return result.said
 
 
 def feed_section(
@@ -392,12 +434,23 @@ def feed_section(
     known: str = "",
     short: bool = False,
 ) -> str:
-    """Run a program with `chunks` on standard input; the password is on a file descriptor of its own. `known`
-    and `short` are as in `upload`.
+    """Run a program with `chunks` on stdin, and return the end of its output.
+
+    The password is passed on a separate file descriptor. `known` and `short` are passed on to `upload`.
     """
-    asked, algorithm = (context, login.place, argv, chunks), login.algorithm
-    with _without_prompt():
-        return upload(*asked, what=what, algorithm=algorithm, feed=login.feed, known=known, short=short).said
+    with _errors_without_prompt():
+        result = upload(
+            context,
+            login.place,
+            argv,
+            chunks,
+            what=what,
+            algorithm=login.algorithm,
+            feed=login.feed,
+            known=known,
+            short=short,
+        )
+    return result.said
 
 
 def run_script(

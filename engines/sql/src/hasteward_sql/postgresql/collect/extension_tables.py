@@ -1,5 +1,6 @@
-"""Tables that belong to extensions: pg_dump dumps their rows only if the extension marks them as
-configuration.
+"""Finds the tables of extensions whose rows a dump lacks.
+
+pg_dump dumps the rows of such a table only if the extension marks it as a configuration table.
 """
 
 # ruff: noqa: S608 - every name and value is quoted
@@ -14,7 +15,7 @@ from hasteward_sql.postgresql.collect.client import Login, query
 from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.quoting import literal
 
-#: such tables with data, and the transaction that added each to its extension
+#: the non-empty tables whose rows pg_dump skips, and the transaction that added each to its extension
 MEMBERS = """
 (SELECT coalesce(json_agg(json_build_object('table', c.oid::regclass::text, 'extension', quote_ident(extname),
  'name', ARRAY[(SELECT nspname FROM pg_namespace WHERE oid = relnamespace), relname],
@@ -30,15 +31,16 @@ MEMBERS = """
 def rows_left_out(
     context: EngineContext, login: Login, database: str, members: Iterable[Mapping[str, Any]]
 ) -> list[tuple[str, str]]:
-    """Table and extension for each table with rows that CREATE EXTENSION does not restore.
+    """Return (table, extension) for each table with rows that neither the dump nor CREATE EXTENSION restores.
 
-    Rows written by the extension's own script come from the transaction that added the table.
+    `members` are the rows of `MEMBERS`. The extension's own script wrote its rows in the transaction that
+    added the table, so a row from any other transaction would be lost.
     """
-    asked = [
+    selects = [
         f"SELECT {literal(str(row['table']))} AS t, {literal(str(row['extension']))} AS x"
         f" WHERE EXISTS (SELECT FROM ONLY {row['table']} WHERE xmin::text <> {literal(str(row['since']))})"
         for row in members
     ]
-    sql = f"SELECT coalesce(json_agg(json_build_array(t, x)), '[]') FROM ({' UNION ALL '.join(asked)}) f"
-    found = printable(query(context, login, sql, database=database))
-    return [(str(table), str(extension)) for table, extension in found]
+    sql = f"SELECT coalesce(json_agg(json_build_array(t, x)), '[]') FROM ({' UNION ALL '.join(selects)}) f"
+    pairs = printable(query(context, login, sql, database=database))
+    return [(str(table), str(extension)) for table, extension in pairs]

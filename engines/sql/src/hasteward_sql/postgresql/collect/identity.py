@@ -9,7 +9,7 @@ from hasteward_sql.postgresql.names import BUILTIN_DATABASES, NEW_PREFIX, OLD_PR
 
 #: written by initdb; physical copies share it, pg_upgrade creates a new one
 SYSTEM = "system-identifier"
-_SERVER = """
+_SERVER_SQL = """
 SELECT json_build_object('system', (SELECT system_identifier::text FROM pg_control_system()),
  'databases', (SELECT coalesce(json_agg(json_build_object('name', datname,
    'comment', shobj_description(oid, 'pg_database')) ORDER BY datname), '[]')
@@ -17,7 +17,7 @@ SELECT json_build_object('system', (SELECT system_identifier::text FROM pg_contr
 """
 #: A table that never had rows has an empty file. Tables of extensions are ignored. A locked table counts as
 #: data, because asking for its size would wait for the lock.
-_HOLDS = """
+_HAS_DATA_SQL = """
 SELECT to_json(EXISTS (SELECT FROM pg_largeobject_metadata) OR EXISTS (SELECT FROM pg_class c
  JOIN pg_namespace n ON n.oid = c.relnamespace
  WHERE c.relkind IN ('r', 'm') AND n.nspname !~ '^pg_' AND n.nspname <> 'information_schema'
@@ -30,16 +30,31 @@ SELECT to_json(EXISTS (SELECT FROM pg_largeobject_metadata) OR EXISTS (SELECT FR
 
 
 def read_identity(context: EngineContext, login: Login) -> Identity:
-    """Query the server. Raises as `query` does if it does not answer."""
-    facts = query(context, login, _SERVER)
-    names = [str(row["name"]) for row in facts["databases"] if not _ours(str(row["name"]), row["comment"])]
-    names.sort(key=BUILTIN_DATABASES.__contains__)
-    # each database takes a session, and the first one mostly decides
-    batches = (query_each(context, login, _HOLDS, batch) for batch in (names[:1], names[1:]))
-    data = attempt(f"the tables in {login}", lambda: any(map(any, batches)))
-    return Identity({SYSTEM: str(facts["system"])}, data)
+    """Return the server's system identifier, and whether the server holds user data.
+
+    Raises RunFailed or Unproven if the server does not answer.
+    """
+    facts = query(context, login, _SERVER_SQL)
+    names = [
+        str(row["name"])
+        for row in facts["databases"]
+        if not _is_left_by_restore(str(row["name"]), row["comment"])
+    ]
+    names.sort(key=lambda name: name in BUILTIN_DATABASES)
+    has_data = attempt(f"the tables in {login}", lambda: _has_user_data(context, login, names))
+    return Identity({SYSTEM: str(facts["system"])}, has_data)
 
 
-def _ours(name: str, comment: str | None) -> bool:
-    """Whether a restore created it: a kept database, or one that was being loaded when the run died."""
+def _has_user_data(context: EngineContext, login: Login, databases: list[str]) -> bool:
+    """Return whether any of `databases` holds user data.
+
+    The first database is queried alone: each database takes a session, and the first usually has data.
+    """
+    if any(query_each(context, login, _HAS_DATA_SQL, databases[:1])):
+        return True
+    return any(query_each(context, login, _HAS_DATA_SQL, databases[1:]))
+
+
+def _is_left_by_restore(name: str, comment: str | None) -> bool:
+    """Return whether a database was kept by a restore, or was still being loaded when a restore died."""
     return name.startswith((NEW_PREFIX, OLD_PREFIX)) or read_mark(comment).get("role") == "new"

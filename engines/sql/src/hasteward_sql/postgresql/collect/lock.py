@@ -1,7 +1,8 @@
 """The lock of a server, for runs without a Lease.
 
-It is an advisory lock, which needs no right and ends with its session. It excludes only sessions of the same
-database, but every role sees all of them in pg_locks. So a run first takes it, and then looks for others.
+It is an advisory lock, which needs no privilege and ends with its session. An advisory lock excludes only
+sessions of the same database, but every role sees all locks in pg_locks. So a run first takes the lock, and
+then looks for holders in other databases.
 """
 
 from __future__ import annotations
@@ -14,10 +15,10 @@ from typing import Any
 from hasteward import Coprocess, EngineContext, Refused, RunFailed, Warned, coprocess
 from hasteward_sql.postgresql.collect.client import Login, application_name, one_line, psql, without_prompt
 
-#: "hast", "ewar"
+#: the ASCII bytes of "hast" and "ewar" as integers
 _KEY = "1751217012, 1702322546"
 _ROLE = "lock"
-#: SQL expression for the sessions that hold it
+#: SQL expression for the sessions that hold the lock
 HOLDERS = (
     "array(SELECT json_build_object('pid', pid, 'user', usename, 'application', application_name)"  # noqa: S608  constants
     " FROM pg_locks JOIN pg_stat_activity USING (pid)"
@@ -34,14 +35,14 @@ _HEARTBEAT_SECONDS = 20.0
 
 
 def require_free(context: EngineContext, login: Login, holders: Iterable[Mapping[str, Any]]) -> None:
-    """Raise Refused if another run is among the `HOLDERS`."""
+    """Raise Refused if another run holds the server's lock. `holders` is the result of `HOLDERS`."""
     for holder in holders:
         if holder["application"] != application_name(context, _ROLE):
             run = holder["application"].removeprefix("hasteward-").removesuffix(f"-{_ROLE}")
-            raise _held(login, f"run {run} (session {holder['pid']} of {holder['user']})")
+            raise _lock_held_error(login, f"run {run} (session {holder['pid']} of {holder['user']})")
 
 
-def _held(login: Login, holder: str) -> Refused:
+def _lock_held_error(login: Login, holder: str) -> Refused:
     return Refused(
         f"{holder} holds the lock of the server in {login} for a restore, undo or discard",
         hint="run the same command again when it has ended",
@@ -50,16 +51,26 @@ def _held(login: Login, holder: str) -> Refused:
 
 
 class ServerLock:
-    """Held from `take` until `release`, unless it would take the last connection of the login."""
+    """An advisory lock that keeps two runs from changing a server at the same time.
+
+    It is held from `take` until `release`, unless its session would use up the login's last connection.
+    """
 
     def __init__(self, context: EngineContext, login: Login) -> None:
-        self._context, self._login = context, login
+        self._context = context
+        self._login = login
         self._stack = ExitStack()
         self._session: Coprocess | None = None
 
     def take(self, database: str) -> None:
-        """Hold it by a session in `database`. An earlier session ends only then, so there is no gap."""
-        context, login = self._context, self._login
+        """Take the lock with a new session in `database`, or raise Refused if another run holds it.
+
+        A second call moves the lock: the earlier session ends only after the new session has the lock, so
+        that no other run can get in between. If the login has no connection to spare, the run gets a warning
+        and continues without the lock.
+        """
+        context = self._context
+        login = self._login
         argv = psql(context, login, database, *_KEEPALIVE, role=_ROLE)
         with ExitStack() as stack:
             session = stack.enter_context(
@@ -71,19 +82,22 @@ class ServerLock:
             except RunFailed as error:
                 raise without_prompt(error) from error
             if taken != "t":
-                raise _held(login, "another run")
+                raise _lock_held_error(login, "another run")
             if self._session is None and session.ask(_LAST_CONNECTION) == "t":
                 text = f"{login.user} has no connection to spare for the lock: start no other restore now"
                 context.reporter.emit(Warned("lock.none", text))
                 return
-            stack.callback(context.clock.every(_HEARTBEAT_SECONDS, self._beat))
+            stack.callback(context.clock.every(_HEARTBEAT_SECONDS, self._heartbeat))
             self.check()
             self.release()
-            self._stack, self._session = stack.pop_all(), session
+            self._stack = stack.pop_all()
+            self._session = session
 
     def check(self) -> None:
-        """Raise Refused if the lock was lost. Another run may have worked since, and a server that has
-        restarted may have lost loaded rows, so it is not taken again.
+        """Raise Refused if the session with the lock was lost.
+
+        The lock is not taken again: another run may have changed the server meanwhile, and a server that has
+        restarted may have lost loaded rows.
         """
         if self._session is None:
             return
@@ -96,10 +110,11 @@ class ServerLock:
                 code="lock.lost",
             ) from error
 
-    def _beat(self) -> None:
+    def _heartbeat(self) -> None:
+        """Keep the session from being closed as idle. The next call of `check` reports a lost lock."""
         with suppress(Refused):
             self.check()
 
     def release(self) -> None:
-        """End the session."""
+        """Release the lock by ending its session."""
         self._stack.close()

@@ -22,12 +22,12 @@ from hasteward_sql.postgresql.names import AIDS_TRIGGER
 _PG_CATALOG = 11
 _PUBLICATION_SCHEMAS_FROM = 15
 
-_HERE = "(SELECT oid FROM pg_database WHERE datname = current_database())"
+_CURRENT_DATABASE = "(SELECT oid FROM pg_database WHERE datname = current_database())"
 #: pg_dump leaves them out for any role but a superuser
-_DUMPED_SUBSCRIPTION = f"subdbid = {_HERE} AND current_setting('is_superuser')::bool"
+_DUMPED_SUBSCRIPTION = f"subdbid = {_CURRENT_DATABASE} AND current_setting('is_superuser')::bool"
 _USER_TRIGGER = f"evtname !~ '^{AIDS_TRIGGER}'"
 #: schemas with user content, and pg_catalog, whose privileges are dumped too
-_SPACES = (
+_SCHEMAS = (
     "n AS (SELECT oid, nspname <> 'pg_catalog' AS own FROM pg_namespace"
     f" WHERE nspname = 'pg_catalog' OR {USER_SCHEMA})"
 )
@@ -39,20 +39,29 @@ _MEMBERS = (
 
 
 def _in_schema(kind: str, catalog: str, prefix: str, *, acl: bool = False, where: str = "true") -> str:
-    """One branch of the object list: kind as in ALTER and GRANT, owner, privileges."""
-    rights = f"{prefix}acl" if acl else "NULL"
+    """Return a SELECT of the owners and privileges of one kind of object that lives in a schema.
+
+    The columns are kind, catalog, OID, owner, ACL, and whether a user created the object. `kind` is an SQL
+    expression for the keyword in ALTER and GRANT. `prefix` starts the catalog's column names, as "rel" does
+    in pg_class. `acl` says whether the catalog has an ACL column.
+    """
+    acl_column = f"{prefix}acl" if acl else "NULL"
     return (
-        f"SELECT {kind}, '{catalog}'::regclass, o.oid, {prefix}owner, {rights},"
+        f"SELECT {kind}, '{catalog}'::regclass, o.oid, {prefix}owner, {acl_column},"
         f" o.oid >= {FIRST_OWN_OID} AND {prefix}namespace <> {_PG_CATALOG} FROM {catalog} o"
         f" WHERE ({prefix}namespace IN (SELECT oid FROM n)) IS TRUE AND {where}"
     )
 
 
 def _without_schema(kind: str, catalog: str, prefix: str, *, acl: bool = False, where: str = "true") -> str:
-    """The same for objects without a schema."""
-    rights = f"{prefix}acl" if acl else "NULL"
+    """Return a SELECT of the owners and privileges of one kind of object that has no schema.
+
+    The columns are the same as for `_in_schema`. `kind` is the keyword in ALTER and GRANT, and `prefix`
+    starts the catalog's column names.
+    """
+    acl_column = f"{prefix}acl" if acl else "NULL"
     return (
-        f"SELECT '{kind}', '{catalog}'::regclass, oid, {prefix}owner, {rights}, oid >= {FIRST_OWN_OID}"
+        f"SELECT '{kind}', '{catalog}'::regclass, oid, {prefix}owner, {acl_column}, oid >= {FIRST_OWN_OID}"
         f" FROM {catalog} WHERE {where}"
     )
 
@@ -62,9 +71,9 @@ _OF_TYPES = (
     "typtype IN ('b','c','d','e','r') AND typinput <> 'array_in'::regproc AND"
     " (typrelid = 0 OR (SELECT relkind FROM pg_class c WHERE c.oid = typrelid) = 'c')"
 )
-#: a "public" that was made anew has no ACL, but a restore finds the one of initdb, which is open to everybody
+#: A recreated schema "public" has no ACL, but a restore starts with initdb's schema, which is open to all.
 _SCHEMA_ACL = "coalesce(nspacl, CASE nspname WHEN 'public' THEN acldefault('n', nspowner) END)"
-_WITH_RIGHTS = (
+_OBJECTS_WITH_ACL = (
     f"SELECT 'SCHEMA', 'pg_namespace'::regclass, oid, nspowner, {_SCHEMA_ACL}, own FROM pg_namespace"
     " JOIN n USING (oid)",
     _in_schema(
@@ -82,7 +91,7 @@ _WITH_RIGHTS = (
     "SELECT 'LARGE OBJECT', 'pg_largeobject'::regclass, oid, lomowner, lomacl, true"
     " FROM pg_largeobject_metadata",
 )
-_WITHOUT = (
+_OBJECTS_WITHOUT_ACL = (
     # without shell operators, which are only referenced by others and never dumped
     _in_schema("'OPERATOR'", "pg_operator", "opr", where="oprcode <> 0"),
     _in_schema("'OPERATOR CLASS'", "pg_opclass", "opc"),
@@ -97,7 +106,7 @@ _WITHOUT = (
 )
 #: before PostgreSQL 14, only a superuser may read the oid of a subscription
 _SUBSCRIPTIONS = _without_schema("SUBSCRIPTION", "pg_subscription", "sub", where=_DUMPED_SUBSCRIPTION)
-_HEAD = f"WITH {_SPACES}, {_MEMBERS}, t(kind, class, id, owner, acl, own) AS ("
+_HEAD = f"WITH {_SCHEMAS}, {_MEMBERS}, t(kind, class, id, owner, acl, own) AS ("
 #: A procedure is named with its OUT parameters too, because two procedures may differ in those alone. A large
 #: object may have been unlinked since the snapshot.
 _NAME = (
@@ -119,7 +128,7 @@ _GRANTS = (
     " FROM aclexplode({0}) WITH ORDINALITY a(grantor, grantee, privilege_type, is_grantable, n)"
     f" WHERE {LASTING_GRANT})"
 )
-_RIGHTS = f"""
+_PRIVILEGES = f"""
 , c AS (SELECT kind, class, id, owner, acl, 0 AS sub, NULL AS col FROM t UNION ALL
  SELECT 'TABLE', 'pg_class'::regclass, attrelid, relowner, attacl, attnum, quote_ident(attname)
  FROM pg_attribute JOIN pg_class r ON r.oid = attrelid
@@ -140,12 +149,13 @@ SELECT json_build_object('rights', (SELECT coalesce(json_agg(json_build_object('
 """
 
 
-def _named(word: str, catalog: str, name: str, where: str = "true") -> str:
+def _select_by_name(word: str, catalog: str, name: str, where: str = "true") -> str:
+    """Return a SELECT of catalog, OID and description; the description is `word` and the column `name`."""
     return f"SELECT '{catalog}'::regclass, oid, format('{word} %I', {name}) FROM {catalog} WHERE {where}"
 
 
-def _identified(word: str, catalog: str, where: str = "true") -> str:
-    """The same for objects whose name alone is ambiguous."""
+def _select_by_identity(word: str, catalog: str, where: str = "true") -> str:
+    """Return a SELECT of catalog, OID and description for user objects whose name alone is ambiguous."""
     name = f"(pg_identify_object('{catalog}'::regclass, oid, 0)).identity"
     return (
         f"SELECT '{catalog}'::regclass, oid, '{word} ' || {name} FROM {catalog} x"
@@ -162,27 +172,29 @@ _UNTRUSTED = (
     "NOT lanpltrusted AND prokind <> 'a' AND NOT EXISTS (SELECT FROM pg_depend"
     " WHERE classid = 'pg_proc'::regclass AND objid = p.oid AND deptype = 'i')"
 )
-#: Also parameters that the session does not know: custom ones, and those of a library that is not loaded.
-#: A load has that of PL/pgSQL.
-_SETTINGS = (
+#: Whether a function sets a parameter that only a superuser may set. That includes parameters unknown to the
+#: session: custom parameters, and those of a library that is not loaded. PL/pgSQL is loaded during a restore.
+_HAS_SUPERUSER_SETTINGS = (
     "EXISTS (SELECT FROM unnest(proconfig) s, split_part(s, '=', 1) k WHERE k NOT IN (SELECT name"
     " FROM pg_settings WHERE context = 'user') AND k !~ '^plpgsql[.](?!variable_conflict)')"
 )
 
 
-def _user_mappings(words: str, option: str) -> str:
+def _user_mappings(description: str, option: str) -> str:
+    """Return a SELECT of the user mappings with an option that matches the regular expression `option`."""
     return (
-        f"SELECT 'pg_user_mapping'::regclass, umid, format('user mapping for server %I {words}', srvname)"
+        "SELECT 'pg_user_mapping'::regclass, umid,"
+        f" format('user mapping for server %I {description}', srvname)"
         f" FROM pg_user_mappings, unnest(umoptions) x WHERE x ~* '^({option})'"
     )
 
 
-_SUPERUSERS = (
-    _named("event trigger", "pg_event_trigger", "evtname", _USER_TRIGGER),
+_SUPERUSER_OBJECTS = (
+    _select_by_name("event trigger", "pg_event_trigger", "evtname", _USER_TRIGGER),
     _ROUTINES.format("language %s", ", lanname", _UNTRUSTED),
     _ROUTINES.format("leakproof", "", "proleakproof"),
     _ROUTINES.format("planner support", "", "prosupport <> 0"),
-    _ROUTINES.format("with settings of a superuser", "", _SETTINGS),
+    _ROUTINES.format("with settings of a superuser", "", _HAS_SUPERUSER_SETTINGS),
     "SELECT 'pg_proc'::regclass, aggfnoid, format('aggregate %s (internal state)', aggfnoid::regprocedure)"
     " FROM pg_aggregate WHERE 'internal'::regtype IN (aggtranstype, aggmtranstype)",
     "SELECT 'pg_type'::regclass, oid, format('type %s', oid::regtype) FROM pg_type"
@@ -190,18 +202,18 @@ _SUPERUSERS = (
     "SELECT 'pg_cast'::regclass, oid, format('cast from %s to %s', castsource::regtype, casttarget::regtype)"
     " FROM pg_cast k WHERE castmethod = 'b' OR NOT EXISTS (SELECT FROM pg_type t WHERE t.oid IN (castsource,"
     f" casttarget) AND t.oid >= {FIRST_OWN_OID} AND NOT EXISTS (SELECT FROM e WHERE o = t.oid))",
-    _identified("operator class", "pg_opclass"),
-    _identified(
+    _select_by_identity("operator class", "pg_opclass"),
+    _select_by_identity(
         "operator family", "pg_opfamily", "NOT EXISTS (SELECT FROM pg_opclass WHERE opcfamily = x.oid)"
     ),
-    _named("text search parser", "pg_ts_parser", "prsname"),
-    _named("text search template", "pg_ts_template", "tmplname"),
-    _named("language", "pg_language", "lanname"),
-    _named("access method", "pg_am", "amname"),
+    _select_by_name("text search parser", "pg_ts_parser", "prsname"),
+    _select_by_name("text search template", "pg_ts_template", "tmplname"),
+    _select_by_name("language", "pg_language", "lanname"),
+    _select_by_name("access method", "pg_am", "amname"),
     "SELECT 'pg_transform'::regclass, t.oid, format('transform for %s language %I', trftype::regtype,"
     " lanname) FROM pg_transform t JOIN pg_language l ON l.oid = trflang",
-    _named("foreign-data wrapper", "pg_foreign_data_wrapper", "fdwname"),
-    _named("publication", "pg_publication", "pubname", "puballtables"),
+    _select_by_name("foreign-data wrapper", "pg_foreign_data_wrapper", "fdwname"),
+    _select_by_name("publication", "pg_publication", "pubname", "puballtables"),
     f"SELECT 'pg_subscription'::regclass, {FIRST_OWN_OID}, format('subscription %I', subname)"
     f" FROM pg_subscription WHERE {_DUMPED_SUBSCRIPTION}",
     _user_mappings("without a password", "password_required=(false|off)"),
@@ -224,8 +236,9 @@ _EXTENSIONS = f"""
  AND deptype = 'e')) ORDER BY x.oid), '[]')
  FROM pg_extension x JOIN pg_namespace n ON n.oid = extnamespace WHERE x.oid >= {FIRST_OWN_OID})
 """
-#: Null for a superuser. Nobody restores a database of initdb that has no tables, so nothing lacks there.
-_LACKS = f"""
+#: The privileges that the user lacks to restore this database; null for a superuser. Nothing is reported for
+#: a built-in database without tables, because nobody restores it.
+_MISSING_PRIVILEGES = f"""
 (SELECT json_build_object('user', rolname, 'createdb', used AND NOT rolcreatedb,
  'database', used AND NOT pg_has_role(datdba, 'USAGE'),
  'extensions', array(SELECT DISTINCT name FROM pg_available_extension_versions v
@@ -239,7 +252,12 @@ _LACKS = f"""
 """
 
 
-def _superusers(branches: tuple[str, ...], lacks: str) -> str:
+def _requirements_sql(branches: tuple[str, ...], lacks: str) -> str:
+    """Return the query for what a restore needs: superuser-only objects, extensions and privileges.
+
+    `branches` select the objects that only a superuser can create. `lacks` is an SQL expression for the
+    privileges that the current user lacks.
+    """
     return (
         f"WITH {_MEMBERS} SELECT json_build_object('superuser', (SELECT coalesce(json_agg(DISTINCT w), '[]')"
         f" FROM ({' UNION ALL '.join(branches)}) x(c, o, w) WHERE o >= {FIRST_OWN_OID}"
@@ -248,21 +266,27 @@ def _superusers(branches: tuple[str, ...], lacks: str) -> str:
     )
 
 
-def _objects(branches: tuple[str, ...]) -> str:
+def _objects_cte(branches: tuple[str, ...]) -> str:
+    """Return a WITH clause that defines ``t`` as the union of the SELECTs in `branches`."""
     return f"{_HEAD}{' UNION ALL '.join(branches)})"
 
 
 def statements(major: int, *, superuser: bool = False) -> dict[str, str]:
-    """The statements by what they return. A `superuser` is not asked what it lacks."""
-    newer = (_SCHEMA_PUBLICATIONS,) if major >= _PUBLICATION_SCHEMAS_FROM else ()
+    """Return the queries for a database's owners, privileges and superuser-only objects, by name.
+
+    For a `superuser`, the owners of subscriptions are read too, and missing privileges are not looked for.
+    """
+    schema_publications = (_SCHEMA_PUBLICATIONS,) if major >= _PUBLICATION_SCHEMAS_FROM else ()
     subscriptions = (_SUBSCRIPTIONS,) if superuser else ()
     return {
-        "owners": _objects(_WITH_RIGHTS + _WITHOUT + subscriptions) + _OWNERS,
-        "rights": _objects(_WITH_RIGHTS) + _RIGHTS,
-        "superuser": _superusers(_SUPERUSERS + newer, "NULL" if superuser else _LACKS),
+        "owners": _objects_cte(_OBJECTS_WITH_ACL + _OBJECTS_WITHOUT_ACL + subscriptions) + _OWNERS,
+        "rights": _objects_cte(_OBJECTS_WITH_ACL) + _PRIVILEGES,
+        "superuser": _requirements_sql(
+            _SUPERUSER_OBJECTS + schema_publications, "NULL" if superuser else _MISSING_PRIVILEGES
+        ),
     }
 
 
 def catalog_statements(major: int, *, superuser: bool) -> dict[str, str]:
-    """All that a backup reads about a database."""
+    """Return all catalog queries that a backup runs in a database, by the name of their result."""
     return {"counts": COUNTS} | statements(major, superuser=superuser) | {"sizes": SIZES}

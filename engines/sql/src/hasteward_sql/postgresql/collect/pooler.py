@@ -11,17 +11,30 @@ from hasteward_sql.postgresql.collect.client import Login, one_line, psql
 _ROUNDS = 5
 
 
-def check_session_pooling(context: EngineContext, login: Login) -> None:
-    """Raises Refused if clients share sessions: pg_dump would lose its settings, and leave them to others.
+def _probe_script(argv: list[str], password: str) -> str:
+    """Return a psql script that prints, in turns, its own backend's PID and the PID of a new client's.
 
-    One client stays connected and starts others, which must never get its server process. Nothing is set.
+    The new client is started with `argv`. The output has lines such as ``own|4711`` and ``other|4712``.
+    """
+    pid_query = "SELECT '{}', pg_catalog.pg_backend_pid();"
+    other_input = ""
+    for line in (password, pid_query.format("other")):
+        if line:
+            escaped = line.replace("\\", "\\\\").replace("'", "''")
+            other_input += f"\\qecho '{escaped}'\n"
+    own_query = pid_query.format("own") + "\n"
+    single_round = f"\\o |{shlex.join(argv)}\n{other_input}\\o\n{own_query}"
+    return own_query + single_round * _ROUNDS
+
+
+def check_session_pooling(context: EngineContext, login: Login) -> None:
+    """Raise Refused if the pooler shares server sessions between clients.
+
+    pg_dump would then lose its settings, and leave them to other clients. To find out, one client stays
+    connected and starts other clients, which must never get its server process. The test changes no setting.
     """
     argv = psql(context, login, "")
-    ask = "SELECT '{}', pg_catalog.pg_backend_pid();"
-    lines = [line.replace("\\", "\\\\").replace("'", "''") for line in (login.password, ask.format("other"))]
-    fed = "".join(f"\\qecho '{line}'\n" for line in lines if line)
-    own = ask.format("own") + "\n"
-    script = own + f"\\o |{shlex.join(argv)}\n{fed}\\o\n{own}" * _ROUNDS
+    script = _probe_script(argv, login.password)
     answer = capture(context, login.place, argv, feed=login.feed + script)
     rows = [line.partition("|") for line in answer.stdout.decode("utf-8", "replace").splitlines()]
     if len(rows) != 2 * _ROUNDS + 1:
@@ -29,8 +42,9 @@ def check_session_pooling(context: EngineContext, login: Login) -> None:
             f"the connection pooler in {login} does not serve two clients: {one_line(answer.stderr)}",
             code="psql.failed",
         )
-    ours, others = ({pid for name, _, pid in rows if name == whose} for whose in ("own", "other"))
-    if len(ours) > 1 or ours & others:
+    own_pids = {pid for client, _, pid in rows if client == "own"}
+    other_pids = {pid for client, _, pid in rows if client == "other"}
+    if len(own_pids) > 1 or own_pids & other_pids:
         raise Refused(
             f"{login} is a connection pooler that shares sessions between clients, and pg_dump needs its own",
             hint="give --db-host and --db-port of the server itself, or of a pool with pool_mode = session",

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import replace
+from typing import NamedTuple
 
 from hasteward import DependencyError, EngineContext, Refused, capture
 from hasteward_sql.postgresql.collect.client import Login, psql
@@ -20,7 +21,7 @@ _IF_WRAPPED = _IS_WRAPPER + 'w psql && w pg_dump && [ -x "$0/psql" ] && [ -x "$0
 #: PATH; the others, where Debian, Red Hat, Alpine and `make install` put them, only if $1 is set.
 #: Debian's wrapper on the PATH takes four times as long as psql. If a host is named, it chooses no cluster
 #: and just runs the newest version, so that folder takes its place.
-_LIST = (
+_LIST_SCRIPT = (
     _IS_WRAPPER
     + r"""if [ -n "$1" ]; then
   set -- /usr/lib/postgresql/*/bin/ /usr/pgsql-*/bin/ /usr/libexec/postgresql*/ /usr/local/pgsql/bin/
@@ -37,59 +38,90 @@ exit 0"""
 _VERSION = re.compile(r"\) ((\d+)(?:\.(\d+))?.*)")
 
 
-def choose_programs(context: EngineContext, login: Login, major: int = 0) -> tuple[str, Release, int]:
-    """The folder of programs that can dump a server of version `major`, the release of its psql, and the
-    major version of its pg_dump. Those on the PATH ("") are preferred, then the oldest that are new enough.
-    Programs older than `_PREFERRED_FROM` are the last choice.
+class ClientPrograms(NamedTuple):
+    """An installation of psql and pg_dump. `folder` is "" for the programs on the PATH."""
+
+    folder: str
+    psql: Release
+    pg_dump_major: int
+
+    @property
+    def is_outdated(self) -> bool:
+        r"""Whether psql is older than every release with ``\restrict``, which a restore needs."""
+        return self.psql.number < _PREFERRED_FROM
+
+
+def choose_programs(context: EngineContext, login: Login, major: int = 0) -> ClientPrograms:
+    """Return client programs that can dump a server of version `major`; 0 if the version is not known yet.
+
+    The programs on the PATH are preferred, then the oldest that are new enough. An outdated psql is the last
+    choice. Raises DependencyError or Refused if no installation is suitable.
     """
     wanted = max(major, OLDEST)
-    found = _installed(context, login, "")
-    if not found or found[0][2] < wanted or found[0][1].number < _PREFERRED_FROM:
-        found += sorted(_installed(context, login, "all"), key=lambda one: one[2])
-    if fit := [one for one in found if one[2] >= wanted]:
-        return min(fit, key=lambda programs: programs[1].number < _PREFERRED_FROM)
-    if not found:
+    installed = _find_programs(context, login, outside_path=False)
+    if not installed or installed[0].pg_dump_major < wanted or installed[0].is_outdated:
+        others = _find_programs(context, login, outside_path=True)
+        installed += sorted(others, key=lambda programs: programs.pg_dump_major)
+    suitable = [programs for programs in installed if programs.pg_dump_major >= wanted]
+    if suitable:
+        return min(suitable, key=lambda programs: programs.is_outdated)
+    if not installed:
         raise DependencyError(
             f"there is no psql in {login.place}",
             hint="install psql and pg_dump there",
             code="sql.no_client",
         )
-    newest = max(found, key=lambda one: one[2])
+    newest = max(installed, key=lambda programs: programs.pg_dump_major)
     if not major:
         raise Refused(
-            f"psql in {login.place} is of PostgreSQL {newest[1].text}; hasteward supports {OLDEST} and newer",
+            f"psql in {login.place} is of PostgreSQL {newest.psql.text};"
+            f" hasteward supports {OLDEST} and newer",
             hint="pg_dumpall of that version, piped into restic by hand, until the server is upgraded",
             code="sql.too_old",
         )
     raise DependencyError(
-        f"the server in {login} is PostgreSQL {major}, and the newest pg_dump there is of {newest[2]}",
+        f"the server in {login} is PostgreSQL {major},"
+        f" and the newest pg_dump there is of {newest.pg_dump_major}",
         hint=f"install the client programs of PostgreSQL {major} in {login.place}",
         code="sql.no_client",
     )
 
 
 def without_wrapper(context: EngineContext, login: Login, major: int) -> Login:
-    """If `login` goes through Debian's wrapper: the programs behind it, and the server that it chooses."""
+    """Return a login that skips Debian's slow pg_wrapper, or `login` itself if it does not use the wrapper.
+
+    The wrapper also chooses the server, so the new login names the host and port that the wrapper chose.
+    """
     if login.programs:
         return login
-    folder, ask = f"/usr/lib/postgresql/{major}/bin", [*psql(context, login, ""), "-c", r"\echo :PORT :HOST"]
-    argv = ["sh", "-c", _IF_WRAPPED, folder, *ask]
+    folder = f"/usr/lib/postgresql/{major}/bin"
+    print_address = [*psql(context, login, ""), "-c", r"\echo :PORT :HOST"]
+    argv = ["sh", "-c", _IF_WRAPPED, folder, *print_address]
     answer = capture(context, login.place, argv, feed=login.feed)
-    if found := re.fullmatch(r"(\d+) (.+)\n", answer.stdout.decode("utf-8", "surrogateescape")):
-        variables = (*login.variables, f"PGPORT={found[1]}", f"PGHOST={found[2]}")
-        return replace(login, programs=folder, variables=variables)
-    return login
+    address = re.fullmatch(r"(\d+) (.+)\n", answer.stdout.decode("utf-8", "surrogateescape"))
+    if not address:
+        return login
+    port, host = address.groups()
+    return replace(login, programs=folder, variables=(*login.variables, f"PGPORT={port}", f"PGHOST={host}"))
 
 
-def _installed(context: EngineContext, login: Login, which: str) -> list[tuple[str, Release, int]]:
+def _find_programs(context: EngineContext, login: Login, *, outside_path: bool) -> list[ClientPrograms]:
+    """Return the client programs on the PATH, or with `outside_path` those in the usual folders.
+
+    The script prints lines such as ``FOLDER<tab>psql (PostgreSQL) 17.2<tab>pg_dump (PostgreSQL) 17.2``.
+    """
     host = login.host or login.address.host
-    answer = capture(context, login.place, ["sh", "-c", _LIST, "sh", which, host])
-    found = []
+    scope = "all" if outside_path else ""
+    answer = capture(context, login.place, ["sh", "-c", _LIST_SCRIPT, "sh", scope, host])
+    installed = []
     for line in answer.stdout.decode("utf-8", "replace").splitlines():
-        folder, of_psql, of_pg_dump = line.split("\t")
-        if client := _VERSION.search(of_psql):
-            # a restore needs no pg_dump, and a backup says that it is missing
-            dumper = _VERSION.search(of_pg_dump) or client
-            release = Release(client[1], int(client[2]) * 10000 + int(client[3] or 0))
-            found.append((folder, release, int(dumper[2])))
-    return found
+        folder, psql_output, pg_dump_output = line.split("\t")
+        psql_version = _VERSION.search(psql_output)
+        if not psql_version:
+            continue
+        # pg_dump may be missing: a restore does not need it, and a backup reports that later.
+        pg_dump_version = _VERSION.search(pg_dump_output) or psql_version
+        text, major, minor = psql_version.groups()
+        release = Release(text, int(major) * 10000 + int(minor or 0))
+        installed.append(ClientPrograms(folder, release, pg_dump_major=int(pg_dump_version[2])))
+    return installed

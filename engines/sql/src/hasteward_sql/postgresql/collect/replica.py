@@ -1,4 +1,4 @@
-"""What a replica cannot tell reliably.
+"""Finds out where the dump of a standby would differ from the primary.
 
 Unlogged tables are not replicated, so pg_dump on a standby silently omits their rows. And a sequence is
 logged up to 32 values ahead (SEQ_LOG_VALS), so a standby shows values that the primary has not reached.
@@ -51,7 +51,10 @@ Position = tuple[str, str, int]
 
 
 def read_replay(context: EngineContext, login: Login) -> dict[str, Any]:
-    """How a standby is fed, and how far it has got. Durations are seconds, the backlog is bytes."""
+    """Return how a standby receives WAL and how far it has replayed it.
+
+    Durations are in seconds, and the backlog is in bytes.
+    """
     return dict(query(context, login, _REPLAY))
 
 
@@ -61,22 +64,31 @@ def unlogged_tables(
     databases: Sequence[str],
     excluded: Callable[[str, Name], bool] = lambda *_: False,
 ) -> list[str]:
-    """``database: schema.table`` of every unlogged table whose rows are not `excluded`."""
+    """Return ``database: schema.table`` for every unlogged table whose rows are not `excluded`.
+
+    If there are many databases, a look at their files first rules out those without unlogged tables, which
+    saves connecting to them.
+    """
     if login.superuser and len(databases) > _FEW_DATABASES:
         with suppress(RunFailed):
             without_unlogged = set(query(context, login, _WITHOUT_UNLOGGED))
             databases = [name for name in databases if name not in without_unlogged]
     try:
-        found = query_each(context, login, _UNLOGGED, databases)
+        answers = query_each(context, login, _UNLOGGED, databases)
     except RunFailed:
         # a database may have been dropped meanwhile; the dump itself reports that
-        found = [_of_one(context, login, database) for database in databases]
-    pairs = zip(databases, found, strict=True)
-    named = ((database, (schema, name)) for database, tables in pairs for schema, name in tables)
-    return [f"{database}: {shown(table)}" for database, table in named if not excluded(database, table)]
+        answers = [_unlogged_tables_in(context, login, database) for database in databases]
+    labels = []
+    for database, tables in zip(databases, answers, strict=True):
+        for schema, name in tables:
+            table = (schema, name)
+            if not excluded(database, table):
+                labels.append(f"{database}: {shown(table)}")
+    return labels
 
 
-def _of_one(context: EngineContext, login: Login, database: str) -> list[list[str]]:
+def _unlogged_tables_in(context: EngineContext, login: Login, database: str) -> list[list[str]]:
+    """Return [schema, name] for each unlogged table of a database, or nothing if the query fails."""
     try:
         return list(query(context, login, _UNLOGGED, database=database))
     except RunFailed:
@@ -84,6 +96,6 @@ def _of_one(context: EngineContext, login: Login, database: str) -> list[list[st
 
 
 def read_positions(context: EngineContext, primary: Login, database: str) -> list[Position]:
-    """Schema, name and last value of every used sequence, from the primary."""
+    """Read the schema, name and last value of every used sequence from the primary."""
     rows = query(context, primary, _SEQUENCES, database=database)
     return [(str(schema), str(name), int(value)) for schema, name, value in rows]

@@ -11,8 +11,8 @@ from hasteward_sql.postgresql.collect.server import Server
 from hasteward_sql.postgresql.facts.role import ServerRole
 
 #: The control file lags behind a promotion, so the timeline is taken from the name of the WAL file.
-_OF_PRIMARY = "SELECT to_json(left(pg_walfile_name(pg_current_wal_lsn()), 8))"
-_OF_STANDBY = """
+_PRIMARY_TIMELINE_SQL = "SELECT to_json(left(pg_walfile_name(pg_current_wal_lsn()), 8))"
+_WAL_RECEIVER_SQL = """
 SELECT coalesce((SELECT json_build_object('timeline', received_tli, 'host', sender_host, 'port', sender_port)
   FROM pg_stat_wal_receiver WHERE status = 'streaming'), 'null')
 """
@@ -23,8 +23,8 @@ def read_role(context: EngineContext, server: Server) -> ServerRole:
     role = ServerRole(server.system_id, server.in_recovery, server.started, pooled=server.login.pooled)
     try:
         if not server.in_recovery:
-            return replace(role, timeline=int(query(context, server.login, _OF_PRIMARY), 16))
-        receiver = query(context, server.login, _OF_STANDBY)
+            return replace(role, timeline=int(query(context, server.login, _PRIMARY_TIMELINE_SQL), 16))
+        receiver = query(context, server.login, _WAL_RECEIVER_SQL)
     except RunFailed:
         return role
     if receiver is None:

@@ -16,7 +16,7 @@ from hasteward_sql.postgresql.facts.release import Release
 from hasteward_sql.postgresql.names import BUILTIN_DATABASES
 
 #: `pinned` is false behind a pooler that ignores the settings which a client sends when it connects
-_SQL = """
+_FACTS_SQL = """
 SELECT json_build_object('version', current_setting('server_version'),
   'number', current_setting('server_version_num')::int, 'recovery', pg_is_in_recovery(),
   'system', (SELECT system_identifier::text FROM pg_control_system()), 'superuser', r.rolsuper,
@@ -27,18 +27,19 @@ SELECT json_build_object('version', current_setting('server_version'),
 FROM pg_roles r WHERE r.rolname = current_user
 """
 #: PgBouncer's answer to these settings, unless it is told to ignore them
-_POOLER = "unsupported startup parameter"
+_POOLER_ERROR = "unsupported startup parameter"
 #: the server, or a pooler, does not let this user into this database
-_CLOSED = re.compile(r'pg_hba\.conf|denied for database|database ".*" does not exist|no such database')
+_DATABASE_CLOSED = re.compile(
+    r'pg_hba\.conf|denied for database|database ".*" does not exist|no such database'
+)
 
 
 @dataclass(frozen=True, slots=True)
 class Server:
-    """A server that has answered. `client` is the version of its client programs, `directory` its data
-    directory.
+    """A server that has accepted a connection.
 
-    `directory` is empty if the user may not read it. If the server is `networked`, it need not be where its
-    client programs are.
+    `client` is the version of the client programs. `directory` is the data directory, or "" if the user may
+    not read it. A `networked` server may run on another machine than its client programs.
     """
 
     login: Login
@@ -49,7 +50,7 @@ class Server:
     system_id: str
     directory: str
     networked: bool = False
-    #: as in `ServerRole`
+    #: when the postmaster started
     started: str = ""
     #: the cluster_name on the server's command line, which is where Patroni puts its scope
     patroni_scope: str = ""
@@ -57,19 +58,10 @@ class Server:
 
 def connect(context: EngineContext, login: Login) -> Server:
     """Connect to the server of `login`. Raises DependencyError, Refused or RunFailed."""
-    folder, client, dumps = choose_programs(context, login)
+    programs = choose_programs(context, login)
     # until the version is known, only settings that every version has are sent
-    login = replace(login, programs=folder, major=OLDEST)
-    try:
-        login, facts = _log_in(context, login)
-    except RunFailed as error:
-        hint = connection_hint(error.message, login.place, given=bool(login.password))
-        closed = _CLOSED.search(error.message)
-        if not (other := _log_in_elsewhere(context, login) if closed or not hint else None):
-            own = f"name a database that {login.user} may connect to: --auth-database NAME" if closed else ""
-            hint = "; or ".join(filter(None, (hint, own))) or error.hint
-            raise RunFailed(error.message, hint=hint, code=error.code) from error
-        login, facts = other
+    login = replace(login, programs=programs.folder, major=OLDEST)
+    login, facts = _log_in_to_any_database(context, login)
     release = Release(str(facts["version"]), int(facts["number"]))
     if release.major < OLDEST:
         raise Refused(
@@ -77,12 +69,14 @@ def connect(context: EngineContext, login: Login) -> Server:
             hint="pg_dumpall, piped into restic by hand, until the server is upgraded",
             code="sql.too_old",
         )
-    if dumps < release.major:
-        folder, client, _ = choose_programs(context, login, release.major)
+    if programs.pg_dump_major < release.major:
+        programs = choose_programs(context, login, release.major)
     return Server(
-        login=replace(login, major=release.major, programs=folder, superuser=bool(facts["superuser"])),
+        login=replace(
+            login, major=release.major, programs=programs.folder, superuser=bool(facts["superuser"])
+        ),
         release=release,
-        client=client,
+        client=programs.psql,
         in_recovery=bool(facts["recovery"]),
         superuser=bool(facts["superuser"]),
         system_id=str(facts["system"]),
@@ -94,13 +88,37 @@ def connect(context: EngineContext, login: Login) -> Server:
 
 
 def state_of(context: EngineContext, login: Login) -> tuple[bool, str]:
-    """Whether the server behind a connected `login` is in recovery now, and its system identifier."""
-    facts = query(context, login, _SQL)
+    """Return whether the server of a connected `login` is in recovery now, and its system identifier."""
+    facts = query(context, login, _FACTS_SQL)
     return bool(facts["recovery"]), str(facts["system"])
 
 
-def _log_in_elsewhere(context: EngineContext, login: Login) -> tuple[Login, Any] | None:
-    """The database "postgres" may have been dropped, and a shared server may open only the user's own."""
+def _log_in_to_any_database(context: EngineContext, login: Login) -> tuple[Login, Any]:
+    """Return a working login and the server's facts, or raise the first failure with a hint.
+
+    Other databases are tried if the home database is closed to the user, or if the cause is unknown.
+    """
+    try:
+        return _log_in(context, login)
+    except RunFailed as error:
+        hint = connection_hint(error.message, login.place, given=bool(login.password))
+        is_closed = bool(_DATABASE_CLOSED.search(error.message))
+        if is_closed or not hint:
+            fallback = _try_other_databases(context, login)
+            if fallback:
+                return fallback
+        hints = [hint] if hint else []
+        if is_closed:
+            hints.append(f"name a database that {login.user} may connect to: --auth-database NAME")
+        hint = "; or ".join(hints) or error.hint
+        raise RunFailed(error.message, hint=hint, code=error.code) from error
+
+
+def _try_other_databases(context: EngineContext, login: Login) -> tuple[Login, Any] | None:
+    """Try template1, the selected databases and the database named after the user; None if all fail.
+
+    The database "postgres" may have been dropped, and a shared server may admit users only to their own.
+    """
     for home in dict.fromkeys((BUILTIN_DATABASES[1], *context.databases, login.user)):
         with suppress(HastewardError):
             return _log_in(context, replace(login, home=home))
@@ -108,14 +126,18 @@ def _log_in_elsewhere(context: EngineContext, login: Login) -> tuple[Login, Any]
 
 
 def _log_in(context: EngineContext, login: Login) -> tuple[Login, Any]:
-    """The login that works, and the answer to `_SQL`."""
+    """Return the login, marked as pooled if a pooler answers, and the server's facts.
+
+    A pooler is recognised because it rejects or ignores our startup settings. Raises Refused if the pooler
+    shares sessions between clients.
+    """
     try:
-        facts = query(context, login, _SQL)
+        facts = query(context, login, _FACTS_SQL)
         if facts["pinned"] or login.pooled:
             return login, facts
     except RunFailed as error:
-        if _POOLER not in error.message:
+        if _POOLER_ERROR not in error.message:
             raise
     login = replace(login, pooled=True)
     check_session_pooling(context, login)
-    return login, query(context, login, _SQL)
+    return login, query(context, login, _FACTS_SQL)

@@ -1,4 +1,4 @@
-"""Finds out what a session of ours has waited for in vain: a lock, or a synchronous standby."""
+"""Explains why one of our sessions timed out: it waited for a lock, or for a synchronous standby."""
 
 # ruff: noqa: S608 - made of constants
 
@@ -21,9 +21,10 @@ STANDBYS: Final = """
  AND current_setting('synchronous_commit') NOT IN ('off', 'local')
  AND current_setting('max_wal_senders') <> '0' AND pg_has_role('pg_read_all_stats', 'USAGE'))
 """
-#: Who holds the only kind of lock that stops a reader, or waits for one and so has all later readers behind
-#: it; and whoever blocks a session of ours. Never a statement: it may hold a secret.
-_SQL = f"""
+#: Finds the holders of locks that our sessions wait for. For a reader, it also looks at relations on which an
+#: AccessExclusiveLock is held or requested: only that mode blocks readers, even while it is still queued.
+#: The text of statements is never read, because it may contain a secret.
+_BLOCKERS_SQL = f"""
 WITH here AS (SELECT oid FROM pg_database WHERE datname = current_database()),
 l AS (SELECT *, (locktype, database, relation, classid, objid, transactionid)::text AS tag FROM pg_locks
   WHERE pid IS DISTINCT FROM pg_backend_pid()),
@@ -45,19 +46,23 @@ SELECT json_build_object('standbys', {STANDBYS}, 'locks', (SELECT coalesce(json_
   ORDER BY l.mode <> 'AccessExclusiveLock', seconds DESC NULLS LAST, what LIMIT 3) f))
 """
 #: a timeout of the server
-_WAITED = re.compile(r"due to (?:statement|lock) timeout|\b55P03: ")
-_NUMBER = re.compile(r"\s*(?:(?:FIRST|ANY)\s+)?(\d+)\s*\(", re.IGNORECASE)
+_SERVER_TIMEOUT = re.compile(r"due to (?:statement|lock) timeout|\b55P03: ")
+_REQUIRED_STANDBYS = re.compile(r"\s*(?:(?:FIRST|ANY)\s+)?(\d+)\s*\(", re.IGNORECASE)
 STANDBY_HINT: Final = (
     "bring the standby back, or take it out of synchronous_standby_names; then run this again"
 )
 
 
 def missing_standby(standbys: Mapping[str, Any] | None) -> str:
-    """Why commits wait, from the answer to `STANDBYS`; "" if they do not."""
+    """Return a message if commits hang because too few synchronous standbys are connected, otherwise "".
+
+    `standbys` is the result of `STANDBYS`, such as ``{"names": "ANY 2 (a, b, c)", "there": ["a"]}``.
+    """
     if not standbys:
         return ""
-    number = _NUMBER.match(standbys["names"])
-    if len(standbys["there"]) >= (int(number[1]) if number else 1):
+    number = _REQUIRED_STANDBYS.match(standbys["names"])
+    required = int(number[1]) if number else 1
+    if len(standbys["there"]) >= required:
         return ""
     return (
         f"every commit waits for a synchronous standby that is gone: synchronous_standby_names is"
@@ -68,23 +73,27 @@ def missing_standby(standbys: Mapping[str, Any] | None) -> str:
 def with_what_it_waited_for(
     context: EngineContext, login: Login, error: HastewardError, database: str = "", *, commits: bool = False
 ) -> HastewardError:
-    """`error` with its cause in front, if it ended a wait and the server shows one. `database` is where the
-    session worked, and `commits` whether it wrote.
+    """Return a timeout `error` extended by its cause: a blocking lock or a missing synchronous standby.
+
+    Other errors, and timeouts for which the server shows no cause, are returned unchanged. `database` is
+    where the failed session worked, and `commits` says whether it wrote.
     """
     stalled = isinstance(error.__cause__, HastewardError) and error.__cause__.code == "stream.stalled"
-    if not stalled and not _WAITED.search(error.message):
+    if not stalled and not _SERVER_TIMEOUT.search(error.message):
         return error
     try:
-        sql = _SQL.replace("$reader", str(not commits))
-        found = printable(query(short(context), login, sql, database=database or login.home))
+        sql = _BLOCKERS_SQL.replace("$reader", str(not commits))
+        blockers = printable(query(short(context), login, sql, database=database or login.home))
     except HastewardError:
         return error
-    if commits and (cause := missing_standby(found["standbys"])):
+    cause = missing_standby(blockers["standbys"]) if commits else ""
+    if cause:
         hint = STANDBY_HINT
-    elif locks := found["locks"]:
-        cause = f"it waited for a lock{f' in database {database}' if database else ''}: "
-        cause += "; ".join(map(_lock, locks))
-        hint = f"run this again when that transaction has ended; {_ending(locks[0])}"
+    elif locks := blockers["locks"]:
+        where = f" in database {database}" if database else ""
+        cause = f"it waited for a lock{where}: "
+        cause += "; ".join(map(_describe_lock, locks))
+        hint = f"run this again when that transaction has ended; {_how_to_end(locks[0])}"
         if not commits:
             hint += "; --stall-timeout waits longer"
     else:
@@ -92,7 +101,8 @@ def with_what_it_waited_for(
     return type(error)(f"{cause} ({error.message})", hint=hint, code=error.code)
 
 
-def _ending(row: Mapping[str, Any]) -> str:
+def _how_to_end(row: Mapping[str, Any]) -> str:
+    """Return advice on how to end the transaction that holds a lock."""
     if row["replayed"]:
         return "pg_locks on the primary shows its session"
     if row["pid"]:
@@ -100,15 +110,20 @@ def _ending(row: Mapping[str, Any]) -> str:
     return "COMMIT PREPARED or ROLLBACK PREPARED ends it"
 
 
-def _lock(row: Mapping[str, Any]) -> str:
+def _describe_lock(row: Mapping[str, Any]) -> str:
+    """Describe a lock and its holder. A standby holds ``replayed`` locks on behalf of the primary."""
     if row["replayed"]:
         return f"a transaction on the primary holds {row['mode']} on {row['what']}"
-    about = [
-        *([f"user {row['usename']}"] if row["usename"] else []),
-        *([f"application {row['application_name']}"] if row["application_name"] else []),
-        *([row["state"]] if row["state"] else []),
-        *([f"begun {row['seconds']} s ago"] if row["seconds"] is not None else []),
-    ]
-    who = f"session {row['pid']}" if row["pid"] else f"prepared transaction {row['gid']}"
-    who += f" ({', '.join(about)})" if about else ""
-    return f"{who} holds {row['mode']} on {row['what']}"
+    details = []
+    if row["usename"]:
+        details.append(f"user {row['usename']}")
+    if row["application_name"]:
+        details.append(f"application {row['application_name']}")
+    if row["state"]:
+        details.append(row["state"])
+    if row["seconds"] is not None:
+        details.append(f"begun {row['seconds']} s ago")
+    holder = f"session {row['pid']}" if row["pid"] else f"prepared transaction {row['gid']}"
+    if details:
+        holder += f" ({', '.join(details)})"
+    return f"{holder} holds {row['mode']} on {row['what']}"
