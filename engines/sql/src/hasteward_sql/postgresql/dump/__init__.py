@@ -1,5 +1,6 @@
-"""Dumps a server section by section. Each digest is computed beside the database, and nothing is written
-there.
+"""Dumps a server section by section.
+
+Each section's digest is computed where the client programs run, and no file is written there.
 
 Each database is consistent in itself, but two databases are dumped at different moments. The sections in
 their order replay with plain psql.
@@ -7,7 +8,7 @@ their order replay with plain psql.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Container, Sequence
 from dataclasses import replace
 from typing import Any
 
@@ -43,9 +44,9 @@ from hasteward_sql.postgresql.facts.without_rows import shown
 
 __all__ = ["Choice", "Source", "choose_databases", "select", "write"]
 
-#: so few databases do not repay the queries that speed up many
-_FEW = 4
-_WIDEST = 4
+#: Up to this number of databases, preparing a parallel dump costs more time than it saves.
+_FEW_DATABASES = 4
+_MAX_PARALLEL_DUMPS = 4
 #: free connections for our role, and the bytes of the shared buffers
 _CAPACITY = """
 SELECT json_build_array(least(current_setting('max_connections')::int
@@ -64,52 +65,73 @@ def write(
     *,
     unlogged: Sequence[str] = (),
 ) -> tuple[SectionWriter, dict[str, Any]]:
-    """Write every section to `sink`. Returns the writer with the proofs, and the catalog for the manifest.
+    """Write every section to `sink`, and return the writer with the proofs and the manifest's catalog.
 
-    `unlogged` are tables whose rows a replica does not have.
+    `found` holds the server's shared catalogs. `unlogged` names the tables whose rows a standby lacks.
     """
     end_orphans(context, source.login.place)
     reporter = context.reporter
     reporter.emit(Progress("dump", 0, about=sum(size for _, size in choice.sizes)))
-    for table in unlogged if source.in_recovery else ():
-        reporter.emit(gaps.unlogged(table))
+    if source.in_recovery:
+        for table in unlogged:
+            reporter.emit(gaps.unlogged(table))
     writer = SectionWriter(context, sink, found.algorithm)
     _write_globals(writer, found)
     _warn_of_globals(context, found)
-    login, major, width = source.login, source.release.major, 1
-    login = replace(login, major=major)
-    if len(choice.databases) > _FEW:
+    major = source.release.major
+    login = replace(source.login, major=major)
+    width = 1
+    if len(choice.databases) > _FEW_DATABASES:
         login = without_wrapper(context, login, major)
-        width = _width(context, login)
+        width = _parallel_dump_count(context, login)
     options = _options_query(context, login)
     parameters = parameters_query(context, login, major)
     run_each(context, options, parameters)
+    pg_dump_options = options.result()
+    if not choice.unlogged_rows:
+        pg_dump_options.append("--no-unlogged-table-data")
     databases = DatabaseWriter(
         context,
         replace(source, login=login),
         writer,
         found,
-        options=[*options.result(), *([] if choice.unlogged_rows else ["--no-unlogged-table-data"])],
+        options=pg_dump_options,
         choice=choice,
         width=width,
     )
-    while (entries := databases.write(choice.databases)) is None:
+    entries = databases.write(choice.databases)
+    while entries is None:
+        # The output was discarded, and the dump starts again.
         _write_globals(writer, found)
-    rights = parameters.result() if parameters else []
-    # last, so that a replay loads the content without these settings
-    writer.text("everybody", "", everybody_sql(found.settings, rights, found.superuser))
+        entries = databases.write(choice.databases)
+    parameter_grants = parameters.result() if parameters else []
+    # This section comes last, so that a replay loads the content without these settings
+    writer.text("everybody", "", everybody_sql(found.settings, parameter_grants, found.superuser))
     excluded = [*choice.excluded, *databases.gone]
-    catalog = catalog_entry(found, rights) | {"databases": entries, "excluded": excluded}
+    catalog = catalog_entry(found, parameter_grants) | {"databases": entries, "excluded": excluded}
     catalog["standby"] = source.in_recovery
-    if emptied := {name: one.tables for name, one in choice.without_rows.items() if name in entries}:
-        catalog["without_rows"] = {name: list(map(shown, tables)) for name, tables in emptied.items()}
+    return writer, catalog | _omissions(choice, dumped=entries)
+
+
+def _omissions(choice: Choice, dumped: Container[str]) -> dict[str, Any]:
+    """Return the catalog entries that list tables dumped without rows, and what the login may not read."""
+    emptied = {}
+    for database, without_rows in choice.without_rows.items():
+        if database in dumped:
+            emptied[database] = [shown(table) for table in without_rows.tables]
+    omissions: dict[str, Any] = {}
+    if emptied:
+        omissions["without_rows"] = emptied
     if choice.unseen:
-        catalog["unseen"] = list(choice.unseen)
-    return writer, catalog
+        omissions["unseen"] = list(choice.unseen)
+    return omissions
 
 
-def _width(context: EngineContext, login: Login) -> int:
-    """How many databases to dump side by side. A full pooler would let them wait for each other."""
+def _parallel_dump_count(context: EngineContext, login: Login) -> int:
+    """Return how many databases to dump in parallel, given the free connections, cores and memory.
+
+    Behind a pooler it is one, because the dumps would wait for each other if the pool were full.
+    """
     if login.pooled:
         return 1
     capacity = json_query(context, login, _CAPACITY)
@@ -117,40 +139,42 @@ def _width(context: EngineContext, login: Login) -> int:
     run_each(context, capacity, measured)
     connections, buffers = capacity.result()
     machine = read_machine(context, login.place, measured.result(), buffers=buffers)
-    # each has two sessions; and one of them mostly waits for its turn, which needs no core
+    # Each dump takes two connections. One of the dumps mostly waits for its turn, and so needs no core.
     return sessions(
         0,
-        replace(machine, cores=min(_WIDEST, (machine.cores or 1) + 1)),
+        replace(machine, cores=min(_MAX_PARALLEL_DUMPS, (machine.cores or 1) + 1)),
         connections=connections // 2,
         busy=False,
         sort_bytes=0,
     )
 
 
-def _write_globals(writer: SectionWriter, found: Globals) -> None:
+def _write_globals(writer: SectionWriter, server_globals: Globals) -> None:
+    """Write the sections that precede the databases: header, roles, memberships and tablespaces."""
     writer.text("header", "", HEADER)
-    for role in found.roles:
-        writer.text("role", str(role["rolname"]), role_sql(role, found.superuser))
-    for role in found.roles:
+    for role in server_globals.roles:
+        writer.text("role", str(role["rolname"]), role_sql(role, server_globals.superuser))
+    for role in server_globals.roles:
         if role["settings"]:
             writer.text("role-settings", str(role["rolname"]), role_settings_sql(role))
-    grants = [membership_entry(row) for row in found.memberships]
-    writer.text("memberships", "", memberships_sql(grants, found.superuser))
-    writer.text("tablespaces", "", tablespaces_sql(found.tablespaces))
+    grants = [membership_entry(row) for row in server_globals.memberships]
+    writer.text("memberships", "", memberships_sql(grants, server_globals.superuser))
+    writer.text("tablespaces", "", tablespaces_sql(server_globals.tablespaces))
 
 
-def _warn_of_globals(context: EngineContext, found: Globals) -> None:
-    for what in found.garbled:
+def _warn_of_globals(context: EngineContext, server_globals: Globals) -> None:
+    """Warn about what the dump cannot reproduce: texts that are not UTF-8, and tablespaces."""
+    for what in server_globals.garbled:
         text = f"{what}: characters that are not UTF-8 are left out; write it again from a UTF-8 database"
         context.reporter.emit(Warned("dump.encoding", text))
-    if found.tablespaces:
-        names = ", ".join(str(row["name"]) for row in found.tablespaces)
+    if server_globals.tablespaces:
+        names = ", ".join(str(row["name"]) for row in server_globals.tablespaces)
         text = f"tablespaces {names} are not in the dump: create them before a restore"
         context.reporter.emit(Warned("dump.tablespaces", text))
 
 
 def _options_query(context: EngineContext, login: Login) -> Query[list[str]]:
-    """The options for every section, as far as the installed pg_dump has them."""
+    """Return a query that reads ``pg_dump --help`` and results in the options for every run of pg_dump."""
 
     def parse(answer: Captured) -> list[str]:
         if answer.exit_status != 0:
@@ -159,8 +183,10 @@ def _options_query(context: EngineContext, login: Login) -> Query[list[str]]:
                 code="dump.no_pg_dump",
             )
         lock = f"--lock-wait-timeout={round(context.tuning.lock_seconds * 1000)}"
-        # pg_dump sets most of what matters by itself, but not the role
-        options = [*login.options, lock, *(["--role=none"] if login.pooled else [])]
+        options = [*login.options, lock]
+        if login.pooled:
+            # A pooler drops our startup settings. pg_dump sets most of them itself, but not the role.
+            options.append("--role=none")
         key = "".join(letter for letter in context.run.id if letter.isascii() and letter.isalnum())
         if b"--restrict-key" in answer.stdout and key:
             options.append(f"--restrict-key={key}")  # fixed per run

@@ -1,4 +1,4 @@
-"""The engine's part of the manifest: what was there, never a secret.
+"""Builds the manifest's catalog, which describes the dumped server. It never contains a secret.
 
 JSON::
 
@@ -30,11 +30,11 @@ JSON::
      "memberships": [{"role", "member", "grantor", "admin", "inherit", "set"}, ...],
      "without_rows": {NAME: [SCHEMA.TABLE whose rows were excluded, ...]}, only if there are any,
      "unseen": [what was not dumped, ...], only if the login was no superuser,
-     "standby": whether the server was one, so that unlogged tables have no rows,
+     "standby": whether the server was a standby, so that unlogged tables have no rows,
      "excluded": [NAME, ...], "tablespaces": [{"name", "owner", "location", "options"}, ...]}
 
 An engine may add facts about the server. `counts` is null when objects were created or dropped during a
-dump that is not of one moment.
+dump whose catalog could not be read in the same snapshot.
 """
 
 from __future__ import annotations
@@ -50,8 +50,8 @@ _PROVIDERS = {"c": "libc", "i": "icu", "b": "builtin", "d": "libc"}
 
 
 def database_entry(row: Mapping[str, Any]) -> dict[str, Any]:
-    """The properties of a database; columns that this version does not have are null."""
-    return {
+    """Return the manifest entry for a row of pg_database. Columns that the server lacks become null."""
+    entry = {
         "encoding": row["encoding_name"],
         "collate": row["datcollate"],
         "ctype": row["datctype"],
@@ -67,14 +67,19 @@ def database_entry(row: Mapping[str, Any]) -> dict[str, Any]:
         "comment": row["comment"],
         "settings": row["settings"],
         "bytes": row["bytes"],
-        **({"subscriptions": row["subscriptions"]} if row.get("subscriptions") else {}),
     }
+    if row.get("subscriptions"):
+        entry["subscriptions"] = row["subscriptions"]
+    return entry
 
 
 def content_entry(counts: dict[str, int] | None, ownership: Ownership) -> dict[str, Any]:
-    """What it contains."""
+    """Return the part of a database's manifest entry that describes its content.
+
+    `counts` is None if the object counts are unreliable, and is then recorded as null.
+    """
     return {
-        # beside the counts, because older releases compare every kind in them
+        # Extension indexes get a key of their own, because older releases compare every kind in "counts".
         "counts": counts and {kind: number for kind, number in counts.items() if kind != EXTENSION_INDEXES},
         EXTENSION_INDEXES: counts and counts.get(EXTENSION_INDEXES),
         "superuser": list(ownership.superuser),
@@ -83,7 +88,7 @@ def content_entry(counts: dict[str, int] | None, ownership: Ownership) -> dict[s
 
 
 def role_entry(row: Mapping[str, Any]) -> dict[str, Any]:
-    """One role without its password."""
+    """Return the manifest entry of a role, which leaves out its password."""
     return {
         "name": row["rolname"],
         "superuser": row["rolsuper"],
@@ -100,14 +105,14 @@ def role_entry(row: Mapping[str, Any]) -> dict[str, Any]:
     }
 
 
-def catalog_entry(found: Globals, parameters: Sequence[Mapping[str, Any]] = ()) -> dict[str, Any]:
-    """Everything that belongs to no single database."""
+def catalog_entry(server_globals: Globals, parameters: Sequence[Mapping[str, Any]] = ()) -> dict[str, Any]:
+    """Return the server-wide part of the manifest's catalog. `parameters` are the grants on parameters."""
     return {
-        "superuser": found.superuser,
-        "settings": list(found.settings),
-        "configuration": dict(found.configuration),
+        "superuser": server_globals.superuser,
+        "settings": list(server_globals.settings),
+        "configuration": dict(server_globals.configuration),
         "parameters": [dict(row) for row in parameters],
-        "roles": [role_entry(row) for row in found.roles],
-        "memberships": [membership_entry(row) for row in found.memberships],
-        "tablespaces": [dict(row) for row in found.tablespaces],
+        "roles": [role_entry(row) for row in server_globals.roles],
+        "memberships": [membership_entry(row) for row in server_globals.memberships],
+        "tablespaces": [dict(row) for row in server_globals.tablespaces],
     }

@@ -1,7 +1,7 @@
-"""The section that creates a database, for a replay with psql; a restore uses the manifest. Pure.
+"""Builds the section that creates a database in a replay with psql. Pure.
 
-It is worded as by ``pg_dump --create``, because that is what a drill compares it with: in older backups, and
-in older releases.
+A restore uses the manifest instead. The wording is that of ``pg_dump --create``, because a restore test
+compares the section with pg_dump's output in older backups and in older releases.
 """
 
 from __future__ import annotations
@@ -16,13 +16,17 @@ from hasteward_sql.postgresql.facts.ownership import privileges_in_order
 from hasteward_sql.postgresql.facts.quoting import connect, identifier, set_clause
 
 _PROVIDERS_FROM = 15
-_ALL = ("CREATE", "CONNECT", "TEMPORARY")
+_ALL_PRIVILEGES = ("CREATE", "CONNECT", "TEMPORARY")
+_PUBLIC_PRIVILEGES = ("CONNECT", "TEMPORARY")
 _SESSION = "SET standard_conforming_strings = on;\nSET default_transaction_read_only = off;\n"
 
 
 @dataclass(frozen=True, slots=True)
 class Creation:
-    """A `database` by its manifest `entry`. `keywords` are the names that its server wants quoted."""
+    """The SQL that creates `database` from its manifest `entry`.
+
+    `major` is the server's version, and `keywords` are the words that this server needs quoted.
+    """
 
     database: str
     entry: Row
@@ -30,89 +34,118 @@ class Creation:
     keywords: Collection[str] = ()
 
     def sql(self, labels: Sequence[Sequence[str]] = (), *, converted: bool = False) -> bytes:
-        """Creates it and connects to it. `labels` are the provider and the text of its security labels.
+        """Return the script that creates the database and connects to it.
 
-        Names, comments and settings are shared by all databases and stored as bytes. So they are written as
-        they are, unless the server has `converted` them to UTF-8 when we read them.
+        `labels` are pairs of provider and text for its security labels. Names, comments and settings are
+        shared by all databases and stored as bytes. So they are written unchanged, unless the server
+        `converted` them to UTF-8 when we read them.
         """
-        session = f"SET client_encoding = '{'UTF8' if converted else 'SQL_ASCII'}';\n{_SESSION}"
-        target, comment = f"DATABASE {self._name(self.database)}", self.entry["comment"]
-        parts = {
+        encoding = "UTF8" if converted else "SQL_ASCII"
+        session = f"SET client_encoding = '{encoding}';\n{_SESSION}"
+        target = f"DATABASE {self._quote_if_needed(self.database)}"
+        statements_by_kind = self._statements_by_kind(target, labels)
+        reconnect = [connect(self.database), session]
+        if not re.fullmatch(r"[\w.]+", self.database, re.ASCII):
+            reconnect.insert(0, "\\encoding SQL_ASCII")
+        lines = [session]
+        for kind, statements in statements_by_kind.items():
+            if not statements:
+                continue
+            if kind.startswith("DATABASE"):
+                lines += [_heading(self.database, kind), *statements, *reconnect]
+            else:
+                lines += [_heading(target, kind), *statements, ""]
+        return encoded("\n".join(lines) + "\n")
+
+    def _statements_by_kind(self, target: str, labels: Sequence[Sequence[str]]) -> dict[str, list[str]]:
+        """Return the statements for `target` ("DATABASE name"), by the type in pg_dump's headings."""
+        comment = self.entry["comment"]
+        return {
             "DATABASE": list(self._create(target)),
             "COMMENT": [f"COMMENT ON {target} IS {_string(comment)};"] if comment else [],
             "SECURITY LABEL": [
-                f"SECURITY LABEL FOR {self._name(provider)} ON {target} IS {_string(label)};"
+                f"SECURITY LABEL FOR {self._quote_if_needed(provider)} ON {target} IS {_string(label)};"
                 for provider, label in labels
             ],
             "ACL": [] if self.entry["acl"] is None else list(self._privileges(target)),
             "DATABASE PROPERTIES": list(self._properties(target)),
         }
-        plain = re.fullmatch(r"[\w.]+", self.database, re.ASCII)
-        enter = [*([] if plain else ["\\encoding SQL_ASCII"]), connect(self.database), session]
-        lines = [session]
-        for kind, statements in parts.items():
-            name, end = (self.database, enter) if kind.startswith("DATABASE") else (target, [""])
-            if statements:
-                lines += [f"--\n-- Name: {name}; Type: {kind}; Schema: -; Owner: -\n--\n", *statements, *end]
-        return encoded("\n".join(lines) + "\n")
 
-    def _name(self, name: str) -> str:
+    def _quote_if_needed(self, name: str) -> str:
         plain = re.fullmatch(r"[a-z_][a-z0-9_]*", name) and name not in self.keywords
         return name if plain else identifier(name)
 
     def _create(self, target: str) -> Iterator[str]:
+        """Yield the statements that create `target` ("DATABASE name") and set its owner."""
         entry = self.entry
-        clauses = {"TEMPLATE": "template0", "ENCODING": _string(entry["encoding"])}
+        clauses = ["TEMPLATE = template0", f"ENCODING = {_string(entry['encoding'])}"]
         if self.major >= _PROVIDERS_FROM:
-            clauses["LOCALE_PROVIDER"] = entry["provider"]
-        collate, ctype = entry["collate"], entry["ctype"]
-        texts = {"LOCALE": collate} if collate == ctype else {"LC_COLLATE": collate, "LC_CTYPE": ctype}
-        texts |= {f"{entry['provider'].upper()}_LOCALE": entry["icu_locale"], "ICU_RULES": entry["icu_rules"]}
-        clauses |= {clause: _string(text) for clause, text in texts.items() if text}
+            clauses.append(f"LOCALE_PROVIDER = {entry['provider']}")
+        if entry["collate"] == entry["ctype"]:
+            locales = {"LOCALE": entry["collate"]}
+        else:
+            locales = {"LC_COLLATE": entry["collate"], "LC_CTYPE": entry["ctype"]}
+        locales[f"{entry['provider'].upper()}_LOCALE"] = entry["icu_locale"]
+        locales["ICU_RULES"] = entry["icu_rules"]
+        clauses += [f"{option} = {_string(value)}" for option, value in locales.items() if value]
         if entry["tablespace"] != "pg_default":
-            clauses["TABLESPACE"] = self._name(entry["tablespace"])
-        yield f"CREATE {target} WITH {' '.join(map(' = '.join, clauses.items()))};"
-        yield f"ALTER {target} OWNER TO {self._name(entry['owner'])};"
+            clauses.append(f"TABLESPACE = {self._quote_if_needed(entry['tablespace'])}")
+        yield f"CREATE {target} WITH {' '.join(clauses)};"
+        yield f"ALTER {target} OWNER TO {self._quote_if_needed(entry['owner'])};"
 
     def _privileges(self, target: str) -> Iterator[str]:
-        """Only where they differ from those of a new database."""
+        """Yield REVOKE and GRANT statements where the privileges differ from a new database's defaults."""
         owner = self.entry["owner"]
+        # By grantee (None is PUBLIC) and grantor: each privilege, and whether it has the grant option.
         held: dict[tuple[str | None, str], dict[str, bool]] = {}
         for grant in privileges_in_order(self.entry["grants"] or (), owner):
-            held.setdefault((grant["grantee"], grant["grantor"]), {})[grant["privilege"]] = grant["grantable"]
-        for grantee, initial in ((None, _ALL[1:]), (owner, _ALL)):
-            if held.get((grantee, owner)) == dict.fromkeys(initial, False):
+            privileges = held.setdefault((grant["grantee"], grant["grantor"]), {})
+            privileges[grant["privilege"]] = grant["grantable"]
+        for grantee, defaults in ((None, _PUBLIC_PRIVILEGES), (owner, _ALL_PRIVILEGES)):
+            if held.get((grantee, owner)) == dict.fromkeys(defaults, False):
                 del held[grantee, owner]
             else:
-                yield f"REVOKE {_listed(initial)} ON {target} FROM {self._role(grantee)};"
+                yield f"REVOKE {_list_sql(defaults)} ON {target} FROM {self._grantee_sql(grantee)};"
         for (grantee, grantor), privileges in held.items():
             if grantor != owner:
-                yield f"SET SESSION AUTHORIZATION {self._name(grantor)};"
+                yield f"SET SESSION AUTHORIZATION {self._quote_if_needed(grantor)};"
             for grantable, option in ((False, ""), (True, " WITH GRANT OPTION")):
-                if names := [name for name in _ALL if privileges.get(name) is grantable]:
-                    yield f"GRANT {_listed(names)} ON {target} TO {self._role(grantee)}{option};"
+                names = [name for name in _ALL_PRIVILEGES if privileges.get(name) is grantable]
+                if names:
+                    yield f"GRANT {_list_sql(names)} ON {target} TO {self._grantee_sql(grantee)}{option};"
             if grantor != owner:
                 yield "RESET SESSION AUTHORIZATION;"
 
-    def _role(self, grantee: str | None) -> str:
-        return "PUBLIC" if grantee is None else self._name(grantee)
+    def _grantee_sql(self, grantee: str | None) -> str:
+        return "PUBLIC" if grantee is None else self._quote_if_needed(grantee)
 
     def _properties(self, target: str) -> Iterator[str]:
-        if (limit := int(self.entry["connection_limit"])) != -1:
+        """Yield the statements for the database's connection limit, template flag and settings."""
+        limit = int(self.entry["connection_limit"])
+        if limit != -1:
             yield f"ALTER {target} CONNECTION LIMIT = {limit};"
         if self.entry["is_template"]:
             yield f"ALTER {target} IS_TEMPLATE = true;"
         for setting in self.entry["settings"]:
-            whose = target if setting["role"] is None else f"ROLE {self._name(setting['role'])} IN {target}"
-            for entry in setting["config"]:
-                name = entry.partition("=")[0]
-                yield f"ALTER {whose} {set_clause(entry).replace(identifier(name), self._name(name), 1)};"
+            role = setting["role"]
+            scope = target if role is None else f"ROLE {self._quote_if_needed(role)} IN {target}"
+            for assignment in setting["config"]:
+                name = assignment.partition("=")[0]
+                # pg_dump quotes the name of a setting only if necessary.
+                clause = set_clause(assignment).replace(identifier(name), self._quote_if_needed(name), 1)
+                yield f"ALTER {scope} {clause};"
 
 
-def _listed(privileges: Sequence[str]) -> str:
-    return "ALL" if len(privileges) == len(_ALL) else ",".join(privileges)
+def _heading(name: str, kind: str) -> str:
+    """Return the comment with which pg_dump introduces an object."""
+    return f"--\n-- Name: {name}; Type: {kind}; Schema: -; Owner: -\n--\n"
+
+
+def _list_sql(privileges: Sequence[str]) -> str:
+    """Return database privileges as pg_dump lists them: "ALL" if none is missing."""
+    return "ALL" if len(privileges) == len(_ALL_PRIVILEGES) else ",".join(privileges)
 
 
 def _string(text: str) -> str:
-    """A constant for ``standard_conforming_strings``."""
+    """Return `text` as a string constant for a session with ``standard_conforming_strings`` on."""
     return "'" + text.replace("'", "''") + "'"

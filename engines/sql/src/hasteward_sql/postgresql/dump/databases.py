@@ -1,4 +1,7 @@
-"""Dumps the databases in their order. One that is dropped or renamed meanwhile is left out with a warning."""
+"""Dumps the databases of a server in order.
+
+A database that is dropped or renamed meanwhile is left out with a warning.
+"""
 
 # ruff: noqa: S608 - every name and value is quoted
 
@@ -52,7 +55,7 @@ _END_MARKER = b"-- PostgreSQL database dump complete"
 _UNRESTRICT = re.compile(rb"\n(\\unrestrict [A-Za-z0-9]+\n)\n*\Z")
 _ATTEMPTS = 8
 #: Bytes on disk. A dump that waits for its turn holds its locks, so it waits only behind small databases.
-_SMALL = 32 * 1024 * 1024
+_SMALL_DATABASE_BYTES = 32 * 1024 * 1024
 #: for the spans of all databases together, because a manifest is read into memory
 _SPAN_BYTES = 3 * 1024 * 1024
 _PUBLIC = ("SCHEMA", "public")
@@ -77,9 +80,11 @@ class Source:
 
 
 @dataclass(frozen=True, slots=True)
-class _Dumped:
-    """The spans of a database's content, and the answers about its catalog. `before` are those from before
-    the dump, unless the catalog was read in its snapshot.
+class _DumpedDatabase:
+    """The spans of a dumped database's content, and the results of the queries about its catalog.
+
+    If the catalog could not be read in the dump's snapshot, it was read twice: `before` the dump, and into
+    `catalog` after it.
     """
 
     spans: list[str]
@@ -88,18 +93,18 @@ class _Dumped:
 
 
 class _RestartedError(Exception):
-    """All that was written has been dropped."""
+    """Everything that was written has been discarded, and the whole dump must start again."""
 
 
 class DatabaseWriter:
-    """Writes databases of one server into one dump; up to `width` small ones are dumped side by side."""
+    """Writes the databases of a server into one dump. Up to `width` small databases run in parallel."""
 
     def __init__(
         self,
         context: EngineContext,
         source: Source,
         writer: SectionWriter,
-        found: Globals,
+        server_globals: Globals,
         *,
         options: Sequence[str],
         choice: Choice,
@@ -108,7 +113,7 @@ class DatabaseWriter:
         self._context = context
         self._source = source
         self._writer = writer
-        self._found = found
+        self._globals = server_globals
         self._options = options
         self._without_rows = choice.without_rows
         self._excludes = choice.excludes
@@ -119,16 +124,18 @@ class DatabaseWriter:
         # A wait for a lock takes a minute. Between two waits, pg_dump frees the tables that it has locked.
         self._lock_waits_left = int(context.tuning.stall_seconds // 60) - 1
         self._one_session: set[str] = set()
-        self._room = _SPAN_BYTES
+        self._span_bytes_left = _SPAN_BYTES
         self.gone: list[str] = []
 
     def write(self, databases: Sequence[Row]) -> dict[str, Any] | None:
-        """Dump all of them and return their manifest entries; None if the whole dump has to begin again."""
+        """Dump `databases` and return their manifest entries, or None if the whole dump must start again."""
         entries: dict[str, Any] = {}
-        self._room, self.gone = _SPAN_BYTES, []
+        self._span_bytes_left = _SPAN_BYTES
+        self.gone = []
         try:
-            for place, row in enumerate(databases):
-                if entry := self._attempts(databases[place : place + self._width]):
+            for position, row in enumerate(databases):
+                entry = self._dump_with_retries(databases[position : position + self._width])
+                if entry:
                     entries[str(row["datname"])] = entry
         except _RestartedError:
             return None
@@ -136,112 +143,160 @@ class DatabaseWriter:
             self._end_running()
         return entries
 
-    def _attempts(self, rows: Sequence[Row]) -> dict[str, Any] | None:
-        """Dump the first of `rows`, and start on the others. Returns its entry; None if it is gone."""
-        row, writer = rows[0], self._writer
-        name, written = str(row["datname"]), len(writer.sections)
+    def _dump_with_retries(self, rows: Sequence[Row]) -> dict[str, Any] | None:
+        """Dump the first database in `rows` and return its manifest entry, or None if it has disappeared.
+
+        The first attempt also starts the dumps of the other databases in `rows`, to save time later.
+        """
+        row = rows[0]
+        name = str(row["datname"])
+        writer = self._writer
+        sections_before = len(writer.sections)
         while True:
-            alone = name in self._one_session
             try:
                 with writer.together():
                     writer.text("create", name, self._create_sql(row))
-                    return self._finish(row, self._alone(row) if alone else self._in_snapshot(rows))
+                    if name in self._one_session:
+                        dumped = self._dump_in_one_session(row)
+                    else:
+                        dumped = self._dump_in_snapshot(rows)
+                    return self._finish(row, dumped)
             except HastewardError as error:
                 self._end_running()
-                torn, denied = writer.torn or len(writer.sections) > written, no_second_session(error)
-                if not torn and (gone := self._why_gone(row)):
+                partly_stored = writer.torn or len(writer.sections) > sections_before
+                warning = None if partly_stored else self._why_gone(row)
+                if warning:
                     self.gone.append(name)
-                    self._context.reporter.emit(gone)
+                    self._context.reporter.emit(warning)
                     return None
-                if migration(error) and not self._keeps_changing(name):
-                    self._count_change(error, name, torn=torn)
-                elif not torn and is_lock_timeout(error) and self._lock_waits_left > 0:
-                    self._lock_waits_left -= 1
-                    cause = self._explained(error, name).message
-                    self._warn("dump.again", f"the dump of database {name} begins again; {cause}")
-                elif torn or alone or not denied:
-                    raise self._explained(error, name) from error
-                elif self._width > 1:
-                    self._width = 1
-                else:
-                    self._one_session.add(name)
-                    text = f"database {name} gets one session at a time, so its catalog is read before and"
-                    self._warn("dump.one_session", f"{text} after its dump: {denied}")
+                self._prepare_retry(error, name, partly_stored=partly_stored)
                 rows = [row]
 
+    def _prepare_retry(self, error: HastewardError, name: str, *, partly_stored: bool) -> None:
+        """Prepare another attempt to dump the database `name`, or raise if a retry cannot help.
+
+        A schema change or a lock timeout is retried a limited number of times. A lack of sessions is retried
+        with fewer sessions. `partly_stored` means that the failed attempt's output has reached the sink.
+        """
+        if migration(error) and not self._keeps_changing(name):
+            self._count_change(error, name, partly_stored=partly_stored)
+            return
+        if not partly_stored and is_lock_timeout(error) and self._lock_waits_left > 0:
+            self._lock_waits_left -= 1
+            cause = self._explain_failure(error, name).message
+            self._warn("dump.again", f"the dump of database {name} begins again; {cause}")
+            return
+        session_problem = no_second_session(error)
+        if partly_stored or name in self._one_session or not session_problem:
+            raise self._explain_failure(error, name) from error
+        if self._width > 1:
+            self._width = 1
+            return
+        self._one_session.add(name)
+        text = f"database {name} gets one session at a time, so its catalog is read before and"
+        self._warn("dump.one_session", f"{text} after its dump: {session_problem}")
+
     def _keeps_changing(self, name: str) -> bool:
+        """Return whether schema changes have used up all attempts to dump the database `name`."""
         return self._changes[name] >= _ATTEMPTS
 
-    def _count_change(self, error: HastewardError, name: str, *, torn: bool) -> None:
-        """Prepare the next attempt. The last takes what pg_dump gives, so that one busy table does not cost
-        all others their backup. That is flagged in the tags, which precede the first byte.
+    def _count_change(self, error: HastewardError, name: str, *, partly_stored: bool) -> None:
+        """Count an attempt that a schema change has spoiled, and restart the whole dump if necessary.
+
+        The last attempt accepts whatever pg_dump gives, so that one busy table does not cost all other tables
+        their backup. That needs a restart, because it is flagged in the snapshot's tags, which precede the
+        first byte. So does an attempt whose output is already `partly_stored`.
         """
-        # what has reached the repository is taken back only with all before it, so that is tried less often
-        self._changes[name] += _ATTEMPTS // 2 if torn else 1
-        last = self._keeps_changing(name)
-        if last:
+        # Restarting the whole dump is expensive, so it uses up half of the attempts.
+        self._changes[name] += _ATTEMPTS // 2 if partly_stored else 1
+        is_last_attempt = self._keeps_changing(name)
+        if is_last_attempt:
             self._one_session.add(name)
             text = f"database {name} keeps changing, so its busy tables may be saved empty"
             self._warn("dump.changing", f"{text}; {migration(error)}")
         else:
             self._warn("dump.again", f"the dump of database {name} begins again; {migration(error)}")
-        if torn or last:
+        if partly_stored or is_last_attempt:
             self._context.check_lease()
-            if not self._writer.restart(changing=[name] if last else []):
-                raise self._explained(error, name) from error
+            if not self._writer.restart(changing=[name] if is_last_attempt else []):
+                raise self._explain_failure(error, name) from error
             raise _RestartedError from error
 
-    def _explained(self, error: HastewardError, name: str) -> HastewardError:
+    def _explain_failure(self, error: HastewardError, name: str) -> HastewardError:
+        """Return the error of a database's dump with a hint, and with the lock that blocked it, if any."""
         source = self._source
-        told = explained(error, source=source.login, database=name, where=source.parameters)
-        # a replica only replays a lock: the session that holds it is on the primary
-        asked = (source.primary if source.in_recovery else None) or source.login
-        return with_what_it_waited_for(self._context, asked, told, name)
+        with_hint = explained(error, source=source.login, database=name, where=source.parameters)
+        login = source.login
+        if source.in_recovery and source.primary:
+            # A standby only replays a lock. The session that holds it is on the primary.
+            login = source.primary
+        return with_what_it_waited_for(self._context, login, with_hint, name)
 
     def _create_sql(self, row: Row) -> bytes:
+        """Return the SQL that creates a database and connects to it. Built-in databases exist already."""
         name = str(row["datname"])
         if name in BUILTIN_DATABASES:
             return connect_sql(name)
-        creation = Creation(name, database_entry(row), self._source.release.major, self._found.keywords)
-        home = (one for one in self._found.databases if one["datname"] == self._source.login.home)
-        converted = any(one["encoding_name"] not in {"UTF8", "SQL_ASCII"} for one in home)
+        creation = Creation(name, database_entry(row), self._source.release.major, self._globals.keywords)
+        # The shared catalogs were read in the home database, and so converted from its encoding.
+        home = self._source.login.home
+        converted = any(
+            database["datname"] == home and database["encoding_name"] not in {"UTF8", "SQL_ASCII"}
+            for database in self._globals.databases
+        )
         return creation.sql(row["labels"] or (), converted=converted)
 
-    def _in_snapshot(self, rows: Sequence[Row]) -> _Dumped:
+    def _dump_in_snapshot(self, rows: Sequence[Row]) -> _DumpedDatabase:
+        """Dump the first database in `rows`, and read its catalog in the same snapshot.
+
+        The following dumps are started ahead while all databases are small, because a dump holds its locks
+        while it waits for its turn.
+        """
+
         def may_wait(row: Row) -> bool:
-            return (row["bytes"] or 0) <= _SMALL and row["datname"] not in self._one_session
+            return (row["bytes"] or 0) <= _SMALL_DATABASE_BYTES and row["datname"] not in self._one_session
 
         for row in (rows[0], *takewhile(may_wait, rows)):
             if row["datname"] not in self._running:
-                self._start(row, list(self._statements.values()))
+                self._start_dump(row, list(self._statements.values()))
         spans, appendix = self._receive(str(rows[0]["datname"]))
         catalog = dict(zip(self._statements, answers(self._source.login, appendix), strict=True))
         # the server has no name for an object that was dropped since the snapshot
         if nameless := [kind.lower() for kind, name, _ in catalog["owners"] if name is None]:
             raise RunFailed(f"{CHANGED} {some(nameless)}")
-        return _Dumped(spans, catalog)
+        return _DumpedDatabase(spans, catalog)
 
-    def _alone(self, row: Row) -> _Dumped:
-        """Without a second session, a table that was rewritten shows only after the dump."""
-        name, login = str(row["datname"]), self._source.login
+    def _dump_in_one_session(self, row: Row) -> _DumpedDatabase:
+        """Dump a database with one session at a time, reading its catalog before and after pg_dump.
+
+        A table that was rewritten in between may have been dumped empty. That raises RunFailed, except in
+        the last attempt.
+        """
+        name = str(row["datname"])
+        login = self._source.login
         tables = tables_sql(self._without_rows.get(name, WithoutRows()).tables)
-        asked = {"tables": f"SELECT to_json(array({tables}))", **self._statements}
+        queries = {"tables": f"SELECT to_json(array({tables}))", **self._statements}
 
-        def read() -> Row:
-            found = query_all(self._context, login, list(asked.values()), database=name, seconds=SECONDS)
-            return dict(zip(asked, found, strict=True))
+        def read_catalog() -> Row:
+            results = query_all(self._context, login, list(queries.values()), database=name, seconds=SECONDS)
+            return dict(zip(queries, results, strict=True))
 
-        before = read()
-        self._start(row, ())
+        before = read_catalog()
+        self._start_dump(row, statements=())
         spans, _ = self._receive(name)
-        after = read()
-        changed = sorted({*before["tables"]} - {*after["tables"]})
+        after = read_catalog()
+        changed = sorted(set(before["tables"]) - set(after["tables"]))
         if changed and not self._keeps_changing(name):
-            raise RunFailed(f"{CHANGED} {some([printable(table.partition(' ')[2]) for table in changed])}")
-        return _Dumped(spans, after, before)
+            # Each entry is "STATE table NAME".
+            changed_tables = [printable(entry.partition(" ")[2]) for entry in changed]
+            raise RunFailed(f"{CHANGED} {some(changed_tables)}")
+        return _DumpedDatabase(spans, catalog=after, before=before)
 
-    def _start(self, row: Row, statements: Sequence[str]) -> None:
-        context, source, name = self._context, self._source, str(row["datname"])
+    def _start_dump(self, row: Row, statements: Sequence[str]) -> None:
+        """Start pg_dump for a database without reading its output. `statements` run in its snapshot."""
+        context = self._context
+        source = self._source
+        name = str(row["datname"])
         tables = self._without_rows.get(name, WithoutRows()).tables
         command = dump_command(
             context, source.login, row, self._options, without_rows=tables, statements=statements
@@ -251,7 +306,7 @@ class DatabaseWriter:
             command.place,
             command.argv,
             what=f"the dump of database {name}",
-            algorithm=self._found.algorithm,
+            algorithm=self._globals.algorithm,
             memory_limit=source.memory_limit,
             feed=command.feed,
         )
@@ -259,8 +314,10 @@ class DatabaseWriter:
         self._running[name] = stack, stack.enter_context(download)
 
     def _receive(self, name: str) -> tuple[list[str], bytes]:
-        """Write the content of a database; returns its spans, and what followed it."""
-        (stack, started), recorder, appendix = self._running.pop(name), SpanRecorder(), bytearray()
+        """Store the output of a started dump. Return its spans, and the catalog data that follows it."""
+        stack, started = self._running.pop(name)
+        recorder = SpanRecorder()
+        appendix = bytearray()
         with stack:
             self._writer.receive(
                 "database",
@@ -275,38 +332,50 @@ class DatabaseWriter:
         return list(map(str, recorder.spans())), bytes(appendix)
 
     def _end_running(self) -> None:
-        with ExitStack() as every:
+        """Stop all dumps that were started but not received, even if stopping one of them fails."""
+        with ExitStack() as cleanup:
             while self._running:
                 _, (stack, _) = self._running.popitem()
-                every.push(stack)
+                cleanup.push(stack)
 
-    def _finish(self, row: Row, dumped: _Dumped) -> dict[str, Any]:
-        """Write the sections after the content, and return the manifest entry."""
-        source, name, catalog = self._source, str(row["datname"]), dumped.catalog
-        ownership, counts = parse_ownership(catalog), catalog["counts"]
+    def _finish(self, row: Row, dumped: _DumpedDatabase) -> dict[str, Any]:
+        """Write the sequences and privileges that follow a database's content; return its manifest entry."""
+        source = self._source
+        name = str(row["datname"])
+        ownership = parse_ownership(dumped.catalog)
+        counts = dumped.catalog["counts"]
         if source.in_recovery:
             # The counts leave out the sequences of extensions.
-            self._sequences(name, may_exist=bool(counts["sequences"] or ownership.extensions))
+            self._write_sequences(name, may_exist=bool(counts["sequences"] or ownership.extensions))
         owners = parse_owners(dumped.before["owners"]) if dumped.before else ownership.owners
         if _PUBLIC not in ownership.owners:
             # a dropped "public" exists again in a new database and must not stay with the loading role
             owner = "pg_database_owner" if source.release.major >= _DATABASE_OWNER_FROM else source.login.user
             owners = {**owners, _PUBLIC: owner}
         self._writer.text("rights", name, without_load(rights_sql(owners, ownership), row))
+        return self._manifest_entry(row, dumped, ownership, roles={*owners.values(), *ownership.roles})
+
+    def _manifest_entry(
+        self, row: Row, dumped: _DumpedDatabase, ownership: Ownership, *, roles: set[str]
+    ) -> dict[str, Any]:
+        """Return the manifest entry of a dumped database, and warn about what its dump lacks."""
+        name = str(row["datname"])
+        counts = dumped.catalog["counts"]
         if dumped.before and dumped.before["counts"] != counts:
             text = f"objects of database {name} were created or dropped during its dump"
             self._warn("dump.counts", f"{text}; their counts are not recorded")
             counts = None
         entry = database_entry(row) | content_entry(counts, ownership)
         entry["one_moment"] = dumped.before is None
-        entry["sizes"] = printable(catalog["sizes"])
-        entry["roles"] = printable(sorted({*owners.values(), *ownership.roles}))
+        entry["sizes"] = printable(dumped.catalog["sizes"])
+        entry["roles"] = printable(sorted(roles))
         if "incomplete" in row:
-            # pg_dump does not see the CHECKs that the load had put off
+            # pg_dump does not see the CHECK constraints that the load had postponed.
             entry |= {"incomplete": True, "counts": None}
-        if dumped.spans and (size := len(ascii(dumped.spans))) <= self._room:
+        size = len(ascii(dumped.spans))
+        if dumped.spans and size <= self._span_bytes_left:
             entry["spans"] = dumped.spans
-            self._room -= size
+            self._span_bytes_left -= size
         if emptied := self._without_rows.get(name):
             entry["emptied"] = printable(emptied.tables)
             entry["not_valid"] = printable([[*key.table, key.name] for key in emptied.keys])
@@ -317,25 +386,30 @@ class DatabaseWriter:
         self._context.reporter.emit(Warned(code, text))
 
     def _why_gone(self, row: Row) -> Warned | None:
-        """What to report if the database was dropped, renamed or closed; None if that is not known."""
+        """Return a warning if the database was dropped, renamed or closed since the backup began.
+
+        Returns None if it is unchanged, or if the server does not answer.
+        """
         name = str(row["datname"])
         sql = (
             f"SELECT to_json(array(SELECT datallowconn AND datname = {literal(name)} FROM pg_database"
             f" WHERE datconnlimit <> {gaps.INVALID} AND oid = {int(row['oid'])}))"
         )
         try:
-            unchanged = query(self._context, self._source.login, sql)
+            matches = query(self._context, self._source.login, sql)
         except HastewardError:
             return None
-        if not unchanged:
+        if not matches:
             return Warned("dump.gone", f"database {name} was dropped during the backup and is not in it")
-        if unchanged[0]:
+        is_open_under_same_name = matches[0]
+        if is_open_under_same_name:
             return None
         return gaps.left_out(name, "it was renamed or closed meanwhile", "run the backup again")
 
     def _report_missing(self, name: str, ownership: Ownership) -> list[str]:
-        """Report what a restore cannot bring back, or only as superuser. Returns the tables whose rows are
-        left out.
+        """Warn about what a restore of the database cannot bring back, or needs more privileges for.
+
+        Returns the tables of extensions whose rows the dump lacks.
         """
         left_out: list[tuple[str, str]] = []
         if ownership.members:
@@ -349,8 +423,12 @@ class DatabaseWriter:
             self._warn(code, text)
         return [table for table, _ in left_out]
 
-    def _sequences(self, name: str, *, may_exist: bool) -> None:
-        """Sequence values are read after the content, so none is behind a value that the content uses."""
+    def _write_sequences(self, name: str, *, may_exist: bool) -> None:
+        """Write the primary's sequence values into a standby's dump, or warn if they cannot be read.
+
+        They are read after the content, so that no sequence is behind a value that the content uses.
+        `may_exist` is false if the database has no sequences, which saves the query.
+        """
         try:
             if self._source.primary is None:
                 raise RunFailed("the primary is unknown")
@@ -363,8 +441,10 @@ class DatabaseWriter:
 
 
 def closing_length(tail: bytes) -> int:
-    r"""Newer versions of pg_dump end with ``\unrestrict`` and a key from the start of their output. A restore
-    uses a key of its own, so the section that it replays ends before that line.
+    r"""Return how many bytes at the end of a dump belong to its ``\unrestrict`` line; 0 if it has none.
+
+    Newer versions of pg_dump end with this command and a key from the start of their output. A restore uses
+    its own key, so the section that it replays must end before that line.
     """
-    found = _UNRESTRICT.search(tail)
-    return len(tail) - found.start(1) if found else 0
+    match = _UNRESTRICT.search(tail)
+    return len(tail) - match.start(1) if match else 0

@@ -25,7 +25,7 @@ _NO_SECOND_SESSION = re.compile(
 
 
 def migration(error: HastewardError) -> str:
-    """What was changed under the dump, if that is why it has failed; otherwise ""."""
+    """Return the part of `error` that reports a schema change during the dump, or "" if there is none."""
     return _cause(_CHANGED, error) or _cause(_VANISHED, error)
 
 
@@ -35,17 +35,23 @@ def is_lock_timeout(error: HastewardError) -> bool:
 
 
 def no_second_session(error: HastewardError) -> str:
-    """The cause of a failure that a dump with fewer sessions may not have; otherwise ""."""
+    """Return the cause of `error` if a dump with fewer sessions might avoid it, otherwise ""."""
     return _cause(_NO_SECOND_SESSION, error)
 
 
 def _cause(pattern: re.Pattern[str], error: HastewardError) -> str:
-    found = pattern.search(error.message) if isinstance(error, RunFailed) else None
-    return found[0] if found else ""
+    """Return the text that `pattern` matches in the message of a RunFailed, otherwise ""."""
+    if not isinstance(error, RunFailed):
+        return ""
+    match = pattern.search(error.message)
+    return match[0] if match else ""
 
 
 def explained(error: HastewardError, *, source: Login, database: str, where: str) -> HastewardError:
-    """The failure with a hint, if the cause is known; `where` names the place of the server settings."""
+    """Return a failure of pg_dump with a specific code and a hint, if its cause is recognised.
+
+    `where` names the place in which the user changes server settings, such as postgresql.conf.
+    """
     if not isinstance(error, RunFailed):
         return error
     if changed := migration(error):
@@ -64,7 +70,7 @@ def explained(error: HastewardError, *, source: Login, database: str, where: str
         )
     copied = _COPIED.search(one_line(error.message))
     if copied and any(words in error.message for words in _TOO_LARGE):
-        table, columns = copied[1], copied[2]
+        table, columns = copied.groups()
         sizes = " + ".join(f"pg_column_size({column})" for column in columns.split(", "))
         sql = f"SELECT ctid, {sizes} AS bytes FROM {table} ORDER BY 2 DESC LIMIT 5"  # noqa: S608  quoted by pg_dump
         listing = source.shell_command("-d", conninfo(database), "-c", sql)

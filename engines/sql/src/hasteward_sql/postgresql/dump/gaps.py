@@ -1,4 +1,4 @@
-"""Tells the gaps of a dump from what is ordinary. Pure."""
+"""Decides which omissions from a dump are gaps that the user must know about. Pure."""
 
 from __future__ import annotations
 
@@ -11,38 +11,51 @@ from hasteward_sql.postgresql.facts.marks import has_our_name
 from hasteward_sql.postgresql.facts.quoting import identifier
 from hasteward_sql.postgresql.facts.without_rows import Name
 
+#: returns the names of the databases that the backup is expected to contain
 Expected = Callable[[], Collection[str]]
 #: the connection limit of a database whose DROP has begun
 INVALID = -2
-#: what managed services keep for themselves
+#: the internal databases of managed services
 PROVIDER_DATABASES = (
-    *("rdsadmin", "cloudsqladmin", "alloydbadmin", "alloydbmetadata"),
-    *("azure_maintenance", "azure_sys", "_aiven", "_dodb", "_supabase"),
+    "rdsadmin",
+    "cloudsqladmin",
+    "alloydbadmin",
+    "alloydbmetadata",
+    "azure_maintenance",
+    "azure_sys",
+    "_aiven",
+    "_dodb",
+    "_supabase",
 )
 #: extensions whose unmarked tables hold statistics, queues, nodes or lookup data, and nothing of users
-_KEEP_STATE = ("timescaledb", "pg_net", "pglogical", "repmgr", "postgis_tiger_geocoder")
+_EXTENSIONS_WITHOUT_USER_DATA = ("timescaledb", "pg_net", "pglogical", "repmgr", "postgis_tiger_geocoder")
 _LAG_BYTES = 64 * 1024 * 1024
 
 
 def closed(row: Mapping[str, Any], expected: Expected) -> Gap | None:
-    """The gap of a database that nobody can dump, if it is the user's."""
+    """Return a gap for a database that allows no connections, if the user owns it or it is `expected`.
+
+    A database that a restore has named, or whose DROP has begun, is never a gap.
+    """
     name = str(row["datname"])
     if has_our_name(name, row["comment"]) or row["datconnlimit"] == INVALID:
         return None
-    if (row["owned"] and not row["datistemplate"] and name not in PROVIDER_DATABASES) or name in expected():
+    is_user_database = row["owned"] and not row["datistemplate"] and name not in PROVIDER_DATABASES
+    if is_user_database or name in expected():
         remedy = f"ALTER DATABASE {identifier(name)} ALLOW_CONNECTIONS true"
         return left_out(name, "it does not allow connections", remedy)
     return None
 
 
 def left_out(name: str, why: str, remedy: str) -> Gap:
-    """A database exists, and is not dumped."""
-    text, hint = f"database {name} is not in the backup: {why}", or_without_database(remedy, name)
+    """Return the gap for a database that exists but is not dumped."""
+    text = f"database {name} is not in the backup: {why}"
+    hint = or_without_database(remedy, name)
     return Gap("dump.excluded", text, subject=name, missing=True, database=name, hint=hint)
 
 
 def unlogged(listed: str) -> Gap:
-    """`listed` is an entry of `unlogged_tables`."""
+    """Return the gap for an unlogged table on a standby. `listed` is ``database: schema.table``."""
     database, _, table = listed.partition(": ")
     subject = f"{database}.{table}"
     text = f"table {subject} is saved empty: it is unlogged, and the server is a replica"
@@ -51,18 +64,25 @@ def unlogged(listed: str) -> Gap:
 
 
 def extension_rows(database: str, table: Name, quoted: str, extension: str) -> Warned:
-    """pg_dump has left out the rows of a table of an extension."""
+    """Return the gap for an extension's table whose rows pg_dump has left out.
+
+    It is only a warning if the extension is known to keep no user data in such tables.
+    """
     subject = ".".join((database, *table))
     text = f"the rows of {subject} are left out: extension {extension} does not mark it as configuration"
-    if extension in _KEEP_STATE:
+    if extension in _EXTENSIONS_WITHOUT_USER_DATA:
         return Warned("dump.extension_state", text)
     hint = or_without_rows(f"ALTER EXTENSION {extension} DROP TABLE {quoted}", database, *table)
     return Gap("dump.extension_rows", text, subject=subject, database=database, hint=hint)
 
 
 def staleness(replay: Mapping[str, Any]) -> Iterator[Gap]:
-    """Judge the answer of `read_replay`. Age alone says nothing: the primary may be idle."""
-    since, overdue = f"its data is of {replay['time']} UTC", replay["age"] - replay["delay"]
+    """Yield a gap for each reason why a standby's data is out of date. `replay` comes from `read_replay`.
+
+    The age of the data alone proves nothing, because the primary may be idle.
+    """
+    since = f"its data is of {replay['time']} UTC"
+    overdue = replay["age"] - replay["delay"]
     if replay["delay"] > LAG_SECONDS:
         yield stale("delay", f"the standby delays its replay by {replay['delay']} s")
     if not replay["streams"] and (not replay["archive"] or overdue > ARCHIVE_SECONDS):

@@ -1,6 +1,7 @@
-"""A database that a restore has left incomplete is dumped as it would be after its mark is discarded.
+"""Removes the traces of an interrupted restore from the dump of the database that it left incomplete.
 
-The server is not changed for that: the mark and the loading role are taken out of what it says.
+The database is dumped as it would be after its mark is discarded. The server is not changed: the mark and the
+loading role are only removed from the data that is read from it.
 """
 
 from __future__ import annotations
@@ -19,22 +20,29 @@ _LOAD_ROLE = re.compile(rf'"{LOAD_ROLE_PREFIX}\w+"'.encode())
 
 
 def mark_of(row: Mapping[str, Any]) -> str | None:
-    """The mark of a database, if it is incomplete."""
+    """Return the mark of a database that a restore has not finished loading; None for other databases."""
     return loading_mark(row["datname"], row["comment"], row["owner"])
 
 
-def unmarked(row: Mapping[str, Any], record: Record, found: Globals) -> dict[str, Any]:
-    """The `row` of such a database for the manifest."""
-    access = record.access_to(mark_of(row), found.superuser)
-    roles = {role["rolname"] for role in found.roles}
-    owner = next(role for role in (row["owner"], access.owner, found.superuser) if role in roles)
-    grants = [
-        {**grant, **{side: owner for side in ("grantor", "grantee") if grant[side] == row["owner"]}}
-        for grant in row["grants"] or ()
-    ]
+def unmarked(row: Mapping[str, Any], record: Record, server_globals: Globals) -> dict[str, Any]:
+    """Return the catalog `row` of an incomplete database as if its restore had finished.
+
+    The loading role is replaced by the intended owner, and the database is open to connections again. The
+    new key "incomplete" flags the row.
+    """
+    access = record.access_to(mark_of(row), server_globals.superuser)
+    # Loading roles are not among the dumped roles.
+    dumped_roles = {role["rolname"] for role in server_globals.roles}
+    candidates = (row["owner"], access.owner, server_globals.superuser)
+    owner = next(role for role in candidates if role in dumped_roles)
+    grants = [_replace_role(grant, old=row["owner"], new=owner) for grant in row["grants"] or ()]
     if access.public:
         public = {"grantor": owner, "grantee": None, "grantable": False}
         grants += [{**public, "privilege": privilege} for privilege in ("CONNECT", "TEMPORARY")]
+    settings = []
+    for setting in row["settings"]:
+        config = [entry for entry in setting["config"] if entry != "timescaledb.restoring=on"]
+        settings.append({**setting, "config": config})
     return {
         **row,
         "incomplete": True,
@@ -42,18 +50,20 @@ def unmarked(row: Mapping[str, Any], record: Record, found: Globals) -> dict[str
         "grants": grants,
         "comment": None if marked_loading(row["comment"]) else row["comment"],
         "datconnlimit": row["datconnlimit"] or -1,
-        "settings": [
-            {
-                **setting,
-                "config": [entry for entry in setting["config"] if entry != "timescaledb.restoring=on"],
-            }
-            for setting in row["settings"]
-        ],
+        "settings": settings,
     }
 
 
+def _replace_role(grant: Mapping[str, Any], *, old: str, new: str) -> dict[str, Any]:
+    replaced = {side: new for side in ("grantor", "grantee") if grant[side] == old}
+    return {**grant, **replaced}
+
+
 def without_load(section: bytes, row: Mapping[str, Any]) -> bytes:
-    """The section ``rights`` of a database, without traces of a load if it is `unmarked`."""
+    """Return the section ``rights``; in an incomplete database, its owner replaces the loading role.
+
+    The loading role is not dumped, so a restore could not give it any object.
+    """
     if "incomplete" not in row:
         return section
     return _LOAD_ROLE.sub(lambda _: encoded(identifier(row["owner"])), section)

@@ -27,7 +27,9 @@ _SECONDS = 60
 #: since this version a partitioned table can have a foreign key that is NOT VALID
 _NOT_VALID_FROM = 18
 _RELATIONS = f"FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace WHERE {USER_SCHEMA}"
-_OWN = "c.oid NOT IN (SELECT objid FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype = 'e')"
+_NOT_IN_EXTENSION = (
+    "c.oid NOT IN (SELECT objid FROM pg_depend WHERE classid = 'pg_class'::regclass AND deptype = 'e')"
+)
 _CONFIG = "c.oid IN (SELECT unnest(extconfig) FROM pg_extension)"
 _ALL_TABLES = f"""
 SELECT coalesce(json_agg(json_build_object('oid', c.oid, 'schema', nspname, 'name', relname,
@@ -35,18 +37,18 @@ SELECT coalesce(json_agg(json_build_object('oid', c.oid, 'schema', nspname, 'nam
  'children', array(SELECT inhrelid FROM pg_inherits WHERE inhparent = c.oid))), '[]')
 {_RELATIONS} AND relkind IN ('r', 'p')
 """
-_TABLES = f"{_ALL_TABLES} AND {_OWN}"
-#: pg_dump never dumps their rows
-_OF_EXTENSIONS = f"{_ALL_TABLES} AND NOT ({_OWN} OR {_CONFIG})"
+_TABLES = f"{_ALL_TABLES} AND {_NOT_IN_EXTENSION}"
+#: the tables of extensions whose rows pg_dump never dumps
+_OF_EXTENSIONS = f"{_ALL_TABLES} AND NOT ({_NOT_IN_EXTENSION} OR {_CONFIG})"
 _READS_ALL = "SELECT to_json(pg_has_role(to_regrole('pg_read_all_data')::oid, 'USAGE') IS TRUE)"
 _READS_ALL_FROM = 14
 _KEYS = """
 SELECT coalesce(json_agg(json_build_object('name', conname, 'table', conrelid, 'into', confrelid)
  ORDER BY conname), '[]') FROM pg_constraint WHERE contype = 'f' AND conparentid = 0 AND convalidated
 """
-_DUMPED = f"{_RELATIONS} AND relkind IN ('r', 'p', 'S') AND ({_OWN} OR {_CONFIG})"
+_DUMPED = f"{_RELATIONS} AND relkind IN ('r', 'p', 'S') AND ({_NOT_IN_EXTENSION} OR {_CONFIG})"
 #: pg_dump fails on what is `denied` and on the rows of what is `secured`, and passes over what is `hidden`
-_REACH = f"""
+_ACCESS_SQL = f"""
 SELECT json_build_object(
  'granted', EXISTS (SELECT {_DUMPED} AND has_table_privilege(c.oid, 'SELECT')
    AND NOT has_table_privilege('public', c.oid, 'SELECT')),
@@ -67,19 +69,21 @@ SELECT json_build_object(
 
 @dataclass(frozen=True, slots=True)
 class Choice:
-    """The databases to dump, template1 first as in pg_dumpall, and the names of those that cannot be dumped.
+    """The databases and rows that a dump contains."""
 
-    `without_rows` is by database. `unseen` describes what the login may not read. `incomplete` are those
-    that a restore has marked as loading. Without `unlogged_rows`, the dump is like that of a standby.
-    `of_extensions` are, by database, the excluded tables whose rows pg_dump leaves out anyway.
-    """
-
+    #: the catalog rows of the databases to dump; template1 comes first, as in pg_dumpall
     databases: tuple[Mapping[str, Any], ...]
+    #: the databases that cannot be dumped
     excluded: tuple[str, ...]
+    #: by database, the tables whose rows the user has excluded
     without_rows: Mapping[str, WithoutRows] = field(default_factory=dict)
+    #: describes what the login may not read
     unseen: tuple[str, ...] = ()
+    #: the databases that a restore has not finished loading
     incomplete: tuple[str, ...] = ()
+    #: if false, unlogged tables are dumped empty, as on a standby
     unlogged_rows: bool = True
+    #: by database, the excluded tables of extensions, whose rows pg_dump leaves out anyway
     of_extensions: Mapping[str, WithoutRows] = field(default_factory=dict)
 
     @property
@@ -89,27 +93,32 @@ class Choice:
 
     @property
     def sizes(self) -> list[tuple[str, int]]:
-        """The names with their size on disk."""
+        """The name of each database, with its size on disk in bytes; 0 if that is unknown."""
         return [(str(row["datname"]), int(row["bytes"] or 0)) for row in self.databases]
 
     def excludes(self, database: str, table: Name) -> bool:
         """Whether the user has excluded the rows of this table."""
-        kinds = self.without_rows, self.of_extensions
-        return any(table in kind[database].tables for kind in kinds if database in kind)
+        for exclusions in (self.without_rows, self.of_extensions):
+            if database in exclusions and table in exclusions[database].tables:
+                return True
+        return False
 
     def only(self, names: Sequence[str]) -> Choice:
-        """The same with only these databases."""
+        """Return a copy that dumps only the databases in `names`."""
         return replace(self, databases=tuple(row for row in self.databases if row["datname"] in names))
 
 
 def choose_databases(found: Globals) -> Choice:
-    """Every database that accepts connections, except template0 and those that a restore has named."""
+    """Choose every database that accepts connections, except a restore's staging and kept databases.
+
+    The other databases are listed as excluded, apart from template0.
+    """
     databases: list[Mapping[str, Any]] = []
     excluded: list[str] = []
     for row in found.databases:
         name = str(row["datname"])
-        ours = has_our_name(name, row["comment"])
-        if row["datallowconn"] and row["datconnlimit"] != gaps.INVALID and not ours:
+        belongs_to_restore = has_our_name(name, row["comment"])
+        if row["datallowconn"] and row["datconnlimit"] != gaps.INVALID and not belongs_to_restore:
             databases.append(row)
         elif name != "template0":
             excluded.append(name)
@@ -125,7 +134,11 @@ def select(
     *,
     expected: gaps.Expected = tuple,
 ) -> Choice:
-    """Apply `selection`; report what does not match it or cannot be read. For `expected`, see DumpOptions."""
+    """Choose what to dump according to the user's `selection` and the login's privileges.
+
+    Names that match nothing, and databases that cannot be read, are reported. `expected` returns the
+    databases that the last backup contained; leaving one of them out is a gap.
+    """
     for pattern in selection.exclude_table_data:
         check_pattern(pattern)
     choice = choose_databases(found)
@@ -142,12 +155,14 @@ def select(
     choice = choice.only([name for name in choice.names if selection.holds(name)])
     report_closed(context, found, choice, expected)
     if not login.superuser:
-        choice = _within_reach(context, login, choice, selection, expected)
+        choice = _limit_to_readable(context, login, choice, selection, expected)
     if not choice.databases:
         raise InvalidInput(f"no database of {login} is left to dump", code="dump.no_such_database")
     if selection.exclude_table_data:
-        choice = _without_rows(context, login, major, choice, selection.exclude_table_data)
-    return _with_incomplete(context, login, found, choice) if any(map(mark_of, choice.databases)) else choice
+        choice = _exclude_table_data(context, login, major, choice, selection.exclude_table_data)
+    if any(mark_of(row) for row in choice.databases):
+        choice = _with_incomplete(context, login, found, choice)
+    return choice
 
 
 def report_closed(
@@ -155,30 +170,40 @@ def report_closed(
 ) -> None:
     """Emit a gap for each database of the user that cannot be dumped."""
     for row in found.databases:
-        if row["datname"] in choice.excluded and (gap := gaps.closed(row, expected)):
+        if row["datname"] not in choice.excluded:
+            continue
+        if gap := gaps.closed(row, expected):
             context.reporter.emit(gap)
 
 
-def _with_incomplete(context: EngineContext, login: Login, found: Globals, choice: Choice) -> Choice:
-    """Raises Refused if their restore is still running."""
+def _with_incomplete(context: EngineContext, login: Login, server_globals: Globals, choice: Choice) -> Choice:
+    """Return `choice` with its partly restored databases listed, and cleared of the traces of the load.
+
+    Raises Refused if their restore is still running.
+    """
     holders, stored = query(context, login, f"SELECT json_build_array({HOLDERS}, {OWN_RECORD})")
     require_free(context, login, holders)
     record = Record.of(stored)
     return replace(
         choice,
-        databases=tuple(unmarked(row, record, found) if mark_of(row) else row for row in choice.databases),
+        databases=tuple(
+            unmarked(row, record, server_globals) if mark_of(row) else row for row in choice.databases
+        ),
         incomplete=tuple(row["datname"] for row in choice.databases if mark_of(row)),
     )
 
 
 def require_not_swapped(context: EngineContext, login: Login, found: Globals, choice: Choice) -> None:
-    """After a dump: raise Refused if a restore or an undo has swapped one of its databases meanwhile."""
+    """Raise Refused if a restore or an undo has replaced one of the chosen databases during the dump.
+
+    `found` holds the catalogs from before the dump, which would no longer describe the dumped content.
+    """
     if tuple(query(context, login, f"SELECT to_json({RECORDS})")) == found.records:
         return
-    now = read_databases(context, login)
+    current = read_databases(context, login)
     for row in found.databases:
         name = row["datname"]
-        if name in choice.names and now.get(name) != {"oid": int(row["oid"]), "comment": row["comment"]}:
+        if name in choice.names and current.get(name) != {"oid": int(row["oid"]), "comment": row["comment"]}:
             raise Refused(
                 f"a restore or an undo has replaced database {name} during the backup; nothing was saved",
                 hint="run the same command again",
@@ -186,58 +211,66 @@ def require_not_swapped(context: EngineContext, login: Login, found: Globals, ch
             )
 
 
-def _within_reach(
+def _limit_to_readable(
     context: EngineContext, login: Login, choice: Choice, selection: Selection, expected: gaps.Expected
 ) -> Choice:
-    """Leave out the databases of others that cannot be read whole. One that is owned or named is refused
-    instead: a backup must not lose it because somebody has added a table.
+    """Return `choice` without the databases that a non-superuser cannot read completely.
 
-    It is a gap if it was backed up before, or if grants show that it should be. A neighbour's is none.
+    If the login owns such a database, or the user has named it, Refused is raised instead: a backup must not
+    lose a database because somebody has added a table. Any other is a gap if it was backed up before, or if
+    grants show that it should be. Another tenant's database is only mentioned in a warning.
     """
-    readable, unseen, reported = [], ["the passwords of roles"], []
+    readable = []
+    unseen = ["the passwords of roles"]
+    reported_as_gaps = []
     reads_all = cache(lambda: query(context, login, _READS_ALL))
     for row in choice.databases:
-        name, reach = str(row["datname"]), None
-        ours = row["owned"] or name in selection.databases
+        name = str(row["datname"])
+        access = None
+        is_required = row["owned"] or name in selection.databases
         if mark_of(row) and row["datconnlimit"] == 0:
-            why, remedy = "incomplete, and closed to all but superusers", "run its restore again"
+            why = "incomplete, and closed to all but superusers"
+            remedy = "run its restore again"
         else:
             if row["bytes"] is not None:  # the size is known if we have CONNECT
-                reach = _reach(context, login, name, selection.exclude_table_data)
-            if reach and not (reach["denied"] or reach["secured"]):
+                access = _read_access(context, login, name, selection.exclude_table_data)
+            if access and not (access["denied"] or access["secured"]):
                 readable.append(name)
-                unseen += [f"{what} in database {name}" for what in reach["hidden"]]
+                unseen += [f"{what} in database {name}" for what in access["hidden"]]
                 continue
-            why, remedy = _denial(login, name, reach)
-            if ours:
+            why, remedy = _explain_denial(login, name, access)
+            if is_required:
                 raise Refused(
                     f"database {name} cannot be dumped whole: {why}",
                     hint=f"{remedy}; or leave it out: --exclude-database {shlex.quote(name)}",
                     code="dump.rights",
                 )
         unseen.append(f"database {name} ({why})")
-        granted = reach["granted"] if reach else name not in BUILTIN_DATABASES and reads_all()
-        if ours or (granted and name not in gaps.PROVIDER_DATABASES) or name in expected():
+        has_grants = access["granted"] if access else name not in BUILTIN_DATABASES and reads_all()
+        if is_required or (has_grants and name not in gaps.PROVIDER_DATABASES) or name in expected():
             context.reporter.emit(gaps.left_out(name, why, remedy))
-            reported.append(unseen[-1])
-    ordinary = "; ".join(what for what in unseen if what not in reported)
+            reported_as_gaps.append(unseen[-1])
+    ordinary = "; ".join(what for what in unseen if what not in reported_as_gaps)
     text = f"{login.user} is not a superuser, so the backup lacks {ordinary}"
     context.reporter.emit(Warned("dump.unseen", text))
     return replace(choice.only(readable), unseen=tuple(unseen))
 
 
-def _denial(login: Login, database: str, reach: Mapping[str, Any] | None) -> tuple[str, str]:
-    """Why the user cannot dump it, and the remedy."""
+def _explain_denial(login: Login, database: str, access: Mapping[str, Any] | None) -> tuple[str, str]:
+    """Return why the user cannot dump `database`, and how to fix that.
+
+    `access` lists the objects that are denied or under row security. None means that the user cannot connect.
+    """
     user = login.user
     role = identifier(user)
-    if reach is None:
+    if access is None:
         grant = f"GRANT CONNECT ON DATABASE {identifier(database)} TO {role}"
         return f"{user} may not connect to it", f"{grant} (pg_hba.conf must admit it too)"
-    denied = list(dict.fromkeys([*reach["denied"], *reach["secured"]]))
-    if not reach["denied"]:
+    denied = list(dict.fromkeys([*access["denied"], *access["secured"]]))
+    if not access["denied"]:
         flags = " ".join(f"--exclude-table-data {shlex.quote(table)}" for table in denied)
         remedy = f"ALTER ROLE {role} BYPASSRLS; or leave out the rows under row security: {flags}"
-    elif all(what.startswith("large object ") for what in reach["denied"]):
+    elif all(what.startswith("large object ") for what in access["denied"]):
         remedy = f"GRANT SELECT ON {denied[0].upper()} TO {role} (and on each other one)"
     elif login.major and login.major < _READS_ALL_FROM:
         remedy = f"grant {role} SELECT on them and USAGE on their schemas (row security needs BYPASSRLS)"
@@ -246,34 +279,53 @@ def _denial(login: Login, database: str, reach: Mapping[str, Any] | None) -> tup
     return f"{user} may not read all of {some(denied)}", remedy
 
 
-def _reach(context: EngineContext, login: Login, name: str, patterns: Sequence[str]) -> dict[str, Any] | None:
-    """The answer to `_REACH`, without excluded rows; None if we may not connect."""
+def _read_access(
+    context: EngineContext, login: Login, name: str, patterns: Sequence[str]
+) -> dict[str, Any] | None:
+    """Return what the login cannot read in the database `name`, or None if pg_hba.conf rejects it.
+
+    Row security is ignored for tables whose rows are excluded by `patterns`.
+    """
     try:
-        reach, tables = query_all(context, login, (_REACH, _TABLES), database=name, seconds=_SECONDS)
+        access, tables = query_all(context, login, (_ACCESS_SQL, _TABLES), database=name, seconds=_SECONDS)
     except RunFailed as error:
         if "pg_hba.conf" not in error.message:
             raise
         return None
     excluded = without_rows(name, tables, (), patterns).tables
-    secured = [shown(table) for table in reach["secured"] if tuple(table) not in excluded]
-    return printable({**reach, "secured": secured})
+    secured = [shown(table) for table in access["secured"] if tuple(table) not in excluded]
+    return printable({**access, "secured": secured})
 
 
-def _without_rows(
+def _exclude_table_data(
     context: EngineContext, login: Login, major: int, choice: Choice, patterns: Sequence[str]
 ) -> Choice:
-    asked = json_queries(
-        context, login, [(name, (_TABLES, _KEYS, _OF_EXTENSIONS)) for name in choice.names], seconds=_SECONDS
-    )
-    found, of_extensions = {}, {}
-    for name, (tables, keys, members) in zip(choice.names, asked.run(context), strict=True):
-        found[name] = without_rows(name, tables, keys, patterns)
-        of_extensions[name] = without_rows(name, members, (), patterns)
+    """Return `choice` with the tables that match the `patterns` of ``--exclude-table-data``."""
+    statements = [(name, (_TABLES, _KEYS, _OF_EXTENSIONS)) for name in choice.names]
+    results = json_queries(context, login, statements, seconds=_SECONDS).run(context)
+    of_users = {}
+    of_extensions = {}
+    matched: set[str] = set()
+    for name, (tables, keys, extension_tables) in zip(choice.names, results, strict=True):
+        of_users[name] = without_rows(name, tables, keys, patterns)
+        of_extensions[name] = without_rows(name, extension_tables, (), patterns)
+        matched.update(of_users[name].matched, of_extensions[name].matched)
     for pattern in patterns:
-        if not any(pattern in rows.matched for rows in (*found.values(), *of_extensions.values())):
+        if pattern not in matched:
             context.reporter.emit(Warned("dump.no_match", f"--exclude-table-data {pattern} matches no table"))
-    for name, key in ((name, key) for name, one in found.items() for key in one.keys):
-        table = f"{name}.{shown(key.table)}"
+    for name, excluded in of_users.items():
+        _check_foreign_keys(context, major, name, excluded)
+    emptied = {name: excluded for name, excluded in of_users.items() if excluded.tables}
+    return replace(choice, without_rows=emptied, of_extensions=of_extensions)
+
+
+def _check_foreign_keys(context: EngineContext, major: int, database: str, excluded: WithoutRows) -> None:
+    """Warn about each foreign key that refers to excluded rows, because a restore creates it NOT VALID.
+
+    Raises Refused where that is impossible: on a partitioned table before PostgreSQL 18.
+    """
+    for key in excluded.keys:
+        table = f"{database}.{shown(key.table)}"
         text = f"foreign key {printable(key.name)} of {table} refers to excluded rows of {shown(key.into)}"
         if key.partitioned and major < _NOT_VALID_FROM:
             raise Refused(
@@ -282,5 +334,3 @@ def _without_rows(
                 code="dump.foreign_key",
             )
         context.reporter.emit(Warned("dump.foreign_key", f"{text}; a restore creates it NOT VALID"))
-    emptied = {name: rows for name, rows in found.items() if rows.tables}
-    return replace(choice, without_rows=emptied, of_extensions=of_extensions)

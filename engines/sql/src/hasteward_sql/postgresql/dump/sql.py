@@ -35,61 +35,68 @@ _ATTRIBUTES = (
 
 
 def role_sql(role: Row, superuser: str = "") -> bytes:
-    """One role with all but its settings, in one transaction, so that no half-created role remains.
+    """Return the SQL that creates a role with everything but its settings.
 
-    The bootstrap `superuser` is created only if it does not exist, so that a replay keeps its password.
+    It is one transaction, so that no half-created role remains. The bootstrap `superuser` is created only if
+    it does not exist, so that a replay keeps its password.
     """
     name = identifier(role["rolname"])
-    words = [word if role[column] else f"NO{word}" for column, word in _ATTRIBUTES]
+    attributes = [word if role[column] else f"NO{word}" for column, word in _ATTRIBUTES]
     if role["rolconnlimit"] != -1:
-        words.append(f"CONNECTION LIMIT {int(role['rolconnlimit'])}")
+        attributes.append(f"CONNECTION LIMIT {int(role['rolconnlimit'])}")
     if role.get("rolpassword") is not None:
-        words.append(f"PASSWORD {literal(role['rolpassword'])}")
+        attributes.append(f"PASSWORD {literal(role['rolpassword'])}")
     if role.get("rolvaliduntil") is not None:
-        words.append(f"VALID UNTIL {literal(role['rolvaliduntil'])}")
-    lines = [f"CREATE ROLE {name};", f"ALTER ROLE {name} WITH {' '.join(words)};"]
+        attributes.append(f"VALID UNTIL {literal(role['rolvaliduntil'])}")
+    lines = [f"CREATE ROLE {name};", f"ALTER ROLE {name} WITH {' '.join(attributes)};"]
     if role["comment"] is not None:
         lines.append(f"COMMENT ON ROLE {name} IS {literal(role['comment'])};")
     if role["rolname"] == superuser:
-        there = f"SELECT FROM pg_catalog.pg_roles WHERE rolname = {literal(superuser)}"
-        body = f"BEGIN IF NOT EXISTS ({there}) THEN {' '.join(lines)} END IF; END"
-        return _text([f"DO {literal(body)};", ""])
-    return _text(["BEGIN;", *lines, "COMMIT;", ""])
+        existing = f"SELECT FROM pg_catalog.pg_roles WHERE rolname = {literal(superuser)}"
+        body = f"BEGIN IF NOT EXISTS ({existing}) THEN {' '.join(lines)} END IF; END"
+        return _encode_lines([f"DO {literal(body)};", ""])
+    return _encode_lines(["BEGIN;", *lines, "COMMIT;", ""])
 
 
 def role_settings_sql(role: Row) -> bytes:
-    """``ALTER ROLE ... SET`` for every setting. Replayed after all roles: a setting may name one."""
-    return _text([*settings_sql(role["settings"], str(role["rolname"])), ""])
+    """Return ``ALTER ROLE ... SET`` for each of a role's settings.
+
+    These are replayed after all roles are created, because a setting may name another role.
+    """
+    return _encode_lines([*settings_sql(role["settings"], str(role["rolname"])), ""])
 
 
 def everybody_sql(settings: Sequence[str], parameters: Sequence[Row], superuser: str) -> bytes:
-    """Settings for all roles, and grants on parameters."""
+    """Return the section with the settings for all roles, and the grants on parameters."""
     lines = [*settings_sql(settings), *parameters_sql(parameters, superuser)]
-    return _text([*(lines or ["-- no settings for everybody"]), ""])
+    if not lines:
+        lines = ["-- no settings for everybody"]
+    return _encode_lines([*lines, ""])
 
 
 def memberships_sql(memberships: Sequence[Row], superuser: str) -> bytes:
-    """Role memberships with their options and grantors."""
-    return _text([*(grant_sql(row) for row in grants_in_order(memberships, superuser)), ""])
+    """Return the GRANT statements for role memberships, with their options and grantors."""
+    grants = [grant_sql(row) for row in grants_in_order(memberships, superuser)]
+    return _encode_lines([*grants, ""])
 
 
 def tablespaces_sql(tablespaces: Sequence[Row]) -> bytes:
-    """A comment per user tablespace: creating one needs a directory on the host."""
+    """Return comments that list the tablespaces. Creating them would need directories on the host."""
     if not tablespaces:
         return b"-- no tablespaces\n\n"
     lines = ["-- Tablespaces that must exist before the databases can be restored:"]
     for row in tablespaces:
         words = f"{row['name']}, owner {row['owner']}, location {row['location']}"
         lines.append("-- " + words.replace("\n", " ").replace("\r", " "))
-    return _text([*lines, ""])
+    return _encode_lines([*lines, ""])
 
 
 def sequences_sql(positions: Sequence[tuple[str, str, int]]) -> bytes:
-    """Set every used sequence to its value on the primary; skip one that was dropped meanwhile."""
+    """Return SQL that sets each sequence to its value on the primary, skipping those that do not exist."""
     if not positions:
         return b"-- no sequence was used\n\n"
     rows = ",\n  ".join(f"({literal(schema)}, {literal(name)}, {value})" for schema, name, value in positions)
-    return _text(
+    return _encode_lines(
         [
             "-- Sequences as the primary has them: a replica's are up to 32 values ahead",
             set_encoding(rows),
@@ -106,10 +113,10 @@ def sequences_sql(positions: Sequence[tuple[str, str, int]]) -> bytes:
 
 
 def connect_sql(database: str) -> bytes:
-    r"""``\connect`` to postgres or template1, which every server has."""
+    """Return the section that connects to postgres or template1, which need not be created."""
     comment = f"-- {database} exists in every server; its content follows"
-    return _text(["--", comment, "--", "", f"\\connect {database}", ""])
+    return _encode_lines(["--", comment, "--", "", f"\\connect {database}", ""])
 
 
-def _text(lines: Sequence[str]) -> bytes:
+def _encode_lines(lines: Sequence[str]) -> bytes:
     return encoded("\n".join(lines) + "\n")

@@ -1,9 +1,12 @@
-"""The one stream of a database: the output of pg_dump, a zero byte, and the catalog of the same snapshot.
+"""Builds the command that dumps a database and reads its catalog in the same snapshot.
+
+The command prints pg_dump's output, a zero byte, and the results of the catalog queries.
 
 A psql session exports its snapshot and reads the catalog, while pg_dump starts in that snapshot. The session
 locks no table: a migration would queue up behind it, and pg_dump behind the migration. Instead it looks for
-`collect.changes` at pg_dump's first line, when that has its locks and all definitions. Only then may rows
-pass, so a failed attempt is short; and a migration that waits for pg_dump's locks is not taken for a change.
+schema changes (`collect.changes`) when pg_dump prints its first line, and so has its locks and all
+definitions. Rows are passed on only after that check, so a failed attempt is short. A migration that waits
+for pg_dump's locks is not mistaken for a change.
 """
 
 from __future__ import annotations
@@ -20,7 +23,7 @@ from hasteward_sql.postgresql.facts.quoting import conninfo, identifier
 from hasteward_sql.postgresql.facts.without_rows import Name
 from hasteward_sql.postgresql.names import AIDS_SCHEMA, NEW_PREFIX, OLD_PREFIX
 
-#: for each statement about the catalog
+#: the timeout of each catalog query
 SECONDS: Final = 120
 #: begins the line of a failed attempt that names the objects
 CHANGED: Final = "rewritten, renamed or dropped meanwhile:"
@@ -42,12 +45,14 @@ r=$(T; : | {
  } >&3
 }) && exit "${r:-1}"
 """
-#: psql 12 has no \warn
-_END = f"\\gset\n\\if :same\n\\echo true\n\\else\n\\o |cat >&2\n\\qecho {CHANGED} :changed\n\\o\n\\endif\n"
+#: Prints "true" if nothing has changed, or else the changes to stderr, through cat: psql 12 has no \warn.
+_CHECK_CHANGES = (
+    f"\\gset\n\\if :same\n\\echo true\n\\else\n\\o |cat >&2\n\\qecho {CHANGED} :changed\n\\o\n\\endif\n"
+)
 
 
 def content_argv(database: str, encoding: str) -> list[str]:
-    """The command that dumps the content of a database, without its environment and the login."""
+    """Return the pg_dump command for the content of a database, without environment and login options."""
     # Owners and privileges have their own section, so that an unprivileged role can load the content. The
     # database's own encoding is kept, as in pg_dumpall: not all stored text is valid in another one.
     plain = ["--no-owner", "--no-privileges", f"--encoding={encoding}", "-d", conninfo(database)]
@@ -64,14 +69,19 @@ def dump_command(
     without_rows: Sequence[Name],
     statements: Sequence[str],
 ) -> Question:
-    """The command that dumps the database `row`; without `statements` about the catalog, pg_dump alone."""
-    name, encoding = str(row["datname"]), str(row["encoding_name"])
+    """Return the command that dumps the database in `row`, together with its standard input.
+
+    A second session runs the catalog queries in `statements` in pg_dump's snapshot. Without `statements`,
+    pg_dump runs alone. `options` are for pg_dump.
+    """
+    name = str(row["datname"])
+    encoding = str(row["encoding_name"])
     listed = "".join(f"{identifier(schema)}.{identifier(table)}\n" for schema, table in without_rows)
     feed = decoded(f"{listed}\n".encode(codec_of(encoding), "surrogateescape"))
     if statements:
         psql = ["psql", "-XAtq", "-vON_ERROR_STOP=1", *login.options, "-d", conninfo(name)]
-        shell = [_WITHOUT_ROWS + _IN_SNAPSHOT, "sh", shlex.join(psql), _END]
-        feed += f"{login.password}\n{login.feed}{_session(login, statements, without_rows)}"
+        shell = [_WITHOUT_ROWS + _IN_SNAPSHOT, "sh", shlex.join(psql), _CHECK_CHANGES]
+        feed += f"{login.password}\n{login.feed}{_catalog_script(login, statements, without_rows)}"
     else:
         shell = [f'{_WITHOUT_ROWS}exec "$@"', "sh"]
         feed += login.feed
@@ -80,8 +90,12 @@ def dump_command(
     return Question(login.place, [*argv, *content_argv(name, encoding), *options], feed)
 
 
-def _session(login: Login, statements: Sequence[str], without_rows: Sequence[Name]) -> str:
-    """The script of psql. Its last query is sent by `_END`, and gets a new snapshot."""
+def _catalog_script(login: Login, statements: Sequence[str], without_rows: Sequence[Name]) -> str:
+    """Return the psql script that exports a snapshot for pg_dump and runs `statements` in it.
+
+    The last query looks for schema changes in a new snapshot. It is left unterminated, so that it runs only
+    when the shell appends `_CHECK_CHANGES`, after pg_dump has taken its locks.
+    """
     return "".join(
         [
             read_only_session(login, SECONDS),
@@ -96,6 +110,9 @@ def _session(login: Login, statements: Sequence[str], without_rows: Sequence[Nam
 
 
 def answers(login: Login, appendix: bytes) -> list[Any]:
-    """The answers to the statements, from what follows the zero byte."""
+    """Return the results of the catalog queries, which follow the dump as ``{...},{...},true``.
+
+    The final ``true`` confirms that the schema has not changed, and is dropped.
+    """
     *documents, _unchanged = decode(b"[%b]" % appendix, login)
     return list(documents)
