@@ -5,29 +5,40 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 MIB = 1024 * 1024
-#: with less free memory, another member is dumped: if the kernel killed this container, the server would go
-#: down
+#: With less free memory, another member is dumped: an OOM kill of the container would stop its server.
 LEAST_MEMORY = 128 * MIB
 _LIMIT_FROM = 256 * MIB
+#: device, size, used and available
+_COLUMNS_BEFORE_PERCENT = 4
 
 
 def parse_memory(text: str) -> int | None:
-    """Free bytes from ``memory.max``, ``memory.current`` and the ``inactive_file`` line of ``memory.stat``.
+    """Return a container's free memory in bytes, or None if it has no limit or `text` cannot be parsed.
 
-    Inactive page cache is reclaimed under pressure and counts as free, as it does for the kubelet. None if
-    there is no limit or the text cannot be parsed.
+    `text` holds ``memory.max``, ``memory.current`` and one line of ``memory.stat``::
+
+        1073741824
+        524288000
+        inactive_file 104857600
+
+    Inactive page cache is reclaimed under pressure and counts as free, as it does for the kubelet.
     """
     lines = [line.split() for line in text.splitlines() if line.split()]
     values = [line[0] for line in lines if len(line) == 1]
     cached = next((line[1] for line in lines if line[0] == "inactive_file" and len(line) > 1), "0")
-    if len(values) != 2 or not all(value.isdigit() for value in (*values, cached)):  # noqa: PLR2004  explained by its context
-        return None
-    limit, used = int(values[0]), int(values[1])
-    return max(0, limit - max(0, used - int(cached)))
+    match values:
+        case [limit, used] if limit.isdigit() and used.isdigit() and cached.isdigit():
+            working_set = max(0, int(used) - int(cached))
+            return max(0, int(limit) - working_set)
+        case _:
+            return None
 
 
 def producer_limit(free: int | None) -> int:
-    """Address space limit for pg_dump: half of the free memory, 0 for no limit."""
+    """Return the address space limit for pg_dump, which is half of the `free` memory.
+
+    Returns 0, for no limit, if the free memory is unknown or below 256 MiB.
+    """
     return free // 2 if free is not None and free >= _LIMIT_FROM else 0
 
 
@@ -41,16 +52,23 @@ class Volume:
 
 
 def parse_df(text: str) -> tuple[Volume, ...]:
-    """The lines of ``df -Pk``. Raises ValueError if there are none or one cannot be parsed."""
-    volumes = []
-    for line in text.splitlines()[1:]:
-        words = line.split()
-        numbers = [index for index, word in enumerate(words) if word.endswith("%") and index >= 4]  # noqa: PLR2004  explained by its context
-        if not numbers or not words[numbers[0] - 1].lstrip("-").isdigit():
-            raise ValueError(f"df answered {line!r}")
-        at = numbers[0]
-        device, mount = " ".join(words[: at - 3]), " ".join(words[at + 1 :])
-        volumes.append(Volume(device, int(words[at - 1]) * 1024, mount))
+    """Parse the output of ``df -Pk``. Raises ValueError if it is malformed or lists no file system."""
+    volumes = tuple(_parse_df_line(line) for line in text.splitlines()[1:])
     if not volumes:
         raise ValueError("df listed no file system")
-    return tuple(volumes)
+    return volumes
+
+
+def _parse_df_line(line: str) -> Volume:
+    """Parse a line such as ``/dev/sda1 1000 400 600 40% /data``.
+
+    The device and the mount point may contain spaces, so the columns are counted from the percentage.
+    """
+    words = line.split()
+    for position in range(_COLUMNS_BEFORE_PERCENT, len(words)):
+        if words[position].endswith("%"):
+            *device, _size, _used, available = words[:position]
+            if not available.lstrip("-").isdigit():
+                break
+            return Volume(" ".join(device), free=int(available) * 1024, mount=" ".join(words[position + 1 :]))
+    raise ValueError(f"df answered {line!r}")

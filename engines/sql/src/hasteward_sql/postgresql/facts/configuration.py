@@ -38,32 +38,54 @@ _LIBRARY = re.compile(r'\s*"?(?:\$libdir/)?(\w+)(?:\.so)?"?\s*', re.ASCII)
 _SIZE = re.compile(r"(\d{1,12}) *(|kB|MB|GB|TB)")
 _UNITS: Final = {"": 1, "kB": 1, "MB": 1024, "GB": 1024**2, "TB": 1024**3}
 #: PostgreSQL's default, and the most that we take if the free memory is unknown; in kB
-_LEAST_MEMORY, _USUAL_MEMORY = 64 * 1024, 2 * 1024**2
+_LEAST_MEMORY = 64 * 1024
+_USUAL_MEMORY = 2 * 1024**2
 #: a database is loaded in one transaction, which takes many locks
-_LEAST_LOCKS, _MOST_LOCKS = 1024, 65536
+_LEAST_LOCKS = 1024
+_MOST_LOCKS = 65536
 
 
 def like_the_source(recorded: object, extensions: Collection[str], free: int | None) -> dict[str, str]:
-    """The settings of a scratch server with `free` bytes of memory, for a dump with these extensions."""
-    given = recorded if isinstance(recorded, Mapping) else {}
-    found = {
-        name: text for name in RECORDED if isinstance(text := given.get(name), str) and text.isprintable()
-    }
-    locks = found.get(_LOCKS, "")
-    found[_LOCKS] = str(
-        min(max(int(locks) if re.fullmatch("[0-9]{1,9}", locks) else 0, _LEAST_LOCKS), _MOST_LOCKS)
-    )
-    if size := _SIZE.fullmatch(found.pop(_MEMORY, "")):
-        most = _USUAL_MEMORY if free is None else free // 2048
-        found[_MEMORY] = f"{max(min(int(size[1]) * _UNITS[size[2]], most), _LEAST_MEMORY)}kB"
-    # only the libraries of extensions in the dump, which their CREATE EXTENSION would load anyway
-    named = [match[1] for one in found.pop(_PRELOAD, "").split(",") if (match := _LIBRARY.fullmatch(one))]
-    if libraries := [name for name in dict.fromkeys((*named, *_PRELOADED)) if name in extensions]:
-        found[_PRELOAD] = ",".join(libraries)
-    return found
+    """Return the settings that make a scratch server behave like the source of a backup.
+
+    `recorded` comes from the manifest and is not trusted, so only known names and bounded values are taken.
+    `extensions` are those in the dump. `free` is the scratch server's free memory in bytes, if known.
+    """
+    values = recorded if isinstance(recorded, Mapping) else {}
+    settings = {}
+    for name in RECORDED:
+        value = values.get(name)
+        if isinstance(value, str) and value.isprintable():
+            settings[name] = value
+    settings[_LOCKS] = str(_bounded_locks(settings.get(_LOCKS, "")))
+    if size := _SIZE.fullmatch(settings.pop(_MEMORY, "")):
+        number, unit = size.groups()
+        limit_kb = _USUAL_MEMORY if free is None else free // 2 // 1024
+        memory_kb = min(int(number) * _UNITS[unit], limit_kb)
+        settings[_MEMORY] = f"{max(memory_kb, _LEAST_MEMORY)}kB"
+    if libraries := _libraries_to_preload(settings.pop(_PRELOAD, ""), extensions):
+        settings[_PRELOAD] = ",".join(libraries)
+    return settings
+
+
+def _bounded_locks(recorded: str) -> int:
+    """Return the source's max_locks_per_transaction within our bounds; the minimum if it is no number."""
+    locks = int(recorded) if re.fullmatch("[0-9]{1,9}", recorded) else 0
+    return min(max(locks, _LEAST_LOCKS), _MOST_LOCKS)
+
+
+def _libraries_to_preload(recorded: str, extensions: Collection[str]) -> list[str]:
+    """Return the dump's `extensions` that the source preloaded, or that are known to need preloading.
+
+    CREATE EXTENSION would load these libraries anyway, so a manifest cannot make the server run other code.
+    """
+    matches = [_LIBRARY.fullmatch(item) for item in recorded.split(",")]
+    candidates = [match[1] for match in matches if match]
+    candidates += _PRELOADED
+    return [name for name in dict.fromkeys(candidates) if name in extensions]
 
 
 def configuration_line(name: str, value: str) -> str:
-    """A line of postgresql.conf."""
+    """Return the line of postgresql.conf that sets `name` to `value`."""
     quoted = value.replace("\\", "\\\\").replace("'", "''").replace("\n", "\\n")
     return f"{name} = '{quoted}'"

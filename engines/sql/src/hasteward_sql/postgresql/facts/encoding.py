@@ -20,17 +20,17 @@ ANY_BYTES: Final = (
 
 
 def decoded(data: bytes) -> str:
-    """Text from which `encoded` makes the same bytes again."""
+    """Decode UTF-8, keeping invalid bytes as surrogates so that `encoded` can restore them."""
     return data.decode("utf-8", "surrogateescape")
 
 
 def encoded(text: str) -> bytes:
-    """The bytes for the server."""
+    """Encode text for the server as UTF-8, restoring the invalid bytes that `decoded` has kept."""
     return text.encode("utf-8", "surrogateescape")
 
 
 def codec_of(encoding: str) -> str:
-    """Python's codec for the encoding of a database; UTF-8 if it has none, as for SQL_ASCII."""
+    """Return Python's codec for a PostgreSQL encoding; UTF-8 if there is none, as for SQL_ASCII."""
     try:
         return codecs.lookup(encoding.replace("WIN", "cp").replace("KOI8", "koi8_")).name
     except LookupError:
@@ -38,11 +38,14 @@ def codec_of(encoding: str) -> str:
 
 
 def set_encoding(text: str) -> str:
-    """The statement after which the server accepts `text`."""
-    return f"SET client_encoding = '{'UTF8' if printable(text) == text else 'SQL_ASCII'}';"
+    """Return the ``SET client_encoding`` statement after which the server accepts `text`."""
+    is_valid_utf8 = printable(text) == text
+    encoding = "UTF8" if is_valid_utf8 else "SQL_ASCII"
+    return f"SET client_encoding = '{encoding}';"
 
 
 def printable(value: T) -> T:
-    """Text or JSON data for messages and manifests: bytes that are not UTF-8 become U+FFFD."""
-    replaced: T = json.loads(encoded(json.dumps(value, ensure_ascii=False)).decode("utf-8", "replace"))
+    """Return text or JSON data with invalid UTF-8 replaced by U+FFFD, for messages and manifests."""
+    document = encoded(json.dumps(value, ensure_ascii=False))
+    replaced: T = json.loads(document.decode("utf-8", "replace"))
     return replaced

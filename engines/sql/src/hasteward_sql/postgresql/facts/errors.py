@@ -1,4 +1,4 @@
-"""What an error of the server is about, and what helps. Pure.
+"""Classifies the server's errors, and suggests fixes. Pure.
 
 psql prints the SQLSTATE with ``VERBOSITY=verbose``; unlike the text, it is the same in every language.
 """
@@ -11,17 +11,17 @@ from typing import Final
 #: after the severity; classes 00 and 01 are notices and warnings
 _STATE = re.compile(r"(?<=:  )(?!0[01])[0-9A-Z]{5}(?=: )|(?<=ERROR: )[0-9A-Z]{5}(?=: )")
 #: insufficient_privilege, and a foreign server that only a superuser may use without a password
-_OF_RIGHTS: Final = frozenset({"42501", "2F003"})
-#: the same, and an undefined schema, table, column, function or other object
-DENIED_OR_MISSING: Final = _OF_RIGHTS | {"3F000", "42P01", "42703", "42883", "42704"}
+_DENIED: Final = frozenset({"42501", "2F003"})
+#: a missing privilege, or an undefined schema, table, column, function or other object
+DENIED_OR_MISSING: Final = _DENIED | {"3F000", "42P01", "42703", "42883", "42704"}
 #: Matches the states that no object is to blame for: the connection, a read-only server, a deadlock, disk and
-#: memory, a lock, a cancel or shutdown, I/O, an old snapshot, damaged pages. The server reads it too.
+#: memory, a lock, a cancel or shutdown, I/O, an old snapshot, damaged pages. It is also used in SQL.
 SERVER_TROUBLE: Final = "^(08|25|40|53|55P03|55006|57|58|72|XX001|XX002)"
 #: the classes whose messages name only objects; values are in the detail
 WITHOUT_VALUES: Final = ("0A", "23", "2F", "3F", "42", "54", "55", "F0")
-#: What a server has beside its databases: words or states of an error, and what to provide. In the latter,
-#: ``{0}`` is the first group of the former, and ``{set}`` says how a setting is changed.
-_SURROUNDINGS: Final = (
+#: Patterns of errors about something that the server's installation lacks, each with a hint. In a hint,
+#: ``{0}`` is the pattern's first group, and ``{set}`` says how a setting is changed.
+_HINTS: Final = (
     (
         r'(?:locale name:|"lc_\w+":|(?:create|collator for) locale|collation(?=.* for encoding)) "([^"]*)',
         "install the locale {0} where the server runs (locale-gen or localedef; locale -a lists them)",
@@ -57,17 +57,18 @@ _SURROUNDINGS: Final = (
 
 
 def sqlstate(message: str) -> str:
-    """That of the last error in what psql printed; "" if there is none."""
-    return str((_STATE.findall(message) or [""])[-1])
+    """Return the SQLSTATE of the last error in psql's output (``ERROR:  42501: ...``); "" without one."""
+    states: list[str] = _STATE.findall(message)
+    return states[-1] if states else ""
 
 
 def is_of_rights(message: str) -> bool:
-    """Whether a superuser would have been allowed to do it."""
-    return sqlstate(message) in _OF_RIGHTS
+    """Return whether psql's error is about a missing privilege, so that a superuser would have succeeded."""
+    return sqlstate(message) in _DENIED
 
 
 def is_of_rows(message: str) -> bool:
-    """Whether rows violate a constraint."""
+    """Return whether psql's error says that rows violate a constraint (SQLSTATE class 23)."""
     return sqlstate(message).startswith("23")
 
 
@@ -88,8 +89,11 @@ def reason_in(output: str) -> str:
 
 
 def what_to_provide(message: str, how_to_set: str) -> str:
-    """What the server lacks, as a hint; "" if the message does not tell."""
-    for pattern, hint in _SURROUNDINGS:
-        if found := re.search(pattern, message):
-            return hint.format(*found.groups(), set=how_to_set)
+    """Return a hint about the locale, library, setting or resource that the server lacks; "" if unknown.
+
+    `how_to_set` tells the user how to change a setting of this server, for example "--scratch-setting".
+    """
+    for pattern, hint in _HINTS:
+        if match := re.search(pattern, message):
+            return hint.format(*match.groups(), set=how_to_set)
     return ""

@@ -25,22 +25,25 @@ def grants_in_order(
     grantors: set[tuple[str, str | None]] = set()
     while remaining:
         ready = [
-            each
-            for each in remaining
-            if each["grantor"] == owner or (each[what], each["grantor"]) in grantors
+            grant
+            for grant in remaining
+            if grant["grantor"] == owner or (grant[what], grant["grantor"]) in grantors
         ]
-        for row in ready or remaining:
+        # If no remaining grantor has the grant option, no order helps: keep the rest as it is.
+        ready = ready or remaining
+        for row in ready:
             ordered.append(row)
             if row[on]:
                 grantors.add((row[what], row[whom]))
-        remaining = [each for each in remaining if each not in ready] if ready else []
+        remaining = [grant for grant in remaining if grant not in ready]
     return ordered
 
 
 def grant_sql(row: Row) -> str:
-    """One GRANT, with the options of PostgreSQL 16 only if the source had them."""
-    options = [f"ADMIN {'TRUE' if row['admin'] else 'FALSE'}"] if row["inherit"] is not None else []
+    """Return the GRANT for a role membership, with PostgreSQL 16's options only if the source had them."""
+    options = []
     if row["inherit"] is not None:
+        options.append(f"ADMIN {'TRUE' if row['admin'] else 'FALSE'}")
         options.append(f"INHERIT {'TRUE' if row['inherit'] else 'FALSE'}")
     if row["set"] is not None:
         options.append(f"SET {'TRUE' if row['set'] else 'FALSE'}")
@@ -55,18 +58,21 @@ def grant_sql(row: Row) -> str:
 
 
 def grant_or_fallback(row: Row, major: int) -> str:
-    """The same for a server of version `major`. If the original grantor is not allowed to grant it there, the
-    superuser grants it. Up to PostgreSQL 15 this was not checked.
+    """Return SQL that grants a role membership on a server of version `major`.
+
+    If the original grantor may not grant it there, the superuser grants it. Up to PostgreSQL 15 the grantor
+    was not checked, so a newer server does not try the grantor from such a source.
     """
     by_superuser = grant_sql({**row, "grantor": None})
     if not row["grantor"] or (row["inherit"] is None and major >= _CHECKED_FROM):
         return by_superuser
     refused = "insufficient_privilege OR undefined_object OR invalid_grant_operation"
-    return f"DO {literal(f'BEGIN {grant_sql(row)} EXCEPTION WHEN {refused} THEN {by_superuser} END')};"
+    body = f"BEGIN {grant_sql(row)} EXCEPTION WHEN {refused} THEN {by_superuser} END"
+    return f"DO {literal(body)};"
 
 
 def membership_entry(row: Row) -> dict[str, Any]:
-    """The manifest entry of one membership; `inherit` and `set` are null before PostgreSQL 16."""
+    """Return the manifest entry of a role membership; `inherit` and `set` are null before PostgreSQL 16."""
     return {
         "role": row["role"],
         "member": row["member_name"],

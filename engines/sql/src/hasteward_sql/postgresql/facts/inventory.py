@@ -1,4 +1,4 @@
-"""The contents of a PostgreSQL dump, so that those of two servers can be compared. Pure.
+"""Lists the objects in a PostgreSQL dump with their digests, so that two dumps can be compared. Pure.
 
 If a database is restored and dumped again, the second dump differs in these points, which are ignored:
 
@@ -9,8 +9,8 @@ If a database is restored and dumped again, the second dump differs in these poi
 - the bootstrap superuser, which exists already and is not changed;
 - the locations of tablespaces, and the header, which names the programs.
 
-Definitions are compared as text. Whether two texts mean the same, only a server can say, from the
-`Definitions`.
+Definitions are compared as text. Only a server can tell whether two texts mean the same, so the statements
+are also collected as `Definitions`.
 """
 
 from __future__ import annotations
@@ -32,12 +32,12 @@ _COPY = re.compile(rb"^COPY (%s\.%s) (?:\((.*?)\))? ?FROM stdin;\n" % (NAME, NAM
 _VIA_ROOT = b"-- load via partition root "
 _END = b"\n\\.\n"
 #: lines that describe the dump, or set defaults that the headings show or that do not matter
-_ABOUT = re.compile(
+_BOILERPLATE = re.compile(
     rb"--|-- PostgreSQL database dump(?: complete)?|-- Dumped .*|\\(?:un)?restrict .*|\\connect .*"
     rb"|SET (?:\w+_timeout|client_\w+|standard_conforming_strings|check_function_bodies|xmloption"
     rb"|row_security|default_\w+) = .*;|SELECT pg_catalog\.set_config\('search_path', '', false\);|"
 )
-#: what holds for the objects after it, wherever it stands
+#: a default, such as the tablespace, that applies to all later objects wherever it appears
 _DEFAULT = re.compile(rb"\nSET default_\w+ = .*;")
 #: pg_dump 14 leaves it out
 _LIBC = b" LOCALE_PROVIDER = libc"
@@ -70,9 +70,11 @@ class Definitions:
 
 
 class DumpInventory(LineInventory):
-    """`superuser` is the bootstrap superuser of the dumped server. Inventories that are compared share
-    `columns`, and can share `blocks`: the rows in a block are then hashed only once. The properties of
-    `incomplete` databases were those of a load, and are not compared.
+    """Reads a dump as a stream, and computes a digest for each object and for the rows of each table.
+
+    `superuser` is the bootstrap superuser of the dumped server. Inventories that are compared share
+    `columns`. They can also share `blocks`, so that the rows in a block are hashed only once. The properties
+    of `incomplete` databases stem from an interrupted load, and are not compared.
     """
 
     def __init__(
@@ -85,16 +87,17 @@ class DumpInventory(LineInventory):
         super().__init__()
         #: by database
         self.definitions: dict[str, Definitions] = {}
-        #: by database, the names of what its manifest entry describes too
+        #: by database, the names of the objects that the database's manifest entry also describes
         self.properties: dict[str, set[str]] = {}
         self._described: set[str] = set()
-        self._superuser, self._incomplete = superuser, incomplete
+        self._superuser = superuser
+        self._incomplete = incomplete
         self._blocks: Blocks = {} if blocks is None else blocks
         self._columns: Columns = {} if columns is None else columns
-        self._about = self._name = ""
+        self._name_prefix = self._name = ""
         self._defined = Definitions()
         #: reads whole lines of the current object
-        self._read: Callable[[bytes], None] = self._definition
+        self._read: Callable[[bytes], None] = self._read_definition
         self._in_table = self._in_rows = self._via_root = False
         self._reordered: Callable[[list[bytes]], Sequence[bytes]] | None = None
         self._sequence = (b"", b"")
@@ -102,180 +105,238 @@ class DumpInventory(LineInventory):
         self._large_object = 0
 
     def _entered(self, kind: str, name: str) -> Take:
-        self._about, self._read = f"database {name}: ", self._definition
+        """Start a section of the dump, and return the function that reads its bytes."""
+        self._name_prefix = f"database {name}: "
+        self._read = self._read_definition
         self._in_table = self._in_rows = False
         match kind:
             case "create":
-                self._read, self._described = self._properties, self.properties.setdefault(name, set())
-                return ignored if name in self._incomplete else self._content
+                self._read = self._read_properties
+                self._described = self.properties.setdefault(name, set())
+                return ignored if name in self._incomplete else self._read_content
             case "database":
                 self._defined = self.definitions.setdefault(name, Definitions())
-                return self._content
+                return self._read_content
             case "sequences":
-                return self._positions
+                return self._read_primary_sequences
             case "rights" | "memberships" | "everybody":
-                self._about = self._about if kind == "rights" else ""
-                return self._lines
+                self._name_prefix = self._name_prefix if kind == "rights" else ""
+                return self._read_unordered_lines
             case _ if kind in _IGNORED or name == self._superuser:
                 return ignored
             case _:
                 self._thing = self._named(f"{kind} {name}")
                 return self._text
 
-    def _lines(self, data: bytes) -> bytes:
+    def _read_unordered_lines(self, data: bytes) -> bytes:
+        """Record each statement about owners, grants or settings as an object, so that order is ignored.
+
+        A statement that tolerates a missing object is marked as unsure. Returns the unfinished last line.
+        """
         lines, rest = whole(data)
         for line in lines.decode("utf-8", "replace").splitlines():
             if line and not _AROUND.match(line):
                 unsure = _UNSURE.match(line)
-                said = unsure[1].replace("''", "'") if unsure else line
-                self._named(f"{self._about}{said}").sure = unsure is None
+                statement = unsure[1].replace("''", "'") if unsure else line
+                self._named(f"{self._name_prefix}{statement}").sure = unsure is None
         return rest
 
-    def _positions(self, data: bytes) -> bytes:
+    def _read_primary_sequences(self, data: bytes) -> bytes:
+        """Recompute the digests of sequences with the primary's values from the section ``sequences``.
+
+        A restore sets these values instead of the standby's. Returns the unfinished last line.
+        """
         lines, rest = whole(data)
         for schema, name, value in _POSITION.findall(lines):
-            where = (_unquoted(schema), _unquoted(name))
-            if where in self._sequences:
-                thing, line = self._sequences[where]
-                thing.digest = hash(_VALUE.sub(b", " + value + b", true);", line))
+            key = (_unescape_literal(schema), _unescape_literal(name))
+            if key in self._sequences:
+                sequence, line = self._sequences[key]
+                sequence.digest = hash(_VALUE.sub(b", " + value + b", true);", line))
         return rest
 
-    def _content(self, data: bytes) -> bytes:
-        """Read statements and rows in turn, until one of them needs more."""
+    def _read_content(self, data: bytes) -> bytes:
+        """Read pg_dump's output, alternating between statements and rows. Return the unread rest."""
         while True:
             in_rows = self._in_rows
-            data = self._rows(data) if in_rows else self._statements(data)
+            data = self._read_rows(data) if in_rows else self._read_statements(data)
             if self._in_rows == in_rows:
                 return data
 
-    def _statements(self, data: bytes) -> bytes:
-        """Returns what is left: an incomplete line, or everything from the first row of a table on."""
+    def _read_statements(self, data: bytes) -> bytes:
+        """Read statements and the headings between them, until the rows of a COPY begin.
+
+        Returns the unread rest: an unfinished line, or everything from the table's first row on.
+        """
         lines, rest = whole(data)
         while lines:
             begin, end = heading(lines, title)
-            until = begin - 3 if end >= 0 else len(lines)
-            if self._in_table and (at := lines.find(b"COPY ", 0, until)) >= 0:
-                if copy := _COPY.search(lines, at, until):
-                    self._outside_rows(lines[: copy.start()])
+            has_heading = end >= 0
+            object_end = begin - len(b"-- ") if has_heading else len(lines)
+            copy_start = lines.find(b"COPY ", 0, object_end) if self._in_table else -1
+            if copy_start >= 0:
+                if copy := _COPY.search(lines, copy_start, object_end):
+                    self._read_object_lines(lines[: copy.start()])
                     self._begin_rows(b".".join(_names(copy[1])), _names(copy[2] or b""))
                     # in an empty table, the line break before the first row is the one before the end marker
                     return lines[copy.end() - 1 :] + rest
-                if end < 0 and lines.count(b'"', at) % 2:  # a line break in the name of a column
-                    self._outside_rows(lines[:at])
-                    return lines[at:] + rest
-            self._outside_rows(lines[:until])
-            if end < 0:
+                if not has_heading and lines.count(b'"', copy_start) % 2:
+                    # A quote is still open: the name of a column contains a line break.
+                    self._read_object_lines(lines[:copy_start])
+                    return lines[copy_start:] + rest
+            self._read_object_lines(lines[:object_end])
+            if not has_heading:
                 break
-            self._enter(lines[begin:end])
+            self._begin_object(lines[begin:end])
             lines = lines[end:]
         return rest
 
-    def _outside_rows(self, lines: bytes) -> None:
+    def _read_object_lines(self, lines: bytes) -> None:
+        """Pass `lines`, which hold no rows, to the reader of the current object.
+
+        A ``SET default_...`` affects later definitions, so it is added to their script even from data parts.
+        """
         self._read(lines)
-        if self._read not in {self._definition, self._properties}:
+        if self._read not in {self._read_definition, self._read_properties}:
             self._defined.script += b"".join(line[1:] + b"\n" for line in _DEFAULT.findall(b"\n" + lines))
 
-    def _enter(self, line: bytes) -> None:
-        found = _TITLE.match(line)
-        assert found is not None  # noqa: S101  `title` has matched it; for the type checker
-        name, kind, schema, tablespace = found.groups()
-        self._name, self._in_table, self._via_root = self._about + title(line), False, False
-        if self._read == self._properties:
+    def _begin_object(self, line: bytes) -> None:
+        """Start the object that a heading of pg_dump announces, and choose the reader for its lines."""
+        match = _TITLE.match(line)
+        assert match is not None  # noqa: S101  `title` has matched it; for the type checker
+        name, kind, schema, tablespace = match.groups()
+        self._name = self._name_prefix + title(line)
+        self._in_table = False
+        self._via_root = False
+        if self._read == self._read_properties:
             self._thing = self._named(self._name)
             if kind != b"SECURITY LABEL":
                 self._described.add(self._name)
         elif kind == b"TABLE DATA":
-            self._in_table, self._read = True, self._around_rows
+            self._in_table = True
+            self._read = self._read_around_rows
         elif kind == b"EVENT TRIGGER" and re.match(AIDS_TRIGGER.encode(), name):
-            self._read = _nothing
+            self._read = _skip_lines
         elif kind in _LARGE_OBJECTS:
-            self._read = self._large_objects
+            self._read = self._read_large_objects
         elif kind == b"SEQUENCE SET":
-            self._thing, self._read, self._sequence = self._named(self._name), self._value, (schema, name)
+            self._thing = self._named(self._name)
+            self._read = self._read_sequence_value
+            self._sequence = (schema, name)
         elif kind == b"MATERIALIZED VIEW DATA":
-            # no dump holds its rows; the restore says so if it cannot be refreshed, as without a network
-            self._named(self._name).sure, self._read = False, _nothing
+            # No dump holds these rows. The restore reports a failed refresh, as without a network.
+            self._named(self._name).sure = False
+            self._read = _skip_lines
         else:
-            self._thing, self._read = self._named(self._name), self._definition
+            self._thing = self._named(self._name)
+            self._read = self._read_definition
             self._thing.digest = hash((self._thing.digest, tablespace or b""))
             self._defined.names.add(self._name)
 
-    def _definition(self, lines: bytes) -> None:
+    def _read_definition(self, lines: bytes) -> None:
+        """Add `lines` to the script of definitions, and hash them in order into the current object."""
         self._defined.script += lines
-        for line in _said(lines):
+        for line in _significant_lines(lines):
             self._thing.digest = hash((self._thing.digest, line))
 
-    def _properties(self, lines: bytes) -> None:
-        """The owner, rights and settings of a database, in any order."""
-        self._thing.digest += sum(hash(line.replace(_LIBC, b"")) for line in _said(lines))
+    def _read_properties(self, lines: bytes) -> None:
+        """Hash the owner, privileges and settings of a database. The sum ignores their order."""
+        self._thing.digest += sum(hash(line.replace(_LIBC, b"")) for line in _significant_lines(lines))
 
-    def _value(self, lines: bytes) -> None:
-        for line in _said(lines):
+    def _read_sequence_value(self, lines: bytes) -> None:
+        """Hash a sequence's ``setval`` line, and keep it in case the primary's value follows later."""
+        for line in _significant_lines(lines):
             self._thing.digest += hash(line)
             self._sequences[self._sequence] = (self._thing, line)
 
-    def _large_objects(self, lines: bytes) -> None:
-        """Each piece counts with its object and with all pieces before it."""
+    def _read_large_objects(self, lines: bytes) -> None:
+        """Count the large objects in `lines`, and add their content to one digest for the database.
+
+        Each written piece is hashed together with its object and the pieces before it. So the order of an
+        object's pieces matters, but the order of the objects does not.
+        """
         for verb, arguments in _LARGE_OBJECT.findall(lines):
-            # of bytes: the hash of a tuple is almost a sum, so that exchanged pieces could add up alike
+            # Hash bytes, because a tuple's hash is almost a sum: exchanged pieces could give the same total.
             before = self._large_object if verb == b"write" else 0
             self._large_object = hash(b"%d %s %s" % (before, verb, arguments))
-            thing = self._named(f"{self._about}large objects")
-            thing.digest += self._large_object
-            thing.rows = (thing.rows or 0) + (verb == b"_create")
-            if verb == b"_create":  # a comment may be about it
+            total = self._named(f"{self._name_prefix}large objects")
+            total.digest += self._large_object
+            total.rows = total.rows or 0
+            if verb == b"_create":
+                total.rows += 1
+                # A COMMENT among the definitions may refer to this object.
                 self._defined.script += b"SELECT pg_catalog.lo_create(%s\n" % arguments
 
-    def _around_rows(self, lines: bytes) -> None:
+    def _read_around_rows(self, lines: bytes) -> None:
+        """Hash the lines around a table's COPY, and note if the rows are loaded via the partition root."""
         self._via_root |= _VIA_ROOT in lines
         # rows in a form that is not known here must not pass unseen
-        for line in _said(lines):
+        for line in _significant_lines(lines):
             if not line.startswith(_VIA_ROOT):
                 self._named(self._name).digest += hash(line)
 
     def _begin_rows(self, table: bytes, columns: Sequence[bytes]) -> None:
-        name = (
-            f"{self._about}rows of table {table.decode('utf-8', 'replace')}" if self._via_root else self._name
-        )
-        self._thing, self._in_rows, self._in_table = self._named(name), True, False
+        """Start the rows of a COPY. Rows that are loaded via a partition root count for that `table`.
+
+        If the same columns were first seen in another order, the rows are reordered before they are hashed.
+        """
+        name = self._name
+        if self._via_root:
+            name = f"{self._name_prefix}rows of table {table.decode('utf-8', 'replace')}"
+        self._thing = self._named(name)
+        self._in_rows = True
+        self._in_table = False
         self._thing.rows = self._thing.rows or 0
         self._thing.digest += hash(frozenset(columns))
-        first = self._columns.setdefault(name, columns)
-        moved = first != columns and sorted(first) == sorted(columns)
-        self._reordered = operator.itemgetter(*map(columns.index, first)) if moved else None
+        first_order = self._columns.setdefault(name, columns)
+        self._reordered = None
+        if first_order != columns and sorted(first_order) == sorted(columns):
+            positions = [columns.index(column) for column in first_order]
+            self._reordered = operator.itemgetter(*positions)
 
-    def _rows(self, data: bytes) -> bytes:
+    def _read_rows(self, data: bytes) -> bytes:
+        """Hash the rows of a COPY in blocks of whole rows, and return the unread rest.
+
+        `data` starts with the line break before a row. The rest is an unfinished block, or whatever follows
+        the end marker of the COPY.
+        """
         # most chunks hold no end marker: the search for a backslash is nearly free, and rfind beats find
         end = data.find(_END) if b"\\" in data and data.rfind(_END) >= 0 else -1
-        begin, until = 0, end if end >= 0 else len(data)
+        begin = 0
+        until = end if end >= 0 else len(data)
         while until - begin > _BLOCK:
             after = begin + _BLOCK + 1
             cut = data.rfind(b"\n", begin + 1, after)
-            if cut < 0 and (cut := data.find(b"\n", after, until)) < 0:
+            if cut < 0:
+                # The row is longer than a block.
+                cut = data.find(b"\n", after, until)
+            if cut < 0:
                 break
-            self._block(data[begin + 1 : cut])
+            self._hash_block(data[begin + 1 : cut])
             begin = cut
         if end < 0:
             return data[begin:]
         if end > begin:
-            self._block(data[begin + 1 : end])
+            self._hash_block(data[begin + 1 : end])
         self._in_rows = False
         return data[end + len(_END) :]
 
-    def _block(self, data: bytes) -> None:
+    def _hash_block(self, data: bytes) -> None:
         """Add whole rows to the digest and the row count; `data` lacks the line break after the last row."""
         if self._reordered is not None:
             data = b"\n".join(map(self._in_first_order, data.split(b"\n")))
         key = hash(data)
-        if (block := self._blocks.get(key)) is None:
+        block = self._blocks.get(key)
+        if block is None:
             rows = data.split(b"\n")
             block = sum(map(hash, rows)), len(rows)
             if len(self._blocks) < _MOST_BLOCKS:
                 self._blocks[key] = block
-        self._thing.digest += block[0]
-        self._thing.rows = (self._thing.rows or 0) + block[1]
+        digest, row_count = block
+        self._thing.digest += digest
+        self._thing.rows = (self._thing.rows or 0) + row_count
 
     def _in_first_order(self, row: bytes) -> bytes:
+        """Return `row` with its values in the column order in which the table was first seen."""
         try:
             return b"\t".join(self._reordered(row.split(b"\t"))) if self._reordered else row
         except IndexError:
@@ -283,28 +344,32 @@ class DumpInventory(LineInventory):
 
 
 def title(line: bytes) -> str:
-    """The object that a heading in pg_dump's output announces; "" for any other line."""
-    found = _TITLE.match(line)
-    if found is None:
+    """Return the name of the object that a heading of pg_dump announces, or "" for any other line.
+
+    ``Name: orders; Type: TABLE; Schema: public; Owner: -`` gives "table public.orders".
+    """
+    match = _TITLE.match(line)
+    if match is None:
         return ""
-    name, kind, schema, _ = found.groups()
-    what = "rows of table" if kind == b"TABLE DATA" else kind.decode("utf-8", "replace").lower()
-    where = "" if schema == b"-" else schema.decode("utf-8", "replace") + "."
-    return f"{what} {where}{name.decode('utf-8', 'replace')}"
+    name, kind, schema, _ = match.groups()
+    label = "rows of table" if kind == b"TABLE DATA" else kind.decode("utf-8", "replace").lower()
+    qualifier = "" if schema == b"-" else schema.decode("utf-8", "replace") + "."
+    return f"{label} {qualifier}{name.decode('utf-8', 'replace')}"
 
 
-def _said(lines: bytes) -> list[bytes]:
-    return [line for line in lines.split(b"\n") if not _ABOUT.fullmatch(line)]
+def _significant_lines(lines: bytes) -> list[bytes]:
+    """Return the lines that are compared, without blank lines and pg_dump's boilerplate."""
+    return [line for line in lines.split(b"\n") if not _BOILERPLATE.fullmatch(line)]
 
 
 def _names(listed: bytes) -> list[bytes]:
-    """Without quotes: which words need them depends on the version of pg_dump."""
+    """Return the identifiers in `listed` without quotes, because versions of pg_dump quote differently."""
     return [name.removeprefix(b'"').removesuffix(b'"') for name in re.findall(NAME, listed)]
 
 
-def _nothing(_lines: bytes) -> None:
-    """Lines that are not compared."""
+def _skip_lines(_ignored: bytes) -> None:
+    """Ignore the lines of an object that is not compared."""
 
 
-def _unquoted(text: bytes) -> bytes:
+def _unescape_literal(text: bytes) -> bytes:
     return text.replace(b"''", b"'").replace(b"\\\\", b"\\")

@@ -78,8 +78,10 @@ class Kept:
 
 @dataclass(frozen=True, slots=True)
 class SetAside:
-    """What an undo has taken from a table: the `names` of its parts, each with the kind and the oid, and the
-    statements that make its `links`.
+    """What an undo has removed from a table, so that it can be given back.
+
+    `names` holds the kind, OID and former name of each of the table's parts. `links` are the statements that
+    recreate its links to other objects.
     """
 
     names: Sequence[tuple[str, int, str]] = ()
@@ -97,8 +99,10 @@ class RowsOf:
 
 @dataclass(frozen=True, slots=True)
 class AddedTable:
-    """A table restored into the database with the oid `database`. Its `oid` is 0 while it is loaded. If an
-    undo has given it its `name`, `former` is the one that it had. `whole` is None for one of ``--as``.
+    """A table that was restored into the database with the OID `database`.
+
+    `oid` is 0 while the table is being loaded. If an undo has renamed the table to `name`, `former` is its
+    earlier name. `whole` is None for a copy that was made with ``--as``.
 
     With `rows_of`, the table `name` in the job's `kept_schema` holds the former rows of the table `oid`.
     """
@@ -123,10 +127,11 @@ class Access:
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """The `restores` of a server, and what the last ones have added without replacing anything.
+    """A server's history of `restores`, and the databases and tables that recent restores have added.
 
-    A login can write only its own record; the `serial` orders those of several. `access` is by the name of a
-    database that is being loaded. It is not in that one's mark, which code of the dump could change.
+    A login can write only its own record; `serial` orders the records of several logins. `access` is keyed by
+    the name of a database that is being loaded. It is not stored in that database's mark, because code in the
+    dump could change the mark.
     """
 
     copies: tuple[Swap, ...] = ()
@@ -138,7 +143,10 @@ class Record:
 
     @classmethod
     def of(cls, setting: str | None) -> Record:
-        """Empty if the mark is missing. `Restores.read` knows an unreadable one for damaged."""
+        """Parse a record from the text of its setting. A missing setting gives an empty record.
+
+        An unreadable setting gives a record whose history `Restores.read` reports as damaged.
+        """
         mark = read_mark(setting)
         try:
             whole = {run: SetAside(**taken) for run, taken in mark.get("whole", {}).items() if taken}
@@ -148,48 +156,59 @@ class Record:
                 for table in mark["tables"]
             )
             return cls(
-                tuple(Swap(**{**swap, "kept": ()}) for swap in mark["copies"]),
-                tables,
-                str(mark.get("restores", "")),
-                int(mark.get("serial", 0)),
-                {name: Access(**access) for name, access in mark.get("access", {}).items()},
-                str(mark.get("subjects", "")),
+                copies=tuple(Swap(**{**swap, "kept": ()}) for swap in mark["copies"]),
+                tables=tables,
+                restores=str(mark.get("restores", "")),
+                serial=int(mark.get("serial", 0)),
+                access={name: Access(**access) for name, access in mark.get("access", {}).items()},
+                subjects=str(mark.get("subjects", "")),
             )
         except (KeyError, TypeError, ValueError, AttributeError, OverflowError):
             return cls(restores="damaged" if setting else "")
 
     @property
     def mark(self) -> str:
-        """The text of the setting."""
+        """The record as JSON, which is stored in a setting on the server."""
         mark = asdict(self)
-        # older versions take a table with an unknown key for damage
+        # These fields are stored separately, because older releases treat a table's unknown keys as damage.
         whole = {table["run"]: table.pop("whole") for table in mark["tables"]}
         rows_of = {table["run"]: table.pop("rows_of") for table in mark["tables"]}
         return json.dumps({"role": "added", **mark, "whole": whole, "rows_of": rows_of})
 
     def with_swap(self, swap: Swap) -> Record:
-        """With `swap`, if that keeps no database to put its mark on."""
+        """Return the record with `swap` added, forgetting the oldest swaps beyond the limit.
+
+        A swap that keeps a database is not added, because the mark on that database records it.
+        """
         return self if swap.kept else replace(self, copies=(*self.copies, swap)[-_REMEMBERED:])
 
     def with_table(self, new: AddedTable) -> Record:
-        """With `new`. Tables under a name of ours are never forgotten: nothing else lists them."""
+        """Return the record with the table `new` added, forgetting the oldest tables beyond the limit.
+
+        A table that is still being loaded, or is kept under one of our names, is never forgotten, because
+        nothing else lists it.
+        """
         tables = (*self.tables, new)
-        ours = (
-            table for table in tables[:-_REMEMBERED] if not table.oid or table.name.startswith(OLD_PREFIX)
-        )
-        return replace(self, tables=(*ours, *tables[-_REMEMBERED:]))
+        older = tables[:-_REMEMBERED]
+        recent = tables[-_REMEMBERED:]
+        still_needed = tuple(table for table in older if not table.oid or table.name.startswith(OLD_PREFIX))
+        return replace(self, tables=still_needed + recent)
 
     def without_table(self, gone: AddedTable) -> Record:
-        """Without a table that was dropped."""
+        """Return the record without a table that was dropped."""
         return replace(self, tables=tuple(table for table in self.tables if table != gone))
 
     def access_to(self, mark: str | None, otherwise: str) -> Access:
-        """For the database with this mark. Older versions recorded none; then `otherwise` is its owner."""
-        return self.access.get(str(read_mark(mark).get("database")), Access(otherwise))
+        """Return the intended owner and public access of the database that has the loading `mark`.
+
+        Older releases did not record them. In that case the role `otherwise` is the owner.
+        """
+        database = str(read_mark(mark).get("database"))
+        return self.access.get(database, Access(owner=otherwise))
 
 
 def new_mark(run: str, database: str) -> str:
-    """The mark of a database that is being loaded."""
+    """Return the comment that marks a database as being loaded by `run`, to become `database`."""
     return json.dumps({"run": run, "database": database, "role": "new"})
 
 
@@ -200,9 +219,10 @@ def marked_loading(comment: str | None) -> bool:
 
 
 def loading_mark(name: str, comment: str | None, owner: str, owner_comment: str | None = None) -> str | None:
-    """The mark of a database whose load has not ended; None for any other.
+    """Return the mark of a database whose load has not finished, or None for any other database.
 
-    A person's comment overwrites the mark. Then the loading role tells, for as long as it is the `owner`.
+    A person may have overwritten the mark with a comment. The mark is then rebuilt from the loading role, as
+    long as that role is the `owner`.
     """
     if marked_loading(comment):
         return comment
@@ -212,18 +232,22 @@ def loading_mark(name: str, comment: str | None, owner: str, owner_comment: str 
 
 
 def has_our_name(name: str, comment: str | None) -> bool:
-    """Whether a restore has chosen the name of this database. Any other is the user's."""
-    borrowed = name in TEST_DATABASE.values() and marked_loading(comment)
-    return name.startswith((NEW_PREFIX, OLD_PREFIX)) or (borrowed and read_mark(comment)["database"] != name)
+    """Return whether a restore, and not the user, has chosen the name of this database.
+
+    Besides its prefixes, a restore may borrow the name of an extension's test database while it loads.
+    """
+    is_loading_test_database = name in TEST_DATABASE.values() and marked_loading(comment)
+    is_borrowed = is_loading_test_database and read_mark(comment)["database"] != name
+    return name.startswith((NEW_PREFIX, OLD_PREFIX)) or is_borrowed
 
 
 def load_mark(run: str) -> str:
-    """The mark of the role that loads."""
+    """Return the comment that marks a role as the loading role of `run`."""
     return json.dumps({"run": run, "role": "load"})
 
 
 def kept_mark(kept: Kept) -> str:
-    """The mark of a replaced database."""
+    """Return the JSON mark of a replaced database, from which its swap can be undone."""
     swap = kept.swap
     return json.dumps(
         {
@@ -242,7 +266,7 @@ def kept_mark(kept: Kept) -> str:
 
 
 def read_mark(text: str | None) -> Mapping[str, Any]:
-    """The mark in a comment or setting; empty if there is none."""
+    """Parse the JSON mark in a comment or setting. Any other text gives an empty mapping."""
     try:
         document = json.loads(text or "")
     except ValueError:
@@ -251,7 +275,7 @@ def read_mark(text: str | None) -> Mapping[str, Any]:
 
 
 def read_kept(name: str, setting: str | None) -> Kept | None:
-    """The mark of the kept database `name`; None if it is missing or unreadable."""
+    """Parse the mark of the kept database `name`. Returns None if it is missing or unreadable."""
     mark = read_mark(setting)
     if mark.get("role") != "kept":
         return None
@@ -261,8 +285,8 @@ def read_kept(name: str, setting: str | None) -> Kept | None:
             job=str(mark["job"]),
             undo=bool(mark["undo"]),
             keep=bool(mark["keep"]),
-            kept=tuple(str(one) for one in mark["kept"]),
-            free={str(one): int(oid) for one, oid in mark["free"].items()},
+            kept=tuple(str(database) for database in mark["kept"]),
+            free={str(database): int(oid) for database, oid in mark["free"].items()},
         )
         successor = mark["oid"]
         return Kept(

@@ -50,6 +50,10 @@ class OptionalObject:
 
 
 def _pattern(template: bytes) -> re.Pattern[bytes]:
+    """Compile a regular expression with placeholders for SQL names.
+
+    {schema}, {table} and {name} are captured as groups; {word} and {qualified} are not.
+    """
     for group in (b"schema", b"table", b"name"):
         template = template.replace(b"{%s}" % group, b"(?P<%s>%s)" % (group, NAME))
     return re.compile(template.replace(b"{word}", NAME).replace(b"{qualified}", QUALIFIED))

@@ -1,4 +1,4 @@
-"""What stands in the way of restoring a database with the login that backs it up. Pure."""
+"""Finds what would prevent the login of a backup from restoring a database. Pure."""
 
 from __future__ import annotations
 
@@ -9,8 +9,9 @@ from hasteward_sql.formatting import some
 
 
 def beyond_load_role(objects: Iterable[str]) -> list[str]:
-    """Of the `objects` that only a superuser can create, those that need ``--as-superuser``. A publication
-    has no code, and the restore completes it (`restore.publications`).
+    """Return the superuser-only `objects` whose restore needs ``--as-superuser``.
+
+    Publications do not need it: they contain no code, and the restore completes them itself.
     """
     return [name for name in objects if not name.startswith("publication ")]
 
@@ -23,14 +24,19 @@ def is_file_table(description: str) -> bool:
 def obstacles(
     database: str, objects: Iterable[str], lacks: Mapping[str, Any] | None
 ) -> Iterator[tuple[str, str]]:
-    """Code and text of each warning. `objects` and `lacks` are as in `Ownership`."""
+    """Yield the code and text of a warning for each obstacle to restoring `database` with this login.
+
+    `objects` describes what only a superuser can create. `lacks` holds the privileges that the login is
+    missing, and is None for a superuser.
+    """
     if lacks is None:
         if needed := beyond_load_role(objects):
             text = "has objects that only a superuser can create, so its restore needs --as-superuser"
             yield "dump.superuser", f"database {database} {text}: {some(needed)}"
         return
     restore = f"a restore of database {database} by {lacks['user']}"
-    if denied := [*objects, *(f"extension {name}" for name in lacks["extensions"])]:
+    denied = list(objects) + [f"extension {name}" for name in lacks["extensions"]]
+    if denied:
         text = "needs --force and leaves these out, unless the server lets that role create them"
         yield "dump.superuser", f"{restore} {text}: {some(denied)}"
     if lacks["createdb"]:

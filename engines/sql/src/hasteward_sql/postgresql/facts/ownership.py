@@ -63,26 +63,28 @@ class Ownership:
 
     @property
     def roles(self) -> set[str]:
-        """Every role that a restore of the content and its rights needs."""
-        grants = [grant for row in (*self.rights, *self.defaults) for grant in row["grants"] or ()]
-        return {
-            *self.named,
-            *self.owners.values(),
-            *(role for row in self.rights for role in (row["owner"], *row["before"])),
-            *(row["role"] for row in self.defaults),
-            *(role for grant in grants for role in (grant["grantor"], grant["grantee"]) if role),
-        }
+        """Every role that is needed to restore the content and its privileges."""
+        roles = {*self.named, *self.owners.values()}
+        for row in self.rights:
+            roles.add(row["owner"])
+            roles.update(row["before"])
+        roles.update(row["role"] for row in self.defaults)
+        for row in (*self.rights, *self.defaults):
+            for grant in row["grants"] or ():
+                roles.update(role for role in (grant["grantor"], grant["grantee"]) if role)
+        return roles
 
 
 def parse_owners(answer: Sequence[Any]) -> dict[Key, str]:
-    """Owners by kind and name, sorted."""
+    """Turn rows such as ``["TABLE", "public.t", "app"]`` into owners by kind and name, sorted."""
     rows = sorted((str(kind), str(name), str(owner)) for kind, name, owner in answer)
     return {(kind, name): owner for kind, name, owner in rows}
 
 
 def parse_ownership(answers: Mapping[str, Any]) -> Ownership:
-    """The answers to the statements of `hasteward_sql.postgresql.collect.ownership`."""
-    rights, superuser = answers["rights"], answers["superuser"]
+    """Parse the results of the catalog queries in `hasteward_sql.postgresql.collect.ownership`."""
+    rights = answers["rights"]
+    superuser = answers["superuser"]
     return Ownership(
         owners=parse_owners(answers["owners"]),
         rights=tuple(rights["rights"]),
@@ -96,7 +98,7 @@ def parse_ownership(answers: Mapping[str, Any]) -> Ownership:
 
 
 def rights_sql(before: Mapping[Key, str], after: Ownership) -> bytes:
-    """The section with all owners and privileges, for a database whose content belongs to the loading role.
+    """Return the section that sets all owners and privileges after the loading role has created the content.
 
     An object that existed `before` and after the dump is certainly in it. Statements for any other object
     tolerate that it is missing. Event triggers are disabled, so none fires for these statements.
@@ -110,66 +112,71 @@ def rights_sql(before: Mapping[Key, str], after: Ownership) -> bytes:
     # a grantor who is not the owner needs access to the schema, so schemas come first
     for row in sorted(after.rights, key=lambda row: row["kind"] != "SCHEMA"):
         exists = (str(row["kind"]), str(row["name"])) in certain
-        lines += [sql if exists else _if_exists(sql) for sql in _rights(row)]
+        lines += [sql if exists else _if_exists(sql) for sql in _object_privileges_sql(row)]
     for row in after.defaults:
-        lines += _default(row)
+        lines += _default_privileges_sql(row)
     return _section(lines)
 
 
 def _section(lines: Sequence[str]) -> bytes:
-    """The section in transactions of a few statements each, to limit the number of locks."""
-    steps = ["\n".join(lines[at : at + _BATCH]) for at in range(0, len(lines), _BATCH)]
-    body = "\nCOMMIT;\nBEGIN;\n".join(steps)
+    """Return the section ``rights`` with `lines` in short transactions, to limit the number of locks."""
+    batches = ["\n".join(lines[start : start + _BATCH]) for start in range(0, len(lines), _BATCH)]
+    body = "\nCOMMIT;\nBEGIN;\n".join(batches)
     return encoded("\n".join([_TITLE, set_encoding(body), *_HEAD, body, *_TAIL]) + "\n")
 
 
 def normalized_rights(section: bytes) -> bytes:
-    """The section as a restore replays it, also one written by an older release.
+    """Return the section ``rights`` in the form that a restore replays, whichever release wrote it.
 
     Schemas come first, and a grant whose grantor lost the grant option is issued by the owner. A section with
     line breaks in names is left unchanged, because its statements cannot be told apart.
     """
     text = decoded(section)
-    first, last = ("\n".join(part) + "\n" for part in ((_TITLE, set_encoding(text), *_HEAD), _TAIL))
-    if not text.startswith(first) or not text.endswith(last):
+    header = "\n".join([_TITLE, set_encoding(text), *_HEAD]) + "\n"
+    footer = "\n".join(_TAIL) + "\n"
+    if not text.startswith(header) or not text.endswith(footer):
         return section
-    lines = [
-        line for line in text[len(first) : -len(last)].split("\n") if line not in {"COMMIT;", "BEGIN;", ""}
-    ]
+    body = text[len(header) : -len(footer)]
+    lines = [line for line in body.split("\n") if line not in {"COMMIT;", "BEGIN;", ""}]
     if not all(_STATEMENT.match(line) for line in lines):
         return section
     schemas = [line for line in lines if _OF_SCHEMA.match(line)]
     owners = [line for line in lines if line.startswith(("ALTER ", "DO ")) and not _DEFAULT.match(line)]
     early = {*schemas, *owners}
-    return _section([*owners, *schemas, *(_with_fallback(line) for line in lines if line not in early)])
+    grants = [_with_fallback(line) for line in lines if line not in early]
+    return _section(owners + schemas + grants)
 
 
 def _with_fallback(line: str) -> str:
-    by_other = _BY_OTHER.match(line)
-    if by_other is None:
+    """Wrap a GRANT by another grantor so that the owner issues it if that grantor is not allowed to."""
+    match = _BY_OTHER.match(line)
+    if match is None:
         return line
-    given = by_other[1]
-    return f"DO {literal(f'BEGIN {line} EXCEPTION WHEN insufficient_privilege THEN {given} END')};"
+    plain_grant = match[1]
+    body = f"BEGIN {line} EXCEPTION WHEN insufficient_privilege THEN {plain_grant} END"
+    return f"DO {literal(body)};"
 
 
 def _if_exists(sql: str) -> str:
-    return f"DO {literal(f'BEGIN {sql} EXCEPTION WHEN {_GONE} THEN NULL; END')};"
+    """Wrap `sql` in a DO block that ignores the error if its object does not exist."""
+    body = f"BEGIN {sql} EXCEPTION WHEN {_GONE} THEN NULL; END"
+    return f"DO {literal(body)};"
 
 
-def _grant(grant: Row, target: str, column: str = "") -> str:
+def _grant_sql(grant: Row, target: str, column: str = "") -> str:
     grantee = "PUBLIC" if grant["grantee"] is None else identifier(grant["grantee"])
     option = " WITH GRANT OPTION" if grant["grantable"] else ""
     return f"GRANT {grant['privilege']}{column} ON {target} TO {grantee}{option};"
 
 
 def privileges_sql(grants: Sequence[Row], target: str, owner: str) -> Iterator[str]:
-    """The grants on a database or a parameter, each issued by its grantor."""
+    """Yield the GRANT statements for a database or a parameter, each issued by its original grantor."""
     for grant in privileges_in_order(grants, owner):
         if grant["grantor"] == owner:
-            yield _grant(grant, target)
+            yield _grant_sql(grant, target)
         else:
             yield f"SET SESSION AUTHORIZATION {identifier(grant['grantor'])};"
-            yield _grant(grant, target)
+            yield _grant_sql(grant, target)
             yield "RESET SESSION AUTHORIZATION;"
 
 
@@ -178,26 +185,33 @@ def privileges_in_order(grants: Sequence[Row], owner: str) -> list[Row]:
     return grants_in_order(grants, owner, what="privilege", whom="grantee", on="grantable")
 
 
-def _rights(row: Row) -> Iterator[str]:
-    """Statements that turn the default privileges of a new object (or those set by its extension) into the
-    dumped ones.
+def _object_privileges_sql(row: Row) -> Iterator[str]:
+    """Yield the statements that replace the initial privileges of an object or column by the dumped ones.
+
+    ``row["before"]`` lists the roles that have privileges from the start, for example from an extension.
     """
-    owner, column = str(row["owner"]), row["column"]
+    owner = str(row["owner"])
+    column = row["column"]
     target = f"{row['kind']} {row['name']}"
-    words = f" ({column})" if column else ""
+    column_list = f" ({column})" if column else ""
     if not column or row["before"]:
-        whom = ", ".join(["PUBLIC", *(identifier(n) for n in dict.fromkeys([owner, *row["before"]]))])
-        yield f"REVOKE ALL{words} ON {target} FROM {whom};"
+        initial_roles = dict.fromkeys([owner, *row["before"]])
+        grantees = ", ".join(["PUBLIC", *map(identifier, initial_roles)])
+        yield f"REVOKE ALL{column_list} ON {target} FROM {grantees};"
     for grant in privileges_in_order(row["grants"] or (), owner):
-        sql = _grant(grant, target, words)
+        sql = _grant_sql(grant, target, column_list)
         if grant["grantor"] == owner:
             yield sql
         else:
-            who = identifier(grant["grantor"])
-            yield f"SET LOCAL SESSION AUTHORIZATION {who}; {sql} RESET SESSION AUTHORIZATION;"
+            grantor = identifier(grant["grantor"])
+            yield f"SET LOCAL SESSION AUTHORIZATION {grantor}; {sql} RESET SESSION AUTHORIZATION;"
 
 
-def _default(row: Row) -> Iterator[str]:
+def _default_privileges_sql(row: Row) -> Iterator[str]:
+    """Yield the ALTER DEFAULT PRIVILEGES statements for a row of pg_default_acl.
+
+    A row without a schema replaces the built-in defaults, so these are revoked first.
+    """
     role = identifier(row["role"])
     kind = _DEFAULTS[str(row["type"])]
     head = f"ALTER DEFAULT PRIVILEGES FOR ROLE {role}"
@@ -206,4 +220,4 @@ def _default(row: Row) -> Iterator[str]:
     else:
         head += f" IN SCHEMA {identifier(row['schema'])}"
     for grant in row["grants"]:
-        yield f"{head} {_grant(grant, kind)}"
+        yield f"{head} {_grant_sql(grant, kind)}"

@@ -5,43 +5,44 @@ from __future__ import annotations
 from hasteward import InvalidInput
 
 
-def _clean(text: str) -> str:
+def _reject_zero_byte(text: str) -> str:
     if "\0" in text:
         raise InvalidInput("a name or value holds a zero byte, which PostgreSQL cannot store")
     return text
 
 
 def identifier(name: str) -> str:
-    """`name` as a quoted SQL identifier."""
+    """Return `name` as a quoted SQL identifier."""
     if not name:
         raise InvalidInput("a name is empty")
-    return '"' + _clean(name).replace('"', '""') + '"'
+    return '"' + _reject_zero_byte(name).replace('"', '""') + '"'
 
 
 def literal(value: str) -> str:
-    """`value` as a SQL string constant, spelled as PostgreSQL's quote_literal does."""
-    quoted = "'" + _clean(value).replace("'", "''") + "'"
+    """Return `value` as an SQL string constant, spelled as PostgreSQL's quote_literal does."""
+    quoted = "'" + _reject_zero_byte(value).replace("'", "''") + "'"
     return "E" + quoted.replace("\\", "\\\\") if "\\" in quoted else quoted
 
 
 def byte_literal(text: bytes) -> bytes:
-    """`text`, in the encoding of the session, as a SQL string constant."""
+    """Return `text`, which is in the session's encoding, as an SQL string constant."""
     return b"E'%s'" % text.replace(b"\\", b"\\\\").replace(b"'", b"''")
 
 
 def do_block(body: bytes) -> bytes:
-    """The statement that runs the PL/pgSQL in `body`."""
+    """Return the DO statement that runs the PL/pgSQL in `body`."""
     return b"DO %s;\n" % byte_literal(body)
 
 
 def conninfo(database: str) -> str:
-    """A connection string with only the database name."""
-    return "dbname='" + _clean(database).replace("\\", "\\\\").replace("'", "\\'") + "'"
+    """Return a libpq connection string that holds only the name of `database`."""
+    return "dbname='" + _reject_zero_byte(database).replace("\\", "\\\\").replace("'", "\\'") + "'"
 
 
 def connect(database: str) -> str:
-    r"""The ``\connect`` command for `database`. Raises InvalidInput for a line break in the name, as pg_dump
-    does.
+    r"""Return psql's ``\connect`` command for `database`.
+
+    Raises InvalidInput for a name with a line break, which pg_dump refuses too.
     """
     if "\n" in database or "\r" in database:
         raise InvalidInput(
@@ -57,7 +58,7 @@ def setting_items(value: str) -> list[str]:
     rest = value.strip()
     while rest:
         if rest.startswith('"'):
-            end = _closing(rest)
+            end = _closing_quote(rest)
             items.append(rest[1:end].replace('""', '"'))
             rest = rest[end + 1 :].lstrip()
         else:
@@ -70,8 +71,8 @@ def setting_items(value: str) -> list[str]:
     return items
 
 
-def _closing(text: str) -> int:
-    """The position of the quote that ends the name at the start of `text`."""
+def _closing_quote(text: str) -> int:
+    """Return the position of the quote that ends the identifier at the start of `text`."""
     position = 1
     while (position := text.find('"', position)) != -1:
         if text[position : position + 2] != '""':
@@ -81,7 +82,7 @@ def _closing(text: str) -> int:
 
 
 #: settings that are lists of names; SET needs each item as a separate value
-_LISTS = frozenset(
+_LIST_SETTINGS = frozenset(
     {
         "local_preload_libraries",
         "search_path",
@@ -94,11 +95,11 @@ _LISTS = frozenset(
 
 
 def set_clause(entry: str) -> str:
-    """``name=value`` as pg_db_role_setting stores it, written as ``SET name TO value``."""
+    """Turn ``name=value``, as pg_db_role_setting stores it, into ``SET name TO value``."""
     name, equals, value = entry.partition("=")
     if not equals:
         raise ValueError(f"{entry!r} is not a setting")
-    if name.lower() in _LISTS:
+    if name.lower() in _LIST_SETTINGS:
         items = ", ".join(literal(item) for item in setting_items(value)) or "''"
         return f"SET {identifier(name)} TO {items}"
     return f"SET {identifier(name)} TO {literal(value)}"

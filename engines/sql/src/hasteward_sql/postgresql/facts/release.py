@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class Release:
-    """`text` is ``server_version`` (``15.19 (Debian ...)``), `number` is ``server_version_num``."""
+    """A PostgreSQL version, as `text` (``15.19 (Debian ...)``) and as `number` (150019)."""
 
     text: str
     number: int

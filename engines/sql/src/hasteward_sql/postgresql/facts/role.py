@@ -7,7 +7,7 @@ from dataclasses import dataclass
 
 @dataclass(frozen=True, slots=True)
 class ServerRole:
-    """What a server says about itself."""
+    """A server's own report of its place in replication."""
 
     system_id: str
     in_recovery: bool

@@ -12,13 +12,13 @@ Row = Mapping[str, Any]
 
 
 def settings_sql(settings: Iterable[str], role: str | None = None) -> list[str]:
-    """``ALTER ROLE`` for ``name=value`` entries, for one role or for all."""
+    """Return an ``ALTER ROLE ... SET`` for each ``name=value``. A `role` of None means all roles."""
     whom = "ALL" if role is None else identifier(role)
     return [f"ALTER ROLE {whom} {set_clause(entry)};" for entry in settings]
 
 
 def parameters_sql(grants: Iterable[Row], superuser: str) -> Iterator[str]:
-    """Grants on parameters, in an order in which each grantor has the grant option."""
+    """Yield the GRANTs on parameters, ordered so that each grantor already has the grant option."""
     of_parameter: dict[str, list[Row]] = {}
     for row in grants:
         of_parameter.setdefault(str(row["name"]), []).append(row)

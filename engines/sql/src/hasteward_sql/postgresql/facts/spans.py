@@ -1,4 +1,4 @@
-"""Where the dump of a database can be cut, so that several sessions load it. Pure.
+"""Finds where the dump of a database can be cut, so that several sessions can load it. Pure.
 
 A backup records the spans while the dump passes, and a restore cuts only there. Neighbours of one kind may be
 loaded in any order; nothing moves past a span of another kind. Whatever is not known to be independent is
@@ -16,14 +16,14 @@ from typing import Final
 from hasteward_sql.postgresql.facts.statements import CALL, NAME, QUALIFIED, Part, Splitter
 
 _MIB = 1024 * 1024
-#: rows are handed out in blocks of this size; a table of less than two stays in one piece
+#: rows are handed out in blocks of this size; a table of less than two blocks stays in one piece
 BLOCK = _MIB
 #: Work is counted in bytes of rows that take as long to load. This much is worth a session of its own.
 SESSION = 32 * _MIB
-_STATEMENT = 64 * 1024
+_STATEMENT_WORK = 64 * 1024
 #: an index or a key takes about a third as long as the rows of its table
 _INDEX_SHARE = 3
-#: a longer statement is not followed, because it would have to be kept in memory
+#: recording is given up at a longer statement, because the statement would have to be kept in memory
 _LONGEST = 16 * _MIB
 
 _SETTING = (b"SET ", b"SELECT pg_catalog.set_config(")
@@ -73,7 +73,11 @@ class Kind(StrEnum):
 
 @dataclass(slots=True)
 class Span:
-    """`length` bytes, and the `work` that they cause besides. `table` is the first that they concern."""
+    """A stretch of `length` bytes in a dump.
+
+    `work` is the extra cost of loading it, such as building an index, in bytes of rows that take as long.
+    `table` is the first table that the span concerns.
+    """
 
     kind: Kind
     length: int
@@ -85,12 +89,16 @@ class Span:
 
 
 def work_of(spans: Sequence[Span]) -> int:
-    """All the work of loading them."""
+    """Return the estimated cost of loading `spans`, in bytes of rows that take as long."""
     return sum(span.length + span.work for span in spans)
 
 
 def recorded(lines: Sequence[str], length: int) -> list[Span]:
-    """The spans in a manifest; none unless all are known, and cover the `length` of their section."""
+    """Parse the spans in a manifest, each of the form ``KIND LENGTH WORK [TABLE]``.
+
+    Returns no spans unless all are understood and add up to the `length` of their section, because wrong
+    spans would cut the dump in the wrong places.
+    """
     try:
         words = (line.split(" ", 3) for line in lines)
         spans = [Span(Kind(kind), int(size), int(work), *table) for kind, size, work, *table in words]
@@ -100,149 +108,194 @@ def recorded(lines: Sequence[str], length: int) -> list[Span]:
 
 
 def stages(spans: Sequence[Span]) -> Iterator[tuple[Kind, list[Span]]]:
-    """The spans in groups that are loaded one after the other. A group of rows has the kind `ROWS`."""
-    kind, group = Kind.SERIAL, list[Span]()
+    """Yield groups of consecutive spans, each with its kind. The groups are loaded one after the other.
+
+    Table data of any size forms a group of the kind `ROWS`. Settings do not interrupt a group of keys or
+    indexes.
+    """
+    current_stage = Kind.SERIAL
+    group: list[Span] = []
     for span in spans:
         match span.kind:
             case Kind.TABLES | Kind.COPY:
-                own = Kind.ROWS
-            case Kind.SETTINGS if kind in {Kind.KEYS, Kind.INDEXES}:
-                own = kind
+                stage = Kind.ROWS
+            case Kind.SETTINGS if current_stage in {Kind.KEYS, Kind.INDEXES}:
+                stage = current_stage
             case Kind.SETTINGS | Kind.FOREIGN:
-                own = Kind.SERIAL
+                stage = Kind.SERIAL
             case other:
-                own = other
-        if own is not kind and group:
-            yield kind, group
+                stage = other
+        if stage is not current_stage and group:
+            yield current_stage, group
             group = []
-        kind = own
+        current_stage = stage
         group.append(span)
-    yield kind, group
+    yield current_stage, group
 
 
 class SpanRecorder:
-    """Follows the output of pg_dump."""
+    """Divides the output of pg_dump into spans while it is streamed."""
 
     def __init__(self) -> None:
         self._splitter = Splitter()
         self._spans: list[Span] = []
-        self._lost = False
-        self._comments = 0
+        self._has_given_up = False
+        self._comment_bytes = 0
         #: the tables that the dump creates, with the bytes of their rows
         self._sizes: dict[bytes, int] = {}
         self._partitioned: set[bytes] = set()
-        self._in_order = self._unvalidated = False
-        #: the COPY whose rows are passing: its table, its length; their length, the last and the longest row
+        #: whether loading a row may read other tables, so that the tables must be loaded in order
+        self._in_order = False
+        #: whether there are `FOREIGN` spans that no `VALID` span follows yet
+        self._unvalidated = False
+        #: the table and the length of the COPY statement whose rows are being read
         self._copy: tuple[bytes, int] | None = None
-        self._rows = self._row = self._longest = 0
+        self._data_bytes = 0
+        self._current_row_bytes = 0
+        self._longest_row_bytes = 0
 
     def write(self, data: bytes | memoryview) -> None:
-        """Take the next bytes."""
-        if self._lost:
+        """Record the next bytes of the dump. Gives up at a statement that is too long to keep in memory."""
+        if self._has_given_up:
             return
         for part, text in self._splitter.feed(data):
             if part is Part.ROWS:
-                self._count(text)
+                self._measure_rows(text)
                 continue
             self._end_rows()
             if part is Part.COMMENT:
-                self._comments += len(text)
+                self._comment_bytes += len(text)
             else:
-                self._statement(text)
-        self._lost |= self._splitter.pending > _LONGEST
+                self._add_statement(text)
+        self._has_given_up |= self._splitter.pending > _LONGEST
 
     def spans(self) -> list[Span]:
-        """Call it at the end of the dump. Empty if the dump is too small to gain, or was not understood."""
-        if self._lost or self._splitter.pending or self._copy:
+        """Return the spans of the finished dump.
+
+        The list is empty if the dump was not understood, or is too small to gain from a parallel load.
+        """
+        if self._has_given_up or self._splitter.pending or self._copy:
             return []
-        self._validate()
-        spans = [*self._spans, Span(Kind.END, self._comments)]
+        self._add_validation_point()
+        spans = [*self._spans, Span(Kind.END, self._comment_bytes)]
         return spans if work_of(spans) >= SESSION else []
 
-    def _count(self, rows: bytes) -> None:
-        self._lost |= self._copy is None
-        self._rows += len(rows)
-        last = rows.rfind(b"\n")
-        self._row = self._row + len(rows) if last < 0 else len(rows) - last
-        self._longest = max(self._longest, self._row)
+    def _measure_rows(self, rows: bytes) -> None:
+        """Add a chunk of rows to the size of the current COPY, and track the longest unfinished row."""
+        self._has_given_up |= self._copy is None
+        self._data_bytes += len(rows)
+        last_newline = rows.rfind(b"\n")
+        self._current_row_bytes = (
+            self._current_row_bytes + len(rows) if last_newline < 0 else len(rows) - last_newline
+        )
+        self._longest_row_bytes = max(self._longest_row_bytes, self._current_row_bytes)
 
     def _end_rows(self) -> None:
+        """Record the COPY that has just ended, if any.
+
+        It is serial if loading it in parallel is unsafe. Otherwise a small table joins its neighbours, and a
+        large table gets spans of its own, so that several sessions can share its rows.
+        """
         if self._copy is None:
             return
-        (table, length), rows = self._copy, self._rows
+        table, length = self._copy
+        data_bytes = self._data_bytes
         # The tables of extensions may have triggers and foreign keys already. A block holds whole rows.
-        if self._in_order or table not in self._sizes or self._longest > BLOCK + _MIB:
-            self._add(Kind.SERIAL, length + rows, _STATEMENT)
-        elif rows < 2 * BLOCK:
+        if self._in_order or table not in self._sizes or self._longest_row_bytes > BLOCK + _MIB:
+            self._add(Kind.SERIAL, length + data_bytes, _STATEMENT_WORK)
+        elif data_bytes < 2 * BLOCK:
             last = self._spans[-1]
-            self._add(Kind.TABLES, length + rows, _STATEMENT // 4, table, joins=last.length < BLOCK)
+            self._add(
+                Kind.TABLES, length + data_bytes, _STATEMENT_WORK // 4, table, joins=last.length < BLOCK
+            )
         else:
             self._add(Kind.COPY, length, 0, table, joins=False)
-            self._add(Kind.ROWS, rows, 0, table, joins=False)
+            self._add(Kind.ROWS, data_bytes, 0, table, joins=False)
         if table in self._sizes:
-            self._sizes[table] += rows
-        self._copy, self._rows, self._row, self._longest = None, 0, 0, 0
+            self._sizes[table] += data_bytes
+        self._copy = None
+        self._data_bytes = 0
+        self._current_row_bytes = 0
+        self._longest_row_bytes = 0
 
-    def _statement(self, text: bytes) -> None:
-        length, self._comments = self._comments + len(text), 0
+    def _add_statement(self, text: bytes) -> None:
+        """Classify a statement, and add it to the spans together with the comments before it."""
+        length = self._comment_bytes + len(text)
+        self._comment_bytes = 0
         if not _OF_FOREIGN_KEYS.match(text):
-            self._validate()
-        last = self._spans[-1].kind if self._spans else None
+            self._add_validation_point()
+        previous_kind = self._spans[-1].kind if self._spans else None
         if text.startswith(_SETTING):
             self._add(Kind.SETTINGS, length, 0)
-        elif found := _COPY.fullmatch(text):
-            self._copy = (found[1], length)
-        elif (found := _KEY.match(text)) and self._is_plain(found[1]):
-            self._add_index(Kind.KEYS, length, found[1])
-        elif found := _INDEX.match(text):
-            self._add_index(Kind.INDEXES, length, found[1])
-        elif last in {Kind.KEYS, Kind.INDEXES} and _OF_INDEX.match(text):
+        elif match := _COPY.fullmatch(text):
+            self._copy = (match[1], length)
+        elif (match := _KEY.match(text)) and self._is_plain(match[1]):
+            self._add_index(Kind.KEYS, length, match[1])
+        elif match := _INDEX.match(text):
+            self._add_index(Kind.INDEXES, length, match[1])
+        elif previous_kind in {Kind.KEYS, Kind.INDEXES} and _OF_INDEX.match(text):
             self._spans[-1].length += length
-        elif table := self._validated_later(text):
+        elif table := self._table_to_validate_later(text):
             self._unvalidated = True
-            self._add(Kind.FOREIGN, length, self._work(table), table, joins=False)
+            self._add(Kind.FOREIGN, length, self._index_work(table), table, joins=False)
         else:
             self._note_definition(text)
-            self._add(Kind.SERIAL, length, 0 if text.startswith(b"SELECT ") else _STATEMENT)
+            self._add(Kind.SERIAL, length, 0 if text.startswith(b"SELECT ") else _STATEMENT_WORK)
 
     def _note_definition(self, text: bytes) -> None:
-        if found := _TABLE.match(text):
-            self._sizes[found[1]] = 0
+        """Remember a table that the statement creates, and whether rows must be loaded in order.
+
+        They must if a table or domain calls a user-defined function for each row: the function may read a
+        table that the dump has filled before.
+        """
+        if table := _TABLE.match(text):
+            self._sizes[table[1]] = 0
             if b"\nPARTITION BY " in text:
-                self._partitioned.add(found[1])
-        if found or text.startswith((b"CREATE DOMAIN ", b"ALTER DOMAIN ")):
+                self._partitioned.add(table[1])
+        if table or text.startswith((b"CREATE DOMAIN ", b"ALTER DOMAIN ")):
             evaluated = _EVALUATED.search(text)
             self._in_order |= bool(evaluated and CALL.search(text, evaluated.end()))
 
     def _is_plain(self, table: bytes) -> bool:
-        """A statement about a partitioned table locks its partitions too, and so could deadlock."""
+        """Return whether the dump creates `table` as a table without partitions.
+
+        A statement about a partitioned table also locks its partitions, so it could deadlock in a parallel
+        load.
+        """
         return table in self._sizes and table not in self._partitioned
 
-    def _validated_later(self, text: bytes) -> bytes:
-        """The table, if this adds a foreign key that is worth validating in another session."""
-        found = FOREIGN_KEY.match(text)
-        if found is None or text.endswith((b" NOT VALID;\n", b" NOT ENFORCED;\n")):
+    def _table_to_validate_later(self, text: bytes) -> bytes:
+        """Return the table if `text` adds a foreign key worth validating in another session, else b""."""
+        match = FOREIGN_KEY.match(text)
+        if match is None or text.endswith((b" NOT VALID;\n", b" NOT ENFORCED;\n")):
             return b""
-        plain = self._is_plain(found[1]) and self._is_plain(found[3])
-        return found[1] if plain and self._work(found[1]) >= SESSION // 8 else b""
+        table, _key, referenced = match.groups()
+        are_plain = self._is_plain(table) and self._is_plain(referenced)
+        is_large = self._index_work(table) >= SESSION // 8
+        return table if are_plain and is_large else b""
 
-    def _validate(self) -> None:
+    def _add_validation_point(self) -> None:
+        """Mark the point at which the postponed foreign keys must be valid, if there are any."""
         if self._unvalidated:
             self._unvalidated = False
             self._add(Kind.VALID, 0, 0)
 
-    def _work(self, table: bytes) -> int:
-        return _STATEMENT + self._sizes.get(table, 0) // _INDEX_SHARE
+    def _index_work(self, table: bytes) -> int:
+        """Estimate the cost of an index or a key on `table`, in bytes of rows that take as long to load."""
+        return _STATEMENT_WORK + self._sizes.get(table, 0) // _INDEX_SHARE
 
     def _add_index(self, kind: Kind, length: int, table: bytes) -> None:
-        work = self._work(table)
-        self._add(
-            kind, length, work, table, joins=bool(self._spans) and self._spans[-1].work + work <= SESSION
-        )
+        """Record an index or a key. It joins the previous span unless that exceeds one session's work."""
+        work = self._index_work(table)
+        fits_previous = bool(self._spans) and self._spans[-1].work + work <= SESSION
+        self._add(kind, length, work, table, joins=fits_previous)
 
     def _add(self, kind: Kind, length: int, work: int, table: bytes = b"", *, joins: bool = True) -> None:
-        if joins and self._spans and (last := self._spans[-1]).kind is kind:
+        """Extend the last span if it has the same kind and `joins` allows it. Otherwise start a new span."""
+        if joins and self._spans and self._spans[-1].kind is kind:
+            last = self._spans[-1]
             last.length += length
             last.work += work
         else:
-            self._spans.append(Span(kind, length, work, " ".join(table.decode("utf-8", "replace").split())))
+            label = " ".join(table.decode("utf-8", "replace").split())
+            self._spans.append(Span(kind, length, work, label))

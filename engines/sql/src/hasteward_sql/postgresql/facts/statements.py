@@ -1,4 +1,4 @@
-"""Splits the output of pg_dump into comments, statements and rows, in flat memory. Pure.
+"""Splits the output of pg_dump into comments, statements and rows, in constant memory. Pure.
 
 Rows, function bodies and names may look like any of these, so quotes and COPY are followed as psql follows
 them. pg_dump doubles a quote inside a string and never escapes it with a backslash.
@@ -40,7 +40,7 @@ class Part(Enum):
 
 
 class Splitter:
-    """Takes a dump chunk by chunk. `pending` counts the bytes of a line or statement that has not ended."""
+    """Splits a dump that arrives in chunks. `pending` counts the bytes of an unfinished line or statement."""
 
     def __init__(self) -> None:
         self.pending = 0
@@ -48,26 +48,28 @@ class Splitter:
         self._statement: list[bytes] = []
         self._quote = b""
         #: within rows: the last bytes so far, with which the end marker may have begun
-        self._before = b""
+        self._rows_tail = b""
 
     def feed(self, chunk: bytes | memoryview) -> Iterator[tuple[Part, bytes]]:
-        """The pieces that are complete with `chunk`."""
-        data, at = bytes(chunk), 0
-        while at < len(data):
-            if self._before:
-                end = self._end_of_rows(data, at)
-                yield Part.ROWS, data[at:end]
+        """Yield the comments and statements that `chunk` completes. Rows are yielded as they arrive."""
+        data = bytes(chunk)
+        start = 0
+        while start < len(data):
+            if self._rows_tail:
+                end = self._end_of_rows(data, start)
+                yield Part.ROWS, data[start:end]
             else:
-                end = data.find(b"\n", at) + 1 or len(data)
-                self._line.append(data[at:end])
-                self.pending += end - at
+                newline = data.find(b"\n", start)
+                end = len(data) if newline < 0 else newline + 1
+                self._line.append(data[start:end])
+                self.pending += end - start
                 if self._line[-1].endswith(b"\n"):
                     yield from self._take_line()
-            at = end
+            start = end
 
     def end(self) -> Iterator[tuple[Part, bytes]]:
-        """What is left of a dump that does not end with a whole statement. Raises Unproven within rows."""
-        if self._before:
+        """Yield the unfinished line or statement at the end of a dump. Raises Unproven within rows."""
+        if self._rows_tail:
             raise Unproven("the dump ends within the rows of a table", code="proof.short")
         if self._line:
             yield from self._take_line()
@@ -75,33 +77,51 @@ class Splitter:
             yield Part.STATEMENT, b"".join(self._statement)
 
     def _take_line(self) -> Iterator[tuple[Part, bytes]]:
-        line, self._line = b"".join(self._line), []
+        """Yield the buffered line if it is a comment. Otherwise add it to the current statement.
+
+        The statement is yielded when a line ends with a semicolon outside of quotes.
+        """
+        line = b"".join(self._line)
+        self._line = []
         if not self._statement and line.startswith((b"--", b"\\", b"\n")):
             self.pending = 0
             yield Part.COMMENT, line
             return
         self._statement.append(line)
-        self._quote = _still_open(line, self._quote)
+        self._quote = _open_quote_after(line, self._quote)
         if not self._quote and line.endswith(b";\n"):
-            statement, self._statement, self.pending = b"".join(self._statement), [], 0
+            statement = b"".join(self._statement)
+            self._statement = []
+            self.pending = 0
             if statement.startswith(b"COPY ") and statement.endswith(b" FROM stdin;\n"):
-                self._before = b"\n"
+                # Rows follow. In an empty table, this line break is the start of the end marker.
+                self._rows_tail = b"\n"
             yield Part.STATEMENT, statement
 
-    def _end_of_rows(self, data: bytes, at: int) -> int:
-        """Where the rows end in `data`; its length if they go on."""
-        before, self._before, kept = self._before, b"", len(_END) - 1
-        if (found := (before + data[at : at + kept]).find(_END)) >= 0:
-            return at + found + len(_END) - len(before)
-        # the search for a single byte is many times faster
-        if (slash := data.find(b"\\", at)) >= 0 and (found := data.find(_END, max(at, slash - 1))) >= 0:
-            return found + len(_END)
-        self._before = (before + data[max(at, len(data) - kept) :])[-kept:]
+    def _end_of_rows(self, data: bytes, start: int) -> int:
+        """Return the position after the end marker of a COPY, or the length of `data` if the rows continue.
+
+        The marker may be split between two chunks, so the last bytes are kept for the next call.
+        """
+        tail = self._rows_tail
+        self._rows_tail = b""
+        overlap = len(_END) - 1
+        marker = (tail + data[start : start + overlap]).find(_END)
+        if marker >= 0:
+            return start + marker + len(_END) - len(tail)
+        # Searching for a single byte first is many times faster.
+        backslash = data.find(b"\\", start)
+        if backslash >= 0:
+            marker = data.find(_END, max(start, backslash - 1))
+            if marker >= 0:
+                return marker + len(_END)
+        last_bytes = data[max(start, len(data) - overlap) :]
+        self._rows_tail = (tail + last_bytes)[-overlap:]
         return len(data)
 
 
 def parts(chunks: Chunks) -> Iterator[tuple[Part, bytes]]:
-    """The pieces in order; joined, they are the input."""
+    """Yield the comments, statements and rows of a dump in order. Joined, they equal the input."""
     splitter = Splitter()
     for chunk in chunks:
         yield from splitter.feed(chunk)
@@ -109,25 +129,33 @@ def parts(chunks: Chunks) -> Iterator[tuple[Part, bytes]]:
 
 
 def edited(chunks: Chunks, edit: Edit) -> Iterator[bytes]:
-    """The dump with `edit` applied to each statement."""
+    """Yield the dump with `edit` applied to each statement. Comments and rows pass unchanged."""
     return (edit(text) if part is Part.STATEMENT else text for part, text in parts(chunks))
 
 
 def unquoted(names: bytes) -> tuple[bytes, ...]:
-    """The identifiers in a qualified name or a list."""
-    found = re.findall(NAME, names)
-    return tuple(name[1:-1].replace(b'""', b'"') if name.startswith(b'"') else name for name in found)
+    """Return the identifiers in a qualified name or a list, without their quotes."""
+    identifiers = re.findall(NAME, names)
+    return tuple(name[1:-1].replace(b'""', b'"') if name.startswith(b'"') else name for name in identifiers)
 
 
 def masked(statement: bytes) -> bytes:
-    """`statement` in its length, with underscores in place of its strings and quoted names."""
+    """Replace each byte of a statement's strings and quoted names by an underscore.
+
+    Keywords can then be searched for safely, and keep their positions.
+    """
     return _QUOTED.sub(lambda quoted: b"_" * len(quoted[0]), statement)
 
 
 def goes_on(statement: bytes) -> bool:
-    """Whether more follows: the actions of a rule, and the body of a function, have semicolons too."""
+    """Return whether `statement` is unfinished although it ends with a semicolon.
+
+    That happens within the actions of a rule, and within the BEGIN ATOMIC body of a function.
+    """
     bare = masked(statement)
-    return bare.count(b"(") > bare.count(b")") or (b"BEGIN ATOMIC" in bare and not bare.endswith(b"\nEND;\n"))
+    has_open_bracket = bare.count(b"(") > bare.count(b")")
+    has_open_body = b"BEGIN ATOMIC" in bare and not bare.endswith(b"\nEND;\n")
+    return has_open_bracket or has_open_body
 
 
 def calls_function(sql: bytes) -> bool:
@@ -135,14 +163,21 @@ def calls_function(sql: bytes) -> bool:
     return bool(CALL.search(masked(sql)))
 
 
-def _still_open(line: bytes, quote: bytes) -> bytes:
-    """The quote that is open after `line`, if `quote` was open before it."""
-    at = 0
+def _open_quote_after(line: bytes, quote: bytes) -> bytes:
+    """Return the quote or dollar tag that is open after `line`, given the `quote` that was open before it.
+
+    An empty value means that no quote is open.
+    """
+    position = 0
     while True:
         if not quote:
-            if (opening := _QUOTE.search(line, at)) is None:
+            opening = _QUOTE.search(line, position)
+            if opening is None:
                 return b""
-            quote, at = opening[0], opening.end()
-        if (end := line.find(quote, at)) < 0:
+            quote = opening[0]
+            position = opening.end()
+        closing = line.find(quote, position)
+        if closing < 0:
             return quote
-        quote, at = b"", end + len(quote)
+        position = closing + len(quote)
+        quote = b""

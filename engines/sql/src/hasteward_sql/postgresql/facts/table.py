@@ -1,7 +1,7 @@
-"""One table of a dumped database: its columns and its rows. Pure.
+"""Extracts the columns and rows of one table from the dump of a database. Pure.
 
-A copy gets no more: the names of its constraints and indexes are taken in the live database, and they would
-tie it to sequences and other tables. `table_whole` finds the rest among the statements.
+A copy of a table gets nothing else: the names of its constraints and indexes are taken in the live database,
+and they would tie it to sequences and other tables. `whole_table` finds the rest among the statements.
 """
 
 from __future__ import annotations
@@ -37,12 +37,19 @@ _SETTING = re.compile(rb"SET (?:client_encoding|standard_conforming_strings|xmlo
 _TOKEN = re.compile(rb""""[^"]*"|'[^']*'|[()\[\]]|[^"'()\[\]]+""")
 #: Names in upper case are quoted, so these are keywords.
 _AFTER_TYPE = re.compile(rb" (?:DEFAULT|GENERATED|NOT NULL|CONSTRAINT|COLLATE|OPTIONS)\b|\s*\Z")
-_KEPT = (re.compile(rb" COLLATE \S+(?=\s*\Z)"), re.compile(rb" GENERATED ALWAYS AS \(x*\)(?: STORED)?"))
+_KEPT_CLAUSES = (
+    re.compile(rb" COLLATE \S+(?=\s*\Z)"),
+    re.compile(rb" GENERATED ALWAYS AS \(x*\)(?: STORED)?"),
+)
 
 
 @dataclass(frozen=True, slots=True)
 class Statement:
-    """A definition in a dump. `title` is for messages, and `storage` the settings that it is made with."""
+    """A statement of a dump that defines or alters an object.
+
+    `title` names the object in messages. `storage` holds the SET statements for its tablespace and access
+    method. `after_rows` says whether it follows the table data.
+    """
 
     text: str
     title: str
@@ -52,8 +59,11 @@ class Statement:
 
 @dataclass(frozen=True, slots=True)
 class Table:
-    """A table of a dump. `columns` are definitions, and `types` their types. Its rows are those of `members`:
-    itself, or its partitions. `size` is their length in the dump. `statements` are those of the whole dump.
+    """A table in a dump.
+
+    `columns` holds the definitions of its columns, and `types` their types. Its rows are stored in `members`:
+    the table itself, or its partitions. `size` is the length of the rows in the dump. `statements` holds the
+    definitions of the whole database.
     """
 
     schema: str
@@ -73,7 +83,7 @@ class Table:
 
     @property
     def qualified(self) -> Name:
-        """Its name with its schema."""
+        """The table's name with its schema."""
         return Name(self.schema, self.name)
 
     @property
@@ -87,26 +97,33 @@ class Table:
         return signatures
 
     def encoded(self, sql: str) -> bytes:
-        """In the encoding of the dump."""
+        """Encode `sql` in the encoding of the dump."""
         return sql.encode(self.codec, "surrogateescape")
 
     def decoded(self, sql: bytes) -> str:
-        """From the encoding of the dump."""
+        """Decode `sql` from the encoding of the dump."""
         return sql.decode(self.codec, "surrogateescape")
 
     def script(self, dump: Chunks, schema: str, name: str) -> Iterator[bytes]:
-        """SQL that creates it under another name and fills it from `dump`."""
-        target, columns = Name(schema, name), b",\n    ".join(self.columns)
+        """Yield SQL that creates a table `schema`.`name` with these columns, and fills it from `dump`."""
+        target = Name(schema, name)
+        columns = b",\n    ".join(self.columns)
         yield self.settings + b"CREATE TABLE %s (\n    %s\n);\n" % (self.encoded(target.sql), columns)
         yield from self.copies(dump, lambda _: target)
 
     def copies(self, dump: Chunks, target: Callable[[Name], Name]) -> Iterator[bytes]:
-        """Its rows, each COPY into the `target` of the table that it names. Reads `dump` to its end."""
+        """Yield the COPY statements and rows of this table and its partitions. Reads `dump` to its end.
+
+        `target` maps the table that a COPY names to the table that should receive its rows.
+        """
         for part, text, key in _with_tables(dump):
-            if key in self.members and part is Part.STATEMENT and (copy := _COPY.match(text)):
+            if key not in self.members:
+                continue
+            copy = _COPY.match(text) if part is Part.STATEMENT else None
+            if copy:
                 into = target(Name.of(self.decoded(copy[1])))
                 yield self.encoded(f"COPY {into.sql} ") + text[copy.end() :]
-            elif key in self.members:
+            else:
                 yield text
 
 
@@ -115,7 +132,7 @@ def column_signature(kind: str, *, is_generated: bool) -> str:
     return f"generated {kind}" if is_generated else kind
 
 
-class _Statements:
+class _StatementCollector:
     """Collects the definitions and the values of sequences."""
 
     def __init__(self) -> None:
@@ -125,16 +142,22 @@ class _Statements:
         self._after_rows = self._in_body = False
 
     def add(self, part: Part, text: str) -> None:
+        """Keep a definition or a ``setval``, with the latest heading and storage settings.
+
+        A function or rule may arrive in several pieces, which are joined up to the next comment.
+        """
         if part is Part.COMMENT:
             self._in_body = False
-            if found := _TITLE.match(text):
-                self._title = f"{found[2].lower()} {found[3]}.{found[1]}"
+            if match := _TITLE.match(text):
+                name, kind, schema = match.groups()
+                self._title = f"{kind.lower()} {schema}.{name}"
         elif self._in_body:
             self.all[-1] = replace(self.all[-1], text=self.all[-1].text + text)
-        elif found := _STORAGE.match(text):
-            self._storage[found[1]] = text
-        elif found := _SET_VALUE.match(text):
-            self._keep(f"{found[0]}::regclass{text[found.end() :]}")
+        elif match := _STORAGE.match(text):
+            self._storage[match[1]] = text
+        elif match := _SET_VALUE.match(text):
+            # The cast lets `names_in` and `renamed` recognise the string as the name of a relation.
+            self._keep(f"{match[0]}::regclass{text[match.end() :]}")
         elif text.startswith(("CREATE ", "ALTER ", "COMMENT ", "SECURITY LABEL ")):
             self._in_body = text.startswith(_COMPOUND)
             self._keep(text)
@@ -174,20 +197,30 @@ class ListedColumn:
 
 
 def parse_definition(statement: bytes) -> Definition | None:
-    """The table or type that `statement` creates, if any."""
+    """Parse a CREATE TABLE, CREATE FOREIGN TABLE or CREATE TYPE. Returns None for any other statement."""
     created = _CREATE.match(statement)
     if created is None:
         return None
+    kind, name, of_type = created.groups(default=b"")
     rest = statement[created.end() :]
     masked = _masked(rest)
     inherits = re.search(rb"\nINHERITS \((.*?)\)", masked)
-    listed = rest[slice(*inherits.span(1))] if inherits else created[3] or b""
-    parents = [unquoted(name) for name in re.findall(QUALIFIED, listed)]
-    return Definition(unquoted(created[2]), created[1], rest, parents, b"\nPARTITION BY " in masked)
+    parent_list = rest[inherits.start(1) : inherits.end(1)] if inherits else of_type
+    return Definition(
+        name=unquoted(name),
+        kind=kind,
+        statement=rest,
+        parents=[unquoted(parent) for parent in re.findall(QUALIFIED, parent_list)],
+        partitioned=b"\nPARTITION BY " in masked,
+    )
 
 
 def listed_columns(text: bytes) -> Iterator[ListedColumn]:
-    """The columns in a `Definition.statement`."""
+    """Yield the columns in `text`, the part of a CREATE TABLE or CREATE TYPE after the name.
+
+    An example is ``(id integer NOT NULL, note text)``, with each column on a line of its own. Table
+    constraints are skipped.
+    """
     masked = _masked(text)
     listed = re.match(rb"(?: AS)? \((.*)\n\)", masked, re.DOTALL)
     if listed is None:
@@ -197,102 +230,138 @@ def listed_columns(text: bytes) -> Iterator[ListedColumn]:
         after_type = _AFTER_TYPE.search(masked, start, end)
         if after_type and item[1] not in {b"CONSTRAINT", b"NOT"}:
             options = slice(after_type.start(), end)
-            name = text[slice(*item.span(1))]
+            name = text[item.start(1) : item.end(1)]
             yield ListedColumn(name, text[start + 1 : options.start], text[options], masked[options])
 
 
 def find_table(dump: Chunks, wanted: str, database: str, encoding: str) -> Table:
-    """The table `wanted`, as TABLE or SCHEMA.TABLE. Raises InvalidInput unless the dump has all of it."""
+    """Read `dump` and return the table `wanted`, which is given as TABLE or SCHEMA.TABLE.
+
+    Raises InvalidInput if the name is unknown or ambiguous, or if the table cannot be extracted completely.
+    """
     codec = codec_of(encoding)
-    known, settings, statements = _read(dump, codec)
-    names = {key: [part.decode(codec, "surrogateescape") for part in key] for key in known}
-    key = _choose({key: names[key] for key, one in known.items() if one.kind == b"TABLE"}, wanted, database)
-    members = list(_members(known, key))
-    if child := next((other for other, one in known.items() if key in one.parents), None):
-        raise _not_whole(wanted, f"has rows in tables that inherit from it, such as {'.'.join(names[child])}")
-    if lacking := [one for one in members if known[one].rows is None]:
-        what = f"the rows of {'.'.join(names[lacking[0]])} are not in the backup"
-        raise InvalidInput(printable(what), hint="hasteward get backups", code="restore.no_such_table")
-    columns = _columns(known, key, wanted).values()
+    definitions, settings, statements = _scan_dump(dump, codec)
+    names = {key: _decode_key(key, codec) for key in definitions}
+    tables = {key: names[key] for key, definition in definitions.items() if definition.kind == b"TABLE"}
+    key = _choose_table(tables, wanted, database)
+    members = list(_leaf_tables(definitions, key))
+    for child, definition in definitions.items():
+        if key in definition.parents:
+            raise _not_extractable_error(
+                wanted, f"has rows in tables that inherit from it, such as {'.'.join(names[child])}"
+            )
+    for member in members:
+        if definitions[member].rows is None:
+            what = f"the rows of {'.'.join(names[member])} are not in the backup"
+            raise InvalidInput(printable(what), hint="hasteward get backups", code="restore.no_such_table")
+    columns = _columns(definitions, key, wanted).values()
+    schema, name = names[key]
     return Table(
-        schema=names[key][0],
-        name=names[key][1],
-        columns=tuple(definition for definition, _ in columns),
+        schema=schema,
+        name=name,
+        columns=tuple(column for column, _ in columns),
         types=tuple(kind.decode(codec, "surrogateescape") for _, kind in columns),
         members=frozenset(members),
-        rows=sum(known[one].rows or 0 for one in members),
-        size=sum(known[one].size for one in members),
+        rows=sum(definitions[member].rows or 0 for member in members),
+        size=sum(definitions[member].size for member in members),
         settings=settings,
         codec=codec,
-        inherits=any(known[parent].kind != b"TYPE" for parent in known[key].parents),
+        inherits=any(definitions[parent].kind != b"TYPE" for parent in definitions[key].parents),
         statements=statements,
     )
 
 
 def table_names(dump: Chunks, encoding: str) -> list[Name]:
-    """The tables of a dump. It is read only up to the first rows, which follow all definitions of tables."""
-    codec, names = codec_of(encoding), []
+    """Return the names of the tables in a dump.
+
+    The dump is read only up to the first rows, because pg_dump defines all tables before them.
+    """
+    codec = codec_of(encoding)
+    names = []
     for part, text in parts(dump):
         if part is Part.ROWS:
             break
-        if (found := _CREATE.match(text)) and found[1] == b"TABLE":
-            names.append(Name(*(word.decode(codec, "surrogateescape") for word in unquoted(found[2]))))
+        created = _CREATE.match(text)
+        if created and created[1] == b"TABLE":
+            schema, name = _decode_key(unquoted(created[2]), codec)
+            names.append(Name(schema, name))
     return names
 
 
+def _decode_key(key: Key, codec: str) -> list[str]:
+    return [part.decode(codec, "surrogateescape") for part in key]
+
+
 def _with_tables(dump: Chunks) -> Iterator[tuple[Part, bytes, Key]]:
-    """The parts; a COPY and its rows come with the table that they were read from."""
+    """Yield the parts of a dump, each with the table whose data it holds; () for parts that are not data.
+
+    A COPY that loads via the partition root names the root, so the partition is taken from its heading.
+    """
     key: Key = ()
     heading: Key = ()
     via_root = False
     for part, text in parts(dump):
         if part is Part.COMMENT:
-            if found := _HEADING.match(text):
-                heading, via_root = (found[2], found[1]), False
+            if match := _HEADING.match(text):
+                name, schema = match.groups()
+                heading = (schema, name)
+                via_root = False
             via_root |= text.startswith(_VIA_ROOT)
             key = ()
         elif part is Part.STATEMENT:
             copy = _COPY.match(text)
-            key = () if copy is None else heading if via_root else unquoted(copy[1])
+            if copy is None:
+                key = ()
+            else:
+                key = heading if via_root else unquoted(copy[1])
         yield part, text, key
 
 
-def _read(dump: Chunks, codec: str) -> tuple[dict[Key, Definition], bytes, list[Statement]]:
-    known: dict[Key, Definition] = {}
-    settings, statements = b"", _Statements()
+def _scan_dump(dump: Chunks, codec: str) -> tuple[dict[Key, Definition], bytes, list[Statement]]:
+    """Read a whole dump, counting the rows of each table.
+
+    Returns its tables and types by name, the SET statements needed to read its rows, and all definitions.
+    """
+    definitions: dict[Key, Definition] = {}
+    settings = b""
+    statements = _StatementCollector()
     for part, text, key in _with_tables(dump):
         if part is not Part.ROWS:
             statements.add(part, text.decode(codec, "surrogateescape"))
-        if key in known and part is Part.ROWS:
-            known[key].rows = (known[key].rows or 0) + text.count(b"\n")
-            known[key].size += len(text)
-        elif key in known:
-            known[key].rows = -1  # the end marker is a line too
+        if key in definitions and part is Part.ROWS:
+            definitions[key].rows = (definitions[key].rows or 0) + text.count(b"\n")
+            definitions[key].size += len(text)
+        elif key in definitions:
+            definitions[key].rows = -1  # A COPY begins. Its end marker will be counted as a line.
         elif key:
             continue  # a table of an extension
         elif definition := parse_definition(text):
-            known[definition.name] = definition
-        elif (found := _ATTACH.match(text)) and (parent := known.get(unquoted(found[1]))):
-            parent.partitions.append(unquoted(found[2]))
+            definitions[definition.name] = definition
+        elif (attach := _ATTACH.match(text)) and (parent := definitions.get(unquoted(attach[1]))):
+            parent.partitions.append(unquoted(attach[2]))
         elif _SETTING.match(text):
             settings += text
-    return known, settings, statements.all
+    return definitions, settings, statements.all
 
 
-def _choose(tables: dict[Key, list[str]], wanted: str, database: str) -> Key:
-    spelled = {key: ".".join(map(identifier, name)) for key, name in tables.items()}
-    found = [key for key, name in tables.items() if wanted in {".".join(name), spelled[key]}]
-    found = found or [key for key, name in tables.items() if wanted == name[1]]
-    if not found:
+def _choose_table(tables: dict[Key, list[str]], wanted: str, database: str) -> Key:
+    """Return the key of the table that the user means, or raise InvalidInput unless exactly one matches.
+
+    `wanted` is tried as SCHEMA.TABLE, then as a bare name, and last with only the table's name in quotes.
+    """
+    quoted = {key: ".".join(map(identifier, name)) for key, name in tables.items()}
+    matches = [key for key, name in tables.items() if wanted in {".".join(name), quoted[key]}]
+    matches = matches or [key for key, name in tables.items() if wanted == name[1]]
+    if not matches:
         for key, (schema, table) in tables.items():
             if wanted in {identifier(table), f"{schema}.{identifier(table)}"}:
-                found.append(key)
-    if len(found) == 1:
-        return found[0]
-    if found:
+                matches.append(key)
+    if len(matches) == 1:
+        return matches[0]
+    if matches:
         raise InvalidInput(
-            f"database {database} has {len(found)} tables named {wanted} in the backup",
-            hint=printable(" or ".join(f"--table {shlex.quote(spelled[key])}" for key in found)),
+            f"database {database} has {len(matches)} tables named {wanted} in the backup",
+            hint=printable(" or ".join(f"--table {shlex.quote(quoted[key])}" for key in matches)),
             code="restore.no_such_table",
         )
     raise InvalidInput(
@@ -302,41 +371,55 @@ def _choose(tables: dict[Key, list[str]], wanted: str, database: str) -> Key:
     )
 
 
-def _members(known: dict[Key, Definition], key: Key) -> Iterator[Key]:
-    """The rows of a foreign partition are in another server, and in no dump."""
-    if known[key].partitioned:
-        for partition in known[key].partitions:
-            yield from _members(known, partition)
-    elif known[key].kind == b"TABLE":
+def _leaf_tables(definitions: dict[Key, Definition], key: Key) -> Iterator[Key]:
+    """Yield the tables that store the rows of the table `key`: itself, or its leaf partitions.
+
+    Foreign partitions are skipped, because their rows are on another server and in no dump.
+    """
+    if definitions[key].partitioned:
+        for partition in definitions[key].partitions:
+            yield from _leaf_tables(definitions, partition)
+    elif definitions[key].kind == b"TABLE":
         yield key
 
 
-def _columns(known: dict[Key, Definition], key: Key, wanted: str) -> dict[Key, tuple[bytes, bytes]]:
-    """The definition and the type of each column, the inherited ones first."""
-    if key not in known:
-        raise _not_whole(wanted, "gets columns from an extension")
+def _columns(definitions: dict[Key, Definition], key: Key, wanted: str) -> dict[Key, tuple[bytes, bytes]]:
+    """Return the definition and the type of each column by name, inherited columns first.
+
+    A definition keeps only the type, collation and generation expression. `wanted` is for the error message.
+    """
+    if key not in definitions:
+        raise _not_extractable_error(wanted, "gets columns from an extension")
     columns: dict[Key, tuple[bytes, bytes]] = {}
-    for parent in known[key].parents:
-        columns |= _columns(known, parent, wanted)
-    for column in listed_columns(known[key].statement):
+    for parent in definitions[key].parents:
+        columns |= _columns(definitions, parent, wanted)
+    for column in listed_columns(definitions[key].statement):
         if column.type:
-            clauses = (pattern.search(column.masked_options) for pattern in _KEPT)
-            kept = (column.options[slice(*clause.span())] for clause in clauses if clause)
+            clauses = (pattern.search(column.masked_options) for pattern in _KEPT_CLAUSES)
+            kept = (column.options[clause.start() : clause.end()] for clause in clauses if clause)
             columns[unquoted(column.name)] = (b"".join([column.name, b" ", column.type, *kept]), column.type)
     return columns
 
 
 def _masked(text: bytes) -> bytes:
-    """`text` with an x for each byte in quotes, or in brackets within brackets."""
-    pieces, depth = [], 0
+    """Replace each byte in quotes or in nested brackets by an x, keeping all positions.
+
+    Only the commas and keywords of a table's column list stay visible: ``(a numeric(9,2), "b" text)``
+    becomes ``(a numeric(xxx), xxx text)``.
+    """
+    pieces = []
+    depth = 0
     for token in _TOKEN.findall(text):
-        depth -= token in {b")", b"]"}
-        pieces.append(b"x" * len(token) if depth > 1 or token.startswith((b'"', b"'")) else token)
-        depth += token in {b"(", b"["}
+        if token in {b")", b"]"}:
+            depth -= 1
+        is_hidden = depth > 1 or token.startswith((b'"', b"'"))
+        pieces.append(b"x" * len(token) if is_hidden else token)
+        if token in {b"(", b"["}:
+            depth += 1
     return b"".join(pieces)
 
 
-def _not_whole(wanted: str, why: str) -> InvalidInput:
+def _not_extractable_error(wanted: str, why: str) -> InvalidInput:
     return InvalidInput(
         printable(f"table {wanted} {why}, so it cannot be taken out by itself"),
         hint="restore its database under another name: --as NAME without --table",

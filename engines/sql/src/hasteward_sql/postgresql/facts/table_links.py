@@ -1,6 +1,6 @@
-"""What links a table to others: foreign keys, and its place as a partition. Pure.
+"""Builds the SQL for the links between tables: foreign keys and partition attachments. Pure.
 
-A link acts on live tables, so it is made in the transaction in which the table goes live.
+A link affects live tables, so it is created in the transaction in which the restored table goes live.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from hasteward_sql.postgresql.facts.encoding import printable
 from hasteward_sql.postgresql.facts.quoting import identifier, literal
 from hasteward_sql.postgresql.facts.table_names import DOTTED, STRING, WORD, Name, unquote
 
-#: Errors that say that a statement does not fit the database as it is now. A lock or a full disk is none.
+#: Errors which mean that a statement does not fit the current schema or data; not locks or a full disk.
 _MISFIT = (
     "syntax_error_or_access_rule_violation OR integrity_constraint_violation OR data_exception"
     " OR invalid_schema_name OR feature_not_supported"
@@ -39,7 +39,7 @@ EXECUTE (SELECT 'ALTER TABLE {schema}.linked OWNER TO ' || relowner::regrole FRO
 REFRESH MATERIALIZED VIEW {schema}.linked;
 DROP MATERIALIZED VIEW {schema}.linked; DROP FUNCTION {schema}.link(); DROP SCHEMA {schema};
 """
-#: what is set for the sessions of the table's owner, then the places where functions usually are
+#: adds the search path of the table's owner, and then the schemas where functions usually are
 _WIDEN_PATH = """
 PERFORM set_config('search_path', concat_ws(', ', 'pg_catalog', nullif(current_setting('search_path'), ''),
   (SELECT nullif(substring(setting, '=(.*)'), '') FROM pg_db_role_setting, unnest(setconfig) setting
@@ -65,7 +65,7 @@ END
 
 
 class LinkState(StrEnum):
-    """What a database has of a link."""
+    """Whether a link exists in a database."""
 
     MADE = "made"
     NOT_VALID = "not valid"
@@ -74,12 +74,15 @@ class LinkState(StrEnum):
 
 
 def attempt(statements: str, otherwise: str = "") -> str:
-    """A block of PL/pgSQL that runs `otherwise` if the statements do not fit."""
+    """Return a PL/pgSQL block that runs `statements`, or `otherwise` if they do not fit the schema or data.
+
+    Other errors, such as a lock timeout or a full disk, are not caught.
+    """
     return f"BEGIN {statements} EXCEPTION WHEN {_MISFIT} THEN {otherwise} END;"
 
 
 def execute(statement: str) -> str:
-    """Any statement as one of PL/pgSQL."""
+    """Wrap an SQL statement in PL/pgSQL's EXECUTE."""
     return f"EXECUTE {literal(statement)};"
 
 
@@ -93,7 +96,11 @@ def with_application_path(oid: str, code: str) -> str:
 
 
 def as_owner(scratch: str, table: Name, code: str) -> str:
-    """Return PL/pgSQL that runs `code` as the owner of `table`. `scratch` is as in `Link.make`."""
+    """Return PL/pgSQL that runs `code` as the owner of `table`.
+
+    This keeps the table's functions from running as superuser. `scratch` is an unused name for a temporary
+    schema. It is "" if the login is not a superuser, and `code` is then returned unchanged.
+    """
     if not scratch:
         return code
     body = literal(f"BEGIN {code} RETURN 0; END")
@@ -117,22 +124,23 @@ class Link:
 
     @property
     def state(self) -> str:
-        """An expression for its `LinkState`."""
-        both = f"({self.table.oid}, {self.other.oid})"
-        found = f"'made' FROM pg_inherits WHERE (inhparent, inhrelid) = {both}"
+        """An SQL expression that gives the `LinkState` of this link in the current database."""
+        oids = f"({self.table.oid}, {self.other.oid})"
+        lookup = f"'made' FROM pg_inherits WHERE (inhparent, inhrelid) = {oids}"
         if self.key:
-            found = (
-                f"CASE WHEN convalidated OR {self._unchecked} THEN 'made' ELSE 'not valid' END"
-                f" FROM pg_constraint WHERE (conrelid, confrelid) = {both} AND conname = {literal(self.key)}"
+            lookup = (
+                f"CASE WHEN convalidated OR {self._is_unchecked} THEN 'made' ELSE 'not valid' END"
+                f" FROM pg_constraint WHERE (conrelid, confrelid) = {oids} AND conname = {literal(self.key)}"
             )
-        return f"coalesce((SELECT {found}), (SELECT 'missing' WHERE {both} IS NOT NULL), 'no table')"
+        return f"coalesce((SELECT {lookup}), (SELECT 'missing' WHERE {oids} IS NOT NULL), 'no table')"
 
     @property
-    def _unchecked(self) -> bool:
+    def _is_unchecked(self) -> bool:
+        """Whether the foreign key was already NOT VALID or NOT ENFORCED in the dump."""
         return self.statement.endswith((" NOT VALID;\n", " NOT ENFORCED;\n"))
 
     @property
-    def _validate(self) -> str:
+    def _validate_sql(self) -> str:
         return f"ALTER TABLE {self.table.sql} VALIDATE CONSTRAINT {identifier(self.key)};"
 
     @property
@@ -146,17 +154,21 @@ class Link:
         return list(zip(own, referred, strict=True))
 
     def make(self, scratch: str) -> str:
-        """SQL that makes as much of it as fits. A superuser gives a free name for a `scratch` schema."""
+        """Return SQL that creates the link if it is missing, as far as the current data allows.
+
+        A foreign key that cannot be checked is created NOT VALID. A link that does not fit at all is skipped.
+        A superuser passes an unused schema name as `scratch`, so that the checks run as the table's owner.
+        """
 
         def by_owner(statement: str) -> str:
             return as_owner(scratch, self.table, with_application_path(self.table.oid, execute(statement)))
 
         comment = execute(self.comment) if self.comment else ""
-        if self._unchecked:
+        if self._is_unchecked:
             attempts = attempt(execute(self.statement) + comment)
         elif self.key:
             # an owner who may not refer to the other table may still validate the key
-            validate = f"IF sqlstate = '42501' THEN {attempt(by_owner(self._validate))} END IF;"
+            validate = f"IF sqlstate = '42501' THEN {attempt(by_owner(self._validate_sql))} END IF;"
             not_valid = execute(self.statement.removesuffix(";\n") + " NOT VALID")
             otherwise = attempt(not_valid + comment) + validate
             attempts = attempt(by_owner(self.statement) + comment, otherwise)
@@ -166,7 +178,10 @@ class Link:
         return f"DO {literal(code)};\n"
 
     def remove(self, scratch: str) -> str:
-        """The statement that removes it. `scratch` is as in `make`."""
+        """Return SQL that drops the foreign key or detaches the partition.
+
+        A superuser passes an unused schema name as `scratch`, so that the table's owner does the detaching.
+        """
         if self.key:
             return f"ALTER TABLE {self.table.sql} DROP CONSTRAINT {identifier(self.key)};\n"
         # this evaluates the partition key, and must see all rows that refer to the partition
@@ -175,7 +190,7 @@ class Link:
         return f"DO {literal(f'BEGIN {code} END')};\n"
 
     def shortfall(self, state: LinkState) -> str:
-        """What a person has to know and do; "" if nothing."""
+        """Return a message on what is wrong with the link in `state`, and how to fix it; "" if nothing."""
         statement = self.statement.replace("\n    ADD ", " ADD ", 1).strip()
         match state:
             case LinkState.MADE:
@@ -183,7 +198,7 @@ class Link:
             case LinkState.NOT_VALID:
                 return (
                     f"{self} is NOT VALID: not all of its rows could be matched in {self.other}. New rows are"
-                    f" checked. Correct the old ones, then run: {self._validate}"
+                    f" checked. Correct the old ones, then run: {self._validate_sql}"
                 )
             case LinkState.MISSING:
                 return f"not restored: {self}. The server refuses this, and says why: {statement}"
@@ -192,13 +207,17 @@ class Link:
 
 
 def links_in(statements: Iterable[str]) -> Sequence[Link]:
-    """The links that these statements make, each with its comment."""
+    """Return the foreign keys and partition attachments that `statements` create, each with its comment."""
+    # Keyed by the table, and the name of its foreign key or of its partition.
     links: dict[tuple[Name, str | Name], Link] = {}
     for text in statements:
-        if found := _FOREIGN_KEY.fullmatch(text) or _ATTACH.fullmatch(text):
-            key = unquote(found["key"]) if found.re is _FOREIGN_KEY else ""
-            link = Link(Name.of(found["table"]), Name.of(found["other"]), key, text)
+        if match := _FOREIGN_KEY.fullmatch(text) or _ATTACH.fullmatch(text):
+            key = unquote(match["key"]) if match.re is _FOREIGN_KEY else ""
+            link = Link(Name.of(match["table"]), Name.of(match["other"]), key, text)
             links[link.table, key or link.other] = link
-        elif (found := _COMMENT.fullmatch(text)) and (of := (Name.of(found[2]), unquote(found[1]))) in links:
-            links[of] = replace(links[of], comment=text)
+        elif match := _COMMENT.fullmatch(text):
+            constraint, table = match.groups()
+            commented = (Name.of(table), unquote(constraint))
+            if commented in links:
+                links[commented] = replace(links[commented], comment=text)
     return list(links.values())

@@ -1,4 +1,4 @@
-"""Finds and replaces the names with a schema in a statement of pg_dump. Pure."""
+"""Finds and replaces the schema-qualified names in a statement of pg_dump. Pure."""
 
 from __future__ import annotations
 
@@ -21,24 +21,27 @@ _TOKEN = re.compile(
 
 
 def unquote(word: str) -> str:
-    """The text of an identifier or a string."""
-    return word[1:-1].replace(word[0] * 2, word[0]) if word[0] in "\"'" else word
+    """Return an SQL identifier or string without its quotes, and with doubled quotes made single."""
+    quote = word[0]
+    if quote not in "\"'":
+        return word
+    return word[1:-1].replace(quote + quote, quote)
 
 
 class Name(NamedTuple):
-    """An object in a schema."""
+    """The name of an object, with its schema."""
 
     schema: str
     name: str
 
     @classmethod
     def of(cls, dotted: str) -> Name:
-        """From what `DOTTED` has matched."""
+        """Parse a qualified name such as ``public."Orders"``."""
         return cls(*map(unquote, re.findall(WORD, dotted)))
 
     @property
     def sql(self) -> str:
-        """For statements."""
+        """The name quoted for use in SQL."""
         return f"{identifier(self.schema)}.{identifier(self.name)}"
 
     @property
@@ -52,18 +55,25 @@ class Name(NamedTuple):
 
 
 def _name_in(token: re.Match[str]) -> Name | None:
+    """Return the qualified name in a token, also in ``'public.t'::regclass``; None for other tokens."""
     text = unquote(token["regclass"]) if token["regclass"] else token["name"]
     return Name.of(text) if text and re.fullmatch(DOTTED, text) else None
 
 
 def names_in(statement: str, *, functions: bool = True) -> list[Name]:
-    """In their order; not those of the system, nor those in strings and the bodies of functions."""
+    """Return the qualified names in `statement` in order; without `functions`, skip those that are called.
+
+    Names in pg_catalog, in plain strings and in the bodies of functions are left out.
+    """
     names = (_name_in(token) for token in _TOKEN.finditer(statement) if functions or not token["call"])
     return [name for name in names if name and name.schema != "pg_catalog"]
 
 
 def renamed(statement: str, names: Mapping[Name, Name]) -> str:
-    """`statement` with other names of relations. A function may have the name of a table, and keeps it."""
+    """Return `statement` with relations renamed according to `names`.
+
+    Function calls are not changed, because a function may have the same name as a table.
+    """
 
     def replace(token: re.Match[str]) -> str:
         name = _name_in(token)

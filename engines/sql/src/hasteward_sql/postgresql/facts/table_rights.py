@@ -1,4 +1,4 @@
-"""The owners and privileges of some tables, out of the section ``rights``. Pure."""
+"""Extracts the owners and privileges of some tables from the section ``rights``. Pure."""
 
 from __future__ import annotations
 
@@ -21,13 +21,13 @@ _GRANT = re.compile(
     rf"(?:SET LOCAL SESSION AUTHORIZATION (?P<by>{WORD}); )?GRANT (?P<what>[A-Z]+(?: \({WORD}\))?) ON {_OF}"
     rf" TO (?:PUBLIC|(?P<role>{WORD}))(?P<option> WITH GRANT OPTION)?;"
 )
-#: the privileges on a table before PostgreSQL 17
-_ALL = 7
+#: the number of privileges on a table before PostgreSQL 17
+_TABLE_PRIVILEGE_COUNT = 7
 
 
 @dataclass(frozen=True, slots=True)
 class Grant:
-    """No `grantee` is PUBLIC, and no `grantor` the owner."""
+    """A granted privilege. An empty `grantee` means PUBLIC, and an empty `grantor` means the owner."""
 
     privilege: str
     grantee: str
@@ -37,27 +37,29 @@ class Grant:
 
 @dataclass(slots=True)
 class Rights:
-    """Of one object. Unless they were `revoked`, the owner has its default privileges besides the grants."""
+    """The owner and grants of an object. The owner also has its default privileges, unless `revoked`."""
 
     owner: str = ""
     revoked: bool = False
     grants: list[Grant] = field(default_factory=list)
 
     def lacking(self, roles: Collection[str]) -> set[str]:
-        """The grantees that are not among `roles`."""
+        """Return the grantees that are not among the existing `roles`, apart from PUBLIC and the owner."""
         return {grant.grantee for grant in self.grants} - {"", self.owner, *roles}
 
     def statements(self, name: Name, owner: str, roles: Collection[str], *, maintain: bool) -> Iterator[str]:
-        """Grant them to those of `roles`, with `owner` in the place of the former one. With `maintain`,
-        whoever had all privileges gets that new one too.
+        """Yield the statements that grant these privileges on `name`, skipping grantees not in `roles`.
+
+        `owner` takes the place of the former owner. With `maintain`, a role that had all privileges also gets
+        MAINTAIN, which is new in PostgreSQL 17.
         """
-        grants, lacking = list(self.grants), self.lacking(roles)
+        lacking = self.lacking(roles)
+        grants = [grant for grant in self.grants if grant.grantee not in lacking]
         if maintain:
-            held = Counter((one.grantee, one.grantor) for one in grants if one.privilege.isalpha())
-            grants += [Grant("MAINTAIN", whom, "", "") for (whom, _), count in held.items() if count == _ALL]
+            grants += _maintain_grants(grants)
         if self.revoked:
             yield f"REVOKE ALL ON {name.sql} FROM {identifier(owner)};\n"
-        for grant in (grant for grant in grants if grant.grantee not in lacking):
+        for grant in grants:
             role = owner if grant.grantee == self.owner else grant.grantee
             whom = identifier(role) if grant.grantee else "PUBLIC"
             sql = f"GRANT {grant.privilege} ON {name.sql} TO {whom}{grant.option};"
@@ -67,21 +69,33 @@ class Rights:
             yield f"{sql}\n"
 
 
+def _maintain_grants(grants: list[Grant]) -> list[Grant]:
+    """Return a grant of MAINTAIN for each role that has all older table privileges from one grantor."""
+    # A privilege on a column, such as "SELECT (id)", does not count.
+    counts = Counter((grant.grantee, grant.grantor) for grant in grants if grant.privilege.isalpha())
+    grantees = [grantee for (grantee, _), count in counts.items() if count == _TABLE_PRIVILEGE_COUNT]
+    return [Grant("MAINTAIN", grantee, grantor="", option="") for grantee in grantees]
+
+
 def read_rights(section: Chunks, names: Collection[Name]) -> dict[Name, Rights]:
-    """The rights of each of `names`. Reads the section to its end."""
-    rights = {name: Rights() for name in names}
+    """Return the owner and privileges of each of `names`. Reads the section ``rights`` to its end."""
+    rights_by_name = {name: Rights() for name in names}
     for _, statement in parts(section):
         text = decoded(statement)
-        if found := _IF_EXISTS.fullmatch(text):
-            text = unquote(found[1]).replace("\\\\", "\\").removeprefix("BEGIN ")
-        found = _OWNER.match(text) or _REVOKE.match(text) or _GRANT.match(text)
-        if found is None or (of := rights.get(Name.of(found["of"]))) is None:
+        if do_block := _IF_EXISTS.fullmatch(text):
+            text = unquote(do_block[1]).replace("\\\\", "\\").removeprefix("BEGIN ")
+        match = _OWNER.match(text) or _REVOKE.match(text) or _GRANT.match(text)
+        if match is None:
             continue
-        if found.re is not _GRANT:
-            # the sequence of a column has no statement for its owner
-            of.owner = unquote(found["role"])
-            of.revoked |= found.re is _REVOKE
+        rights = rights_by_name.get(Name.of(match["of"]))
+        if rights is None:
+            continue
+        if match.re is _GRANT:
+            grantee = unquote(match["role"]) if match["role"] else ""
+            grantor = unquote(match["by"]) if match["by"] else ""
+            rights.grants.append(Grant(match["what"], grantee, grantor, match["option"] or ""))
         else:
-            grantee, grantor = (unquote(role) if role else "" for role in found.group("role", "by"))
-            of.grants.append(Grant(found["what"], grantee, grantor, found["option"] or ""))
-    return rights
+            # The sequence of a column has no OWNER TO, so its owner is taken from the REVOKE.
+            rights.owner = unquote(match["role"])
+            rights.revoked |= match.re is _REVOKE
+    return rights_by_name

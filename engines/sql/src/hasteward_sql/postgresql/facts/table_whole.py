@@ -1,4 +1,4 @@
-"""Everything in a dump that belongs to one table. Pure."""
+"""Finds everything in a dump that belongs to one table. Pure."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
+from typing import NamedTuple
 
 from hasteward_sql.postgresql.facts.table import Statement, Table
 from hasteward_sql.postgresql.facts.table_links import Link, links_in
@@ -35,11 +36,11 @@ _CASCADES = re.compile(r"CREATE (?:OR REPLACE |MATERIALIZED )?(?:VIEW|FUNCTION) 
 
 
 class Kind(Enum):
-    """What has a name of its own in a schema."""
+    """The kinds of objects that belong to a table and have their own name in a schema."""
 
     TABLE = auto()
     STATISTICS = auto()
-    #: one that a default uses, and that belongs to none of the table's columns
+    #: a sequence that a default uses, and that belongs to none of the table's columns
     SEQUENCE = auto()
     SERIAL = auto()
     IDENTITY = auto()
@@ -47,13 +48,16 @@ class Kind(Enum):
 
     @property
     def follows(self) -> bool:
-        """Whether it always has the schema and the owner of its table."""
+        """Whether such an object always has the schema and the owner of its table."""
         return self in {Kind.SERIAL, Kind.IDENTITY, Kind.INDEX}
 
 
 @dataclass(slots=True)
 class WholeTable:
-    """The `statements` create the `objects`. `dependents` is what else DROP ... CASCADE takes along."""
+    """A table with the `objects` that belong to it, and the `statements` that create them.
+
+    `dependents` describes the other objects that DROP TABLE ... CASCADE would remove.
+    """
 
     table: Table
     objects: dict[Name, Kind]
@@ -63,69 +67,116 @@ class WholeTable:
 
     @property
     def schemas(self) -> list[str]:
-        """Those of the objects."""
+        """The schemas that contain the table's objects, sorted."""
         return sorted({name.schema for name in self.objects})
 
     def staged(self, own: str) -> dict[Name, Name]:
-        """Where each object is built. Each schema has its own stand-in, since names may repeat."""
+        """Map each object to its name in a staging schema. These schemas are named `own` plus a number.
+
+        Each original schema gets its own staging schema, because two schemas may use the same name.
+        """
         schemas = {schema: f"{own}_{number}" for number, schema in enumerate(self.schemas, 1)}
         return {name: Name(schemas[name.schema], name.name) for name in self.objects}
 
 
 def is_required(statement: str, *, force: bool) -> bool:
-    """Whether the table must not go live without it."""
+    """Return whether a restored table must not go live if `statement` fails.
+
+    With `force`, a permissive policy may fail: without it, users see fewer rows, never more.
+    """
     return bool(_REQUIRED.match(statement)) and not (force and _PERMISSIVE.match(statement))
 
 
+class _NamedStatement(NamedTuple):
+    """A statement with the qualified names in it, of which there is at least one."""
+
+    statement: Statement
+    names: list[Name]
+
+
 def whole_table(table: Table, existing: Collection[Name] = ()) -> WholeTable:
-    """`table` with its partitions and sequences, but for the `existing` sequences."""
-    named = [(one, names) for one in table.statements if (names := names_in(one.text))]
-    links = links_in(one.text for one, _ in named)
+    """Collect the partitions, sequences, indexes, links and dependents of `table` from its dump.
+
+    Sequences in `existing` are left out, because the database still has them.
+    """
+    named = []
+    for statement in table.statements:
+        if names := names_in(statement.text):
+            named.append(_NamedStatement(statement, names))
+    links = links_in(statement.text for statement, _ in named)
     parents = {link.other: link.table for link in links if not link.key}
-    created = (names[0] for one, names in named if _TABLE.match(one.text))
+    created = (names[0] for statement, names in named if _TABLE.match(statement.text))
     tables = {name: Kind.TABLE for name in created if table.qualified in _lineage(name, parents)}
-    # dropping a partition drops the foreign keys into the tables above it
+    # Dropping a partition also drops the foreign keys into the tables above it.
     referred = {*tables, *_lineage(table.qualified, parents)}
-    outer = [link for link in links if not link.key and (link.table in tables) != (link.other in tables)]
-    outer += [link for link in links if link.key and (link.table in tables or link.other in referred)]
-    linking = {text for link in outer for text in (link.statement, link.comment)}
+    # An attachment is only a link if it crosses the boundary of the restored tables.
+    attachments = [
+        link for link in links if not link.key and (link.table in tables) != (link.other in tables)
+    ]
+    foreign_keys = [link for link in links if link.key and (link.table in tables or link.other in referred)]
     sequences = {name: kind for name, kind in _sequences(named, tables) if name not in existing}
-    whole, cascade = WholeTable(table, tables | sequences, outer), set[Name]()
-    for one, names in named:
-        text = one.text
-        if text in linking or (_OWNED_BY.match(text) and sequences.get(names[0]) is not Kind.SERIAL):
-            continue
-        if _OF_RELATION.match(text) and names[-1 if text.startswith(_STATISTICS) else 0] in whole.objects:
-            whole.statements.append(one)
-            whole.objects |= _created(text, names)
-        elif not text.startswith(("COMMENT ", "ALTER INDEX ")) and (
-            cascade.intersection(names) or whole.objects.keys() & names_in(text, functions=False)
-        ):
-            whole.dependents.append(
-                f"a column or default of {one.title}" if _TABLE.match(text) else one.title
-            )
-            cascade.update(names[:1] if _CASCADES.match(text) else ())
+    whole = WholeTable(table, objects=tables | sequences, links=attachments + foreign_keys)
+    _assign_statements(whole, named, sequences)
     return whole
 
 
+def _assign_statements(
+    whole: WholeTable, named: Sequence[_NamedStatement], sequences: Mapping[Name, Kind]
+) -> None:
+    """Add to `whole` the statements about its own objects, and list the other objects that depend on them.
+
+    The statements of links are skipped, because links are created separately.
+    """
+    link_statements = {link.statement for link in whole.links} | {link.comment for link in whole.links}
+    # These views and functions depend on the table, and so does whatever uses them.
+    cascade: set[Name] = set()
+    for statement, names in named:
+        text = statement.text
+        if text in link_statements:
+            continue
+        if _OWNED_BY.match(text) and sequences.get(names[0]) is not Kind.SERIAL:
+            continue
+        # CREATE STATISTICS names its table last.
+        subject = names[-1] if text.startswith(_STATISTICS) else names[0]
+        if _OF_RELATION.match(text) and subject in whole.objects:
+            whole.statements.append(statement)
+            whole.objects |= _created_objects(text, names)
+        elif text.startswith(("COMMENT ", "ALTER INDEX ")):
+            continue
+        elif cascade.intersection(names) or whole.objects.keys() & names_in(text, functions=False):
+            title = statement.title
+            whole.dependents.append(f"a column or default of {title}" if _TABLE.match(text) else title)
+            if _CASCADES.match(text):
+                cascade.add(names[0])
+
+
 def _lineage(name: Name, parents: Mapping[Name, Name]) -> list[Name]:
-    return [name, *(_lineage(parents[name], parents) if name in parents else ())]
+    """Return the table `name`, followed by the partitioned tables above it."""
+    if name not in parents:
+        return [name]
+    return [name, *_lineage(parents[name], parents)]
 
 
-def _sequences(
-    named: Sequence[tuple[Statement, list[Name]]], tables: Collection[Name]
-) -> Iterator[tuple[Name, Kind]]:
-    used = {name for _, names in named if names[0] in tables for name in names}
-    for one, names in named:
-        if _SEQUENCE.match(one.text) and names[0] in used:
+def _sequences(named: Sequence[_NamedStatement], tables: Collection[Name]) -> Iterator[tuple[Name, Kind]]:
+    """Yield the sequences that `tables` use. A sequence that a column owns is yielded again as `SERIAL`."""
+    used: set[Name] = set()
+    for _, names in named:
+        if names[0] in tables:
+            used.update(names)
+    for statement, names in named:
+        if _SEQUENCE.match(statement.text) and names[0] in used:
             yield names[0], Kind.SEQUENCE
-        elif _OWNED_BY.match(one.text) and names[1] in tables:
+        elif _OWNED_BY.match(statement.text) and names[1] in tables:
             yield names[0], Kind.SERIAL
 
 
-def _created(text: str, names: Sequence[Name]) -> dict[Name, Kind]:
-    if found := _INDEX.match(text):
-        return {Name(names[0].schema, unquote(found[1] or found[2])): Kind.INDEX}
+def _created_objects(text: str, names: Sequence[Name]) -> dict[Name, Kind]:
+    """Return the index, identity sequence or statistics object that a statement creates, if any.
+
+    `names` are the qualified names in `text`. An index gets the schema of its table, which is named first.
+    """
+    if index := _INDEX.match(text):
+        return {Name(names[0].schema, unquote(index[1] or index[2])): Kind.INDEX}
     if _IDENTITY.match(text):
         return {names[1]: Kind.IDENTITY}
     return {names[0]: Kind.STATISTICS} if text.startswith(_STATISTICS) else {}

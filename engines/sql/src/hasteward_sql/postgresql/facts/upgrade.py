@@ -30,7 +30,7 @@ class Upgrade:
         return 0 < self.source < major <= self.target
 
     def comparable_counts(self, counts: Mapping[str, int] | None) -> Mapping[str, int] | None:
-        """The object counts that both versions agree on."""
+        """Return the object `counts` without the kinds that the two versions count differently."""
         if counts is None:
             return None
         comparable = dict(counts)
@@ -40,7 +40,11 @@ class Upgrade:
         return comparable
 
     def rights(self, section: bytes, tag: str) -> bytes:
-        """The section ``rights`` for the target. It prints what `lost_privileges` finds by `tag`."""
+        """Adapt the section ``rights`` to a newer target version.
+
+        The schema "public" stays as open as it was. A privilege on an object that the target lacks prints a
+        message with `tag`, which `lost_privileges` finds.
+        """
         if self.source == self.target:
             return section
         if self.crosses(CLOSED_PUBLIC_FROM) and _has_initial_public(section):
@@ -50,7 +54,7 @@ class Upgrade:
 
 
 def lost_privileges(output: str, tag: str) -> list[str]:
-    """The server's messages about objects that had privileges in the source, and that the target lacks."""
+    """Return the distinct messages in `output` about objects with privileges that the target server lacks."""
     return list(dict.fromkeys(re.findall(f"{tag} lacks: (.*)", output)))
 
 
