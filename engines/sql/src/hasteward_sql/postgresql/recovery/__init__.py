@@ -1,3 +1,4 @@
-"""Point-in-time recovery. `pgbackrest` does it on a host; `history`, `live`, `plan` and `recovered` serve any
-kind of archive.
+"""Point-in-time recovery.
+
+`pgbackrest` recovers on a host. `history`, `live`, `plan` and `recovered` serve any kind of archive.
 """

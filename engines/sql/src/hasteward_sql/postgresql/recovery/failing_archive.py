@@ -32,9 +32,11 @@ _FAILURES = "SELECT json_build_array(coalesce(last_failed_wal, ''), failed_count
 
 @dataclass(frozen=True, slots=True)
 class ArchiveReach:
-    """No moment after `time` can be recovered; None if that is unknown. If `is_exact`, `time` itself can.
+    """The end of a WAL archive whose archiver fails.
 
-    The archiver's `last_success` is only shown: its statistics miss what it archives during a shutdown.
+    No moment after `time` can be recovered; None means that the end is unknown. If `is_exact`, `time` itself
+    can be recovered. The archiver's `last_success` is only shown, because its statistics miss what it
+    archives during a shutdown.
     """
 
     time: datetime | None

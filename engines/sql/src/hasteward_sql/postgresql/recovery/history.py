@@ -11,25 +11,26 @@ from hasteward import Refused
 
 
 def parse_lsn(text: str) -> int:
-    """The position that PostgreSQL writes as ``16/B374D848``."""
+    """Convert an LSN such as ``16/B374D848`` to a byte position in the WAL."""
     high, low = text.split("/")
     return int(high, 16) << 32 | int(low, 16)
 
 
 def format_lsn(position: int) -> str:
-    """The reverse of `parse_lsn`."""
+    """Format a byte position in the WAL as an LSN, such as ``16/B374D848``."""
     return f"{position >> 32:X}/{position & 0xFFFFFFFF:X}"
 
 
 def in_utc(time: datetime) -> str:
-    """A time in a message, as ``--at`` takes it."""
+    """Format a time for a message, in a form that ``--at`` accepts."""
     return f"{time.astimezone(UTC).replace(tzinfo=None)} UTC"
 
 
 @dataclass(frozen=True, slots=True)
 class BaseBackup:
-    """A physical backup. It `ended` in that second, at position `stop` of `timeline`. `repository` is the
-    number of the one that has it, if there can be several.
+    """A physical backup that covers the WAL positions from `start` to `stop`, ending on `timeline`.
+
+    `ended` is precise to the second. `repository` is the number of the repository that holds the backup.
     """
 
     name: str
@@ -42,7 +43,7 @@ class BaseBackup:
 
     @property
     def earliest(self) -> datetime:
-        """The first moment that surely follows it."""
+        """The first moment that is certainly after the backup, whose end is only known to the second."""
         return self.ended + timedelta(seconds=1)
 
 
@@ -62,10 +63,12 @@ class WalHistory:
     @property
     def forks(self) -> list[tuple[int, int]]:
         """Each earlier timeline with the position at which it was left, oldest first."""
-        return [(int(old), parse_lsn(at)) for old, at in re.findall(r"(?m)^(\d+)\s+(\w+/\w+)", self.text)]
+        # A line reads: "1  0/3000158  no recovery target specified"
+        entries = re.findall(r"(?m)^(\d+)\s+(\w+/\w+)", self.text)
+        return [(int(timeline), parse_lsn(lsn)) for timeline, lsn in entries]
 
     def timeline_at(self, position: int) -> int:
-        """The timeline on which this byte was written."""
+        """Return the timeline on which the WAL byte at `position` was written."""
         timeline = self.timeline
         # newest first: after a recovery to an earlier time, a fork can precede that of its parent
         for parent, fork in reversed(self.forks):
@@ -75,18 +78,25 @@ class WalHistory:
         return timeline
 
     def segment(self, number: int) -> str:
-        """The file with that segment. One with a fork is whole only on the later timeline."""
+        """Return the file name of the WAL segment with this `number`.
+
+        A segment that contains a fork is complete only on the later timeline, so its last byte decides.
+        """
         high, low = divmod(number, 2**32 // self.segment_size)
-        return f"{self.timeline_at((number + 1) * self.segment_size - 1):08X}{high:08X}{low:08X}"
+        last_byte = (number + 1) * self.segment_size - 1
+        return f"{self.timeline_at(last_byte):08X}{high:08X}{low:08X}"
 
     def usable(self, backups: Iterable[BaseBackup]) -> list[BaseBackup]:
-        """Those that are not on an abandoned branch, oldest first."""
-        ours = (backup for backup in backups if self.timeline_at(backup.stop - 1) == backup.timeline)
-        return sorted(ours, key=lambda backup: backup.stop)
+        """Return the backups that lie on this history and not on an abandoned timeline, oldest first."""
+        on_history = (backup for backup in backups if self.timeline_at(backup.stop - 1) == backup.timeline)
+        return sorted(on_history, key=lambda backup: backup.stop)
 
 
 def choose_backup(usable: list[BaseBackup], time: datetime | None) -> BaseBackup:
-    """The newest of `usable`, which is not empty, that ended before `time`."""
+    """Return the newest backup that ended before `time`, or raise Refused. None means the present.
+
+    `usable` is sorted oldest first, and is not empty.
+    """
     if time is None:
         return usable[-1]
     if before := [backup for backup in usable if backup.earliest <= time]:

@@ -1,4 +1,4 @@
-"""What a recovery needs of the live primary: its history, and its newest WAL in the archive."""
+"""Reads the live primary's timeline history, and gets its newest WAL archived for a recovery."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ SELECT json_build_object('now', clock_timestamp(), 'position', lsn, 'timeline', 
 FROM pg_stat_archiver, pg_current_wal_lsn() lsn, left(pg_walfile_name(lsn), 8) timeline
 """
 #: a transaction with an id writes a commit record, though it changes nothing
-_MARK = """
+_COMMIT_AND_SWITCH_WAL = """
 SET synchronous_commit = local;
 SELECT txid_current() \\gset
 SELECT txid_current(), clock_timestamp() AS moment, pg_sleep(0.001) \\gset
@@ -37,8 +37,10 @@ _ATTEMPTS = 3
 
 @dataclass(frozen=True, slots=True)
 class WalState:
-    """A primary at the time `now` of its own clock. `archived` is when its archiver last succeeded, if that
-    is known. `archive_command` is "" if it archives nothing, and may hold a secret.
+    """The state of a primary's WAL and archiver, at the time `now` of its own clock.
+
+    `archived` is when the archiver last succeeded, if that is known. `archive_command` is "" if archiving is
+    off, and may contain a secret.
     """
 
     now: datetime
@@ -49,7 +51,10 @@ class WalState:
     failing: bool
 
     def require_past(self, time: datetime | None) -> None:
-        """Commits bear the time of the server's clock, which may be behind ours."""
+        """Raise Refused if `time` is in the future by the server's clock.
+
+        Commits carry the time of that clock, which may be behind ours.
+        """
         if time and time > self.now:
             raise Refused(
                 f"{in_utc(time)} has not come yet by the server's clock, which shows {in_utc(self.now)}",
@@ -59,7 +64,7 @@ class WalState:
 
 
 def read_wal_state(context: EngineContext, login: Login) -> WalState:
-    """`login` is a superuser's, on a primary."""
+    """Read a primary's WAL position, timeline history and archiver status. Needs a superuser."""
     row = query(context, login, _STATE)
     return WalState(
         now=datetime.fromisoformat(row["now"]),
@@ -76,7 +81,7 @@ def archive_now(context: EngineContext, login: Login, hint: str) -> datetime:
 
     Only a later commit shows that a moment was reached. `hint` is for an archiver that fails.
     """
-    printed = run_script(context, login, _MARK, what="switching to a new WAL segment")
+    printed = run_script(context, login, _COMMIT_AND_SWITCH_WAL, what="switching to a new WAL segment")
     moment, failures, segment = printed.strip().splitlines()[-1].split("|")
     await_archived(context, login, segment, failures=int(failures), hint=hint)
     return datetime.fromisoformat(moment)
@@ -87,15 +92,21 @@ def await_archived(context: EngineContext, login: Login, segment: str, *, failur
 
     Raises Refused once a whole round of attempts has failed, or if the archiver hangs.
     """
-    sql, clock = _ARCHIVER.format(literal(f"pg_wal/archive_status/{segment}.ready")), context.clock
-    failed_before, archived_before, since = failures, None, clock.monotonic()
+    sql = _ARCHIVER.format(literal(f"pg_wal/archive_status/{segment}.ready"))
+    clock = context.clock
+    failed_before = failures
+    archived_before = None
+    last_progress = clock.monotonic()
     while True:
         done, archived, failed, failed_segment = query(context, login, sql)
         if done:
             return
-        if archived_before not in {None, archived}:
-            failed_before, since = failed, clock.monotonic()
-        archived_before, waited = archived, clock.monotonic() - since
+        if archived_before is not None and archived != archived_before:
+            # The archiver is working through older segments, so failures and time count from here.
+            failed_before = failed
+            last_progress = clock.monotonic()
+        archived_before = archived
+        waited = clock.monotonic() - last_progress
         if failed - failed_before >= _ATTEMPTS or waited > context.tuning.stall_seconds:
             why = f"fails on {failed_segment}" if failed > failed_before else f"hangs for {waited:.0f} s now"
             raise Refused(

@@ -63,9 +63,14 @@ class ArchivedServer:
 
 
 def window(context: EngineContext, server: Server) -> RecoveryWindow:
-    """From the oldest base backup until now. Raises Refused if the archiver fails."""
-    live = _read(context, server)
-    earliest, state = live.backups[0].earliest, live.state
+    """Return the period that can be recovered: from the oldest base backup until now.
+
+    Raises Refused if the archiver fails, if a repository cannot be read, or if a recovery would endanger the
+    live server.
+    """
+    live = _read_archived_server(context, server)
+    earliest = live.backups[0].earliest
+    state = live.state
     if state.failing:
         until = in_utc(state.archived) if state.archived else "its last success"
         raise Refused(
@@ -86,11 +91,15 @@ def recover(
     options: RecoveryOptions,
     destination_of: Callable[[ClusterRef, Server], Destination],
 ) -> PlannedRecovery:
-    """Implements the hook `recover`."""
+    """Check that the requested moment can be recovered, and return the plan with a function that runs it.
+
+    This implements the hook `recover`. `destination_of` describes the live server as the destination of the
+    restore that may follow.
+    """
     if options.restore:
         # Refuse a standby or a pooler as a restore does, so that no backup is suggested instead.
         destination_of(cluster, server)
-    live = _read(context, server)
+    live = _read_archived_server(context, server)
     live.state.require_past(options.target.time)
     backup = choose_backup(live.backups, options.target.time)
     setup = read_setup(context, live.stanza.place, server, options.scratch)
@@ -105,25 +114,30 @@ def recover(
     notes = _check_process_1(context, live.host, force=options.force)
     plan = Plan(f"recover {cluster}", steps, notes=tuple(notes))
     plan = with_restore(context, destination_of(cluster, server), plan, options)
-    require_scratch_space(context, _room(live, backup), beside=live.host, user=live.stanza.owner)
+    require_scratch_space(context, _space_needed(live, backup), beside=live.host, user=live.stanza.owner)
     if live.state.failing:
         note = _check_archiver(context, live, setup, options.target.time)
         plan = replace(plan, notes=(note, *plan.notes))
-    return PlannedRecovery(plan, partial(_start, context, cluster, live, options, backup=backup, setup=setup))
+    return PlannedRecovery(
+        plan, partial(_run_recovery, context, cluster, live, options, backup=backup, setup=setup)
+    )
 
 
-def _room(live: ArchivedServer, backup: BaseBackup) -> int:
+def _space_needed(live: ArchivedServer, backup: BaseBackup) -> int:
+    """Return the bytes that the scratch folder needs: the base backup, some WAL, and a reserve."""
     return backup.size + OVERLAP + 2 * BATCH * live.state.history.segment_size + SPARE
 
 
 def _check_archiver(
     context: EngineContext, live: ArchivedServer, setup: ReplaySetup, moment: datetime | None
 ) -> str:
-    """Return the plan's note about an archiver that has failed. Raises Refused if `moment` needs it."""
-    place, hint = (
-        like_scratch(context, live.host, live.stanza.owner, setup.programs),
-        live.stanza.hint("check"),
-    )
+    """Return the plan's note about a failing archiver.
+
+    If the archive ends before `moment`, this waits for the archiver's next attempts, and raises Refused if
+    they fail too.
+    """
+    place = like_scratch(context, live.host, live.stanza.owner, setup.programs)
+    hint = live.stanza.hint("check")
     reach = read_reach(context, live.state, place=place, directory=live.server.directory, stops_at="COMMIT")
     if live.stanza.repositories > 1:
         return f"the archiver fails, and {reach}, unless one of the repositories has later WAL: {hint}"
@@ -134,8 +148,10 @@ def _check_archiver(
 
 
 def _check_process_1(context: EngineContext, host: HostRef, *, force: bool) -> list[str]:
-    """Notes for the plan. Process 1 inherits the scratch server and the workers of a pgBackRest that has
-    ended, and PostgreSQL takes a child that fails for a crashed session.
+    """Raise Refused if the live server is process 1 of its container; with `force`, return a note instead.
+
+    Process 1 inherits the scratch server and any orphaned workers of pgBackRest. PostgreSQL treats a child
+    that fails as a crashed session, and restarts.
     """
     if capture(context, host, ["cat", "/proc/1/comm"]).stdout.strip() not in {b"postgres", b"postmaster"}:
         return []
@@ -149,7 +165,11 @@ def _check_process_1(context: EngineContext, host: HostRef, *, force: bool) -> l
     return [risk]
 
 
-def _read(context: EngineContext, server: Server) -> ArchivedServer:
+def _read_archived_server(context: EngineContext, server: Server) -> ArchivedServer:
+    """Read the live server's WAL state, its pgBackRest stanza, and the base backups on its history.
+
+    Raises Refused unless a superuser is connected to a primary on its own host, and there is such a backup.
+    """
     login = server.login
     if login.address.remote or login.pooled or not isinstance(login.place, HostRef):
         hint = "connect to the server itself, on its host: --via 'ssh HOST' without --db-host"
@@ -162,7 +182,8 @@ def _read(context: EngineContext, server: Server) -> ArchivedServer:
     stanza = find_stanza(context, login.place, server, state.archive_command)
     for why in stanza.unread:
         context.reporter.emit(Warned("recovery.repository", f"going on without pgBackRest's {why}"))
-    if not (backups := state.history.usable(stanza.backups)):
+    backups = state.history.usable(stanza.backups)
+    if not backups:
         raise Refused(
             f"{stanza} has no base backup that leads to the server's timeline {state.history.timeline}",
             hint=stanza.hint("backup"),
@@ -172,7 +193,7 @@ def _read(context: EngineContext, server: Server) -> ArchivedServer:
 
 
 @contextmanager
-def _start(
+def _run_recovery(
     context: EngineContext,
     cluster: ClusterRef,
     live: ArchivedServer,
@@ -181,29 +202,39 @@ def _start(
     backup: BaseBackup,
     setup: ReplaySetup,
 ) -> Iterator[RecoveredPostgres]:
-    stanza, history, asked = live.stanza, live.state.history, options.target.time
+    """Restore `backup` into a scratch folder, replay the WAL, and yield the recovered server.
+
+    Without a requested time, the newest WAL is archived first, and the present is recovered.
+    """
+    stanza = live.stanza
+    history = live.state.history
+    requested_time = options.target.time
     archive = partial(archive_now, context, live.server.login, stanza.hint("check"))
-    moment = asked or archive()
-    room = _room(live, backup)
-    with scratch_folder(context, setup.programs, room, beside=live.host, user=stanza.owner) as location:
+    moment = requested_time or archive()
+    space = _space_needed(live, backup)
+    with scratch_folder(context, setup.programs, space, beside=live.host, user=stanza.owner) as location:
         wal = WalReader(context, location, stanza, history, backup)
         context.reporter.emit(PhaseStarted("recover", f"restoring base backup {backup.name}"))
         _restore_files(wal)
-        if not asked and backup.timeline != history.timeline:
+        if not requested_time and backup.timeline != history.timeline:
             _require_history_file(wal, live.server.directory)
         context.reporter.emit(PhaseStarted("recover", "reading and replaying the WAL"))
-        last = wal.last_commit(moment, archive if asked else None)
+        last = wal.last_commit(moment, archive if requested_time else None)
         server = replay(wal, setup, last)
-        time, position = (last.time, last.position) if last else (backup.ended, backup.stop)
-        keep = partial(_keep, context, cluster, location, server.login)
+        time = last.time if last else backup.ended
+        position = last.position if last else backup.stop
+        keep = partial(_keep_server, context, cluster, location, server.login)
         reached = LastCommit(time, format_lsn(position))
         yield RecoveredPostgres(context, server, reached, keep, for_restore=options.saves)
 
 
 def _restore_files(wal: WalReader) -> None:
-    backup, argv = wal.backup, wal.stanza.restore(wal.backup, wal.location.folder)
+    """Restore the base backup into the scratch folder, reporting the progress that pgBackRest prints."""
+    backup = wal.backup
+    argv = wal.stanza.restore(backup, wal.location.folder)
 
     def report(printed: bytes | memoryview) -> None:
+        """Report the last percentage in lines such as ``restore file PATH (8KB, 42.50%)``."""
         if shares := re.findall(rb", (\d+)[.\d]*%\)", printed):
             wal.context.reporter.emit(Progress("recover", backup.size * int(shares[-1]) // 100, backup.size))
 
@@ -214,8 +245,13 @@ def _restore_files(wal: WalReader) -> None:
 
 
 def _require_history_file(wal: WalReader, directory: str) -> None:
-    """We replay with the live server's copy. A test of the archive must not depend on that server."""
-    name, folder = wal.history.file, wal.location.folder
+    """Raise Refused if the archive lacks the history file of the live timeline.
+
+    Our replay uses the live server's copy. A test of the archive must not pass only because that server still
+    exists.
+    """
+    name = wal.history.file
+    folder = wal.location.folder
     argv = [*wal.stanza.archive_get(folder), name, f"{folder}/{name}"]
     if capture(wal.context, wal.location.place, argv).exit_status:
         raise Refused(
@@ -225,7 +261,10 @@ def _require_history_file(wal: WalReader, directory: str) -> None:
         )
 
 
-def _keep(context: EngineContext, cluster: ClusterRef, location: ScratchLocation, login: Login) -> KeptServer:
+def _keep_server(
+    context: EngineContext, cluster: ClusterRef, location: ScratchLocation, login: Login
+) -> KeptServer:
+    """Let the recovered server outlive the run, with fsync and autovacuum on; return how to connect."""
     run_script(context, login, _DURABLE, what="making the recovered server durable")
     psql = ["psql", "-h", login.host, "-p", "5432", "-U", login.user, "-d", login.home]
     return KeptServer(keep_scratch(context, cluster, location), scratch_command(location, psql))

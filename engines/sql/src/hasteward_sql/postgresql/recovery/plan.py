@@ -1,5 +1,6 @@
-"""What the live server alone tells of the restore that follows a recovery, so that nobody waits an hour for
-a refusal. That restore checks everything again.
+"""Checks and plans the restore that follows a recovery, as far as the live server alone allows.
+
+So nobody waits an hour for a replay only to get a refusal. The restore checks everything again.
 """
 
 from __future__ import annotations
@@ -47,56 +48,97 @@ SELECT to_json(array(SELECT json_build_array(nspname, relname)
 def with_restore(
     context: EngineContext, destination: Destination, plan: Plan, asked: RecoveryOptions
 ) -> Plan:
-    """`plan` with what that restore gives up, and with the unlogged tables. Raises as its gates would."""
-    login, texts, options = destination.login, destination.texts, asked.restore
-    found = survey(context, login)
-    databases = _selected(found, asked.selection)
+    """Return a recovery's `plan` with notes on unlogged tables, and with what its restore will replace.
+
+    Whatever would make that restore refuse is raised now, before the long replay.
+    """
+    login = destination.login
+    options = asked.restore
+    server = survey(context, login)
+    databases = _selected_databases(server, asked.selection)
     unlogged = unlogged_by_database(context, login, [live.name for live in databases if live.connectable])
-    notes = [*plan.notes, *(note for item in unlogged.items() for note in unlogged_notes(*item))]
+    notes: list[str] = []
+    for database, tables in unlogged.items():
+        notes += unlogged_notes(database, tables)
     if options is None:
-        return replace(plan, notes=tuple(notes))
-    require_free(context, login, found.holders)
-    gates.check_name(options.rename)
-    gates.check_commits(texts, found)
-    if not options.as_superuser:
-        gates.check_restricts(destination)
-    context = with_free_job(context, found)
+        return replace(plan, notes=(*plan.notes, *notes))
+
+    _check_destination(context, destination, server, options)
+    context = with_free_job(context, server)
     replaced = []
     if options.table:
-        if not databases:
-            raise no_database(texts.whole, options.databases[0])
-        replacement = _check_table(context, login, options)
+        replacement = _check_table_restore(context, destination, databases, unlogged, options)
         if replacement:
-            check_logged([".".join(replacement.table.name)], unlogged.get(databases[0].name, ()))
             replaced.append(replacement.gives_up)
-            notes = [*plan.notes, *replacement.notes()]
-        check_table_admission(context, destination, databases[0], options)
-    elif (taken := found.databases.get(options.rename)) and not taken.incomplete:
-        raise gates.name_taken(f"{texts.whole} has a database {options.rename} already")
-    absent = [name for name in options.databases if name not in found.databases]
-    notes += [_absent_database_note(name, found, asked) for name in absent]
-    notes += _server_notes(found, options, asked)
+            # The table is logged, so the notes on unlogged tables do not apply.
+            notes = list(replacement.notes())
+    else:
+        _check_new_name(destination, server, options.rename)
+    absent = [name for name in options.databases if name not in server.databases]
+    notes += [_absent_database_note(name, server, asked) for name in absent]
+    notes += _server_notes(server, options, asked)
     if not options.table:
-        names = [*(live.name for live in databases), *absent]
+        names = [live.name for live in databases] + absent
         is_renamed = bool(options.rename) and [options.rename] != names
         notes += vacancy_notes(
-            check_admission(context, destination, found, options, names, needs_staging=is_renamed)
+            check_admission(context, destination, server, options, names, needs_staging=is_renamed)
         )
-    if options.only_adds:
-        databases = [live for live in found.databases.values() if live.name == options.rename]
-    for number, live in enumerate(() if options.table else databases, 1):
-        resumed = live.subscriptions if options.original_is_gone else ()
-        gates.check_bound(texts, live, copy=options.is_copy, resumed=resumed)
-        check_unlogged(context, login, live, unlogged.get(live.name, ()), force=options.force)
-        notes += blocker_notes(live.lock_holders)
-        now = Live(live.size, live.sessions, live.applications, live.activity)
-        item = Replacement(live.name, kept_name(context.run.job, number, live.name), now)
-        replaced.append(gives_up(item, now, keep_old=options.keep_old))
-    return replace(plan, gives_up=tuple(replaced), notes=tuple(notes), after=restores_of(found).last)
+        if options.only_adds:
+            databases = [live for live in server.databases.values() if live.name == options.rename]
+        for number, live in enumerate(databases, 1):
+            resumed = live.subscriptions if options.original_is_gone else ()
+            gates.check_bound(destination.texts, live, copy=options.is_copy, resumed=resumed)
+            check_unlogged(context, login, live, unlogged.get(live.name, ()), force=options.force)
+            notes += blocker_notes(live.lock_holders)
+            usage = Live(live.size, live.sessions, live.applications, live.activity)
+            item = Replacement(live.name, kept_name(context.run.job, number, live.name), usage)
+            replaced.append(gives_up(item, usage, keep_old=options.keep_old))
+    return replace(
+        plan, gives_up=tuple(replaced), notes=(*plan.notes, *notes), after=restores_of(server).last
+    )
+
+
+def _check_destination(
+    context: EngineContext, destination: Destination, server: Survey, options: RestoreOptions
+) -> None:
+    """Raise if the server is locked or cannot commit, if the new name is invalid, or if psql is too old."""
+    require_free(context, destination.login, server.holders)
+    gates.check_name(options.rename)
+    gates.check_commits(destination.texts, server)
+    if not options.as_superuser:
+        gates.check_restricts(destination)
+
+
+def _check_new_name(destination: Destination, server: Survey, name: str) -> None:
+    """Raise if a database has the `name` given with ``--as``, unless a restore has left it incomplete."""
+    existing = server.databases.get(name)
+    if existing and not existing.incomplete:
+        raise gates.name_taken(f"{destination.texts.whole} has a database {name} already")
+
+
+def _check_table_restore(
+    context: EngineContext,
+    destination: Destination,
+    databases: list[LiveDatabase],
+    unlogged: dict[str, list[str]],
+    options: RestoreOptions,
+) -> RowReplacement | None:
+    """Raise if the table cannot be restored into the selected database, the first of `databases`.
+
+    Returns the planned replacement of a live table's rows, or None if the table will be added.
+    """
+    if not databases:
+        raise no_database(destination.texts.whole, options.databases[0])
+    database = databases[0]
+    replacement = _check_table_name(context, destination.login, options)
+    if replacement:
+        check_logged([".".join(replacement.table.name)], unlogged.get(database.name, ()))
+    check_table_admission(context, destination, database, options)
+    return replacement
 
 
 def _server_notes(server: Survey, options: RestoreOptions, asked: RecoveryOptions) -> list[str]:
-    """What the restore does, or does not do, beside the databases that the plan names."""
+    """Return notes on how the restore affects roles, server-wide settings and the database postgres."""
     if options.table:
         return []
     expected = None
@@ -115,9 +157,10 @@ def _server_notes(server: Survey, options: RestoreOptions, asked: RecoveryOption
 
 
 def _absent_database_note(name: str, server: Survey, asked: RecoveryOptions) -> str:
-    """Tell a dropped database from a mistyped name, as far as the last backup before the moment can.
+    """Return a note about a requested database that the live server does not have.
 
-    This never refuses: a database that was created and dropped since that backup is only in the WAL.
+    The last backup before the moment helps to tell a dropped database from a mistyped name. This never
+    refuses: a database that was created and dropped since that backup is only in the WAL.
     """
     evidence = "the live server does not have it"
     with suppress(HastewardError):  # the recovery needs no backup
@@ -127,20 +170,24 @@ def _absent_database_note(name: str, server: Survey, asked: RecoveryOptions) -> 
             if name in backup.manifest.catalog.get("databases", ()):
                 return f"database {name} is gone from the live server; backup {short_id} has it"
             evidence = f"neither the live server nor backup {short_id} has it"
-    names = some_of([database.name for database in _selected(server, Selection())])
+    names = some_of([database.name for database in _selected_databases(server, Selection())])
     return (
         f"database {name} is unknown: {evidence}. Unless it was dropped or renamed after that moment, the"
         f" run fails after the replay. The server has {names}"
     )
 
 
-def _selected(found: Survey, selection: Selection) -> list[LiveDatabase]:
-    names = selection.databases or user_databases(found) or BUILTIN_DATABASES[:1]
-    return [live for name, live in found.databases.items() if name in names and selection.holds(name)]
+def _selected_databases(server: Survey, selection: Selection) -> list[LiveDatabase]:
+    """Return the selected live databases: by default the user databases, or postgres if there are none."""
+    names = selection.databases or user_databases(server) or BUILTIN_DATABASES[:1]
+    return [live for name, live in server.databases.items() if name in names and selection.holds(name)]
 
 
-def _check_table(context: EngineContext, login: Login, options: RestoreOptions) -> RowReplacement | None:
-    """Refuse a name that is taken, or return the replacement of the live table's rows."""
+def _check_table_name(context: EngineContext, login: Login, options: RestoreOptions) -> RowReplacement | None:
+    """Plan to replace the rows of the live table that ``--table`` names; None if a table will be added.
+
+    Raises if the name of the table to add is taken.
+    """
     namesakes = query(context, login, _NAMED.format(literal(options.table)), database=options.databases[0])
     if namesakes and not options.rename:
         name = Name(*namesakes[0])

@@ -45,12 +45,15 @@ _DAMAGE = re.compile(
 
 
 def require_on_history(context: EngineContext, login: Login, live: WalHistory) -> WalHistory:
-    """The history of the promoted server, whose last fork is where replay ended. Raises Refused if that is on
-    an abandoned branch, which PostgreSQL follows without an error.
+    """Raise Refused if the replay ended on a timeline that the `live` server has abandoned.
+
+    PostgreSQL follows such a branch without an error. Returns the history of the promoted server, whose last
+    fork is where the replay ended.
     """
     reached = read_wal_state(context, login).history
     _, end = reached.forks[-1]
-    if (timeline := reached.timeline_at(end - 1)) != live.timeline_at(end - 1):
+    timeline = reached.timeline_at(end - 1)
+    if timeline != live.timeline_at(end - 1):
         raise Refused(
             f"the replay ended at {format_lsn(end)} of timeline {timeline}, which has not led to the live"
             f" server on timeline {live.timeline}",
@@ -61,7 +64,10 @@ def require_on_history(context: EngineContext, login: Login, live: WalHistory) -
 
 
 def roll_back_prepared(context: EngineContext, login: Login) -> None:
-    """They were not committed at the moment, and their locks would stop a dump."""
+    """Roll back the prepared transactions in a recovered server, and warn about them.
+
+    They were not committed at the recovered moment, and their locks would block a dump.
+    """
     databases = query(context, login, _PREPARED)
     for name in sorted(set(databases)):
         run_script(context, login, _ROLL_BACK, what="rolling back prepared transactions", database=name)
@@ -71,7 +77,7 @@ def roll_back_prepared(context: EngineContext, login: Login) -> None:
 
 
 def unlogged_by_database(context: EngineContext, login: Login, names: Sequence[str]) -> dict[str, list[str]]:
-    """``schema.table`` of the unlogged tables in each of these databases."""
+    """Return the unlogged tables, as ``schema.table``, for each of the databases in `names`."""
     listed = unlogged_tables(context, login, names)
     return {
         name: [entry.removeprefix(f"{name}: ") for entry in listed if entry.startswith(f"{name}: ")]
@@ -81,7 +87,10 @@ def unlogged_by_database(context: EngineContext, login: Login, names: Sequence[s
 
 @dataclass(frozen=True, slots=True)
 class RecoveredPostgres:
-    """Implements `hasteward.RecoveredServer`. A dump `for_restore` has whole databases only."""
+    """A promoted scratch server. Implements `hasteward.RecoveredServer`.
+
+    If it is dumped `for_restore`, a database that was half dropped or half loaded is refused.
+    """
 
     context: EngineContext
     server: Server
@@ -90,7 +99,7 @@ class RecoveredPostgres:
     for_restore: bool = True
 
     def dump(self, sink: DumpSink, options: DumpOptions) -> DumpProof:
-        """Like a backup; the catalog also names the unlogged tables, for the gate of a restore."""
+        """Dump the recovered server like a backup. Raises Refused if its data files turn out damaged."""
         try:
             return self._dump(sink, options)
         except RunFailed as error:
@@ -103,26 +112,36 @@ class RecoveredPostgres:
             ) from error
 
     def _dump(self, sink: DumpSink, options: DumpOptions) -> DumpProof:
-        context, login, release = self.context, self.server.login, self.server.release
-        found = read_globals(context, login)
+        """Dump the selected databases, and list their unlogged tables in the catalog.
+
+        A recovery leaves these tables empty, which a restore must know before it replaces their live rows.
+        """
+        context = self.context
+        login = self.server.login
+        release = self.server.release
+        server_globals = read_globals(context, login)
         if self.for_restore:
-            _require_whole(found, options.selection)
-        choice = select(context, login, release.major, found, options.selection)
+            _require_complete_databases(server_globals, options.selection)
+        choice = select(context, login, release.major, server_globals, options.selection)
         options.announce(choice.names)
-        writer, catalog = write(context, Source(login, release, in_recovery=False), sink, found, choice)
+        writer, catalog = write(
+            context, Source(login, release, in_recovery=False), sink, server_globals, choice
+        )
         for name, tables in unlogged_by_database(context, login, choice.names).items():
             catalog["databases"][name]["unlogged"] = tables
         return DumpProof(str(login), release.text, writer.sections, catalog)
 
 
-def _require_whole(found: Globals, selection: Selection) -> None:
-    rows = {str(row["datname"]): row for row in found.databases}
-    of_users = [name for name, row in rows.items() if not has_our_name(name, row["comment"])]
-    for name in filter(selection.holds, selection.databases or of_users):
+def _require_complete_databases(server_globals: Globals, selection: Selection) -> None:
+    """Raise if a selected database did not exist at the recovered moment, or was being dropped or loaded."""
+    rows = {str(row["datname"]): row for row in server_globals.databases}
+    user_databases = [name for name, row in rows.items() if not has_our_name(name, row["comment"])]
+    for name in filter(selection.holds, selection.databases or user_databases):
         if name not in rows:
+            existing = choose_databases(server_globals).names
             raise InvalidInput(
                 f"database {name} did not exist at that moment",
-                hint=f"give another --at, or one of these: {', '.join(choose_databases(found).names)}",
+                hint=f"give another --at, or one of these: {', '.join(existing)}",
                 code="recovery.no_such_database",
             )
         dropped = rows[name]["datconnlimit"] == INVALID

@@ -6,7 +6,6 @@ import re
 import shlex
 from collections.abc import Mapping
 from dataclasses import dataclass
-from itertools import starmap
 
 from hasteward import (
     DrillOptions,
@@ -29,12 +28,17 @@ from hasteward_sql.postgresql.scratch import ISOLATED
 
 #: Without hot standby, the limits of the source need not be matched, however they were raised in the WAL.
 #: Without workers, a preloaded library runs no job.
-_FIXED = ISOLATED | {"hot_standby": "off", "max_worker_processes": "0", "lc_messages": "C"}
+_FIXED_SETTINGS = ISOLATED | {"hot_standby": "off", "max_worker_processes": "0", "lc_messages": "C"}
 #: settings that name a path or a command, or steer the replay or the log that we read
 _RESERVED = re.compile(r"(recovery_target|include|primary_|log).*|.*_(file|directory|directories|command)")
-_USUAL = {"huge_pages": "off", "dynamic_shared_memory_type": "mmap", "fsync": "off", "autovacuum": "off"}
+_DEFAULT_SETTINGS = {
+    "huge_pages": "off",
+    "dynamic_shared_memory_type": "mmap",
+    "fsync": "off",
+    "autovacuum": "off",
+}
 _LOGIN_TRIGGERS_FROM = 17
-#: our own role may be younger than the moment
+#: The bootstrap superuser is preferred, because our own role may not have existed at the recovered moment.
 _LIVE = f"""
 SELECT json_build_array((SELECT setting FROM pg_config WHERE name = 'BINDIR'), {CONFIGURATION},
  coalesce((SELECT rolname FROM pg_roles WHERE oid = 10 AND rolcanlogin), user),
@@ -70,7 +74,7 @@ done 2>/dev/null
 echo "$s" "$(free)" "$(exec grep -c 'restored log file' log)" "$(exec wc -c <log)"
 [ $s != ended ] || grep -E 'FATAL|PANIC|ERROR|signal|invalid value|unrecognized' log | head -n 3 >&2
 """
-#: the live server may be on the same disk
+#: bytes that must stay free, because the live server may be on the same disk
 SPARE = 256 * 1024**2
 
 
@@ -84,74 +88,112 @@ class ReplaySetup:
 
 
 def read_setup(context: EngineContext, place: HostRef, server: Server, options: DrillOptions) -> ReplaySetup:
-    """Like the live `server`, as far as a replay and a dump depend on it."""
-    given, major = {name.lower(): value for name, value in options.settings}, server.release.major
-    if fixed := [name for name in given if name in _FIXED or _RESERVED.fullmatch(name)]:
+    """Return the programs, settings and superuser for a scratch server that replays the WAL of `server`.
+
+    Raises InvalidInput for a setting that would break its isolation, and Untried if the programs are missing
+    or have another major version.
+    """
+    user_settings = {name.lower(): value for name, value in options.settings}
+    major = server.release.major
+    if fixed := [name for name in user_settings if name in _FIXED_SETTINGS or _RESERVED.fullmatch(name)]:
         raise InvalidInput(
             f"{', '.join(fixed)} cannot be set: the scratch server must stay isolated", code="setting.invalid"
         )
     programs, recorded, superuser, prepared = query(context, server.login, _LIVE)
     programs = options.programs or programs
     answer = capture(context, place, ["sh", "-c", _VERSIONS, "sh", programs])
-    if answer.exit_status or set(map(int, re.findall(rb"\(PostgreSQL\) (\d+)", answer.stdout))) != {major}:
+    versions = {int(version) for version in re.findall(rb"\(PostgreSQL\) (\d+)", answer.stdout)}
+    if answer.exit_status or versions != {major}:
         raise Untried(
             f"{programs} in {place} lacks postgres, pg_ctl or pg_waldump of PostgreSQL {major}",
             hint=f"--programs /usr/lib/postgresql/{major}/bin",
             code="scratch.programs",
         )
-    # the limit may have been higher at the moment
-    settings = _USUAL | recorded | {"max_prepared_transactions": str(prepared + 100)}
+    # The limit may have been higher at the recovered moment.
+    settings = _DEFAULT_SETTINGS | recorded | {"max_prepared_transactions": str(prepared + 100)}
     if major >= _LOGIN_TRIGGERS_FROM:
         settings["event_triggers"] = "off"
-    return ReplaySetup(programs, settings | given | _FIXED, superuser)
+    return ReplaySetup(programs, settings | user_settings | _FIXED_SETTINGS, superuser)
 
 
 def replay(wal: WalReader, setup: ReplaySetup, last: WalCommit | None) -> Server:
-    """The server with everything up to `last`; without one, up to the end of the backup."""
-    context, history, place, folder = wal.context, wal.history, wal.location.place, wal.location.folder
-    settings = {
-        **setup.settings,
-        **({"recovery_target_lsn": format_lsn(last.position)} if last else {"recovery_target": "immediate"}),
-        "recovery_target_timeline": str(history.timeline),
-        # a paused server would hold the locks of unfinished transactions
-        "recovery_target_action": "promote",
-        "restore_command": "sh ../fetch %f %p",
-        "unix_socket_directories": f'"{folder}/run"',
-    }
-    words = (folder, history.file, history.text, shlex.join(wal.stanza.archive_get(folder)))
-    lines = "\n".join(starmap(configuration_line, settings.items()))
-    answer = capture(context, place, ["sh", "-c", _START, "sh", *words], feed=f"{lines}\n")
+    """Start a server on the restored base backup, replay up to the commit `last`, and return it promoted.
+
+    If `last` is None, the replay stops at the end of the backup.
+    """
+    context = wal.context
+    place = wal.location.place
+    folder = wal.location.folder
+    arguments = (folder, wal.history.file, wal.history.text, shlex.join(wal.stanza.archive_get(folder)))
+    configuration = _replay_configuration(wal, setup, last)
+    answer = capture(context, place, ["sh", "-c", _START, "sh", *arguments], feed=f"{configuration}\n")
     if answer.exit_status:
         raise Untried(f"the scratch server did not start: {one_line(answer.stderr)}")
-    _wait(wal, (last.position if last else wal.backup.stop) - wal.backup.start)
+    end = last.position if last else wal.backup.stop
+    _wait_for_promotion(wal, total=end - wal.backup.start)
     variables = ("PGPORT=5432", "PGHOSTADDR=")
     login = Login(place, setup.superuser, f"{folder}/run", variables=variables, algorithm=answer.algorithm)
     server = connect(context, login)
     if server.directory != f"{folder}/data":
         raise Untried("psql has reached another server than the scratch server", hint="unset PGSERVICE")
-    reason = require_on_history(context, server.login, history).text.strip().rpartition("\t")[2]
-    after = re.fullmatch(r"after LSN (\S+)", reason)
-    if not (after and parse_lsn(after[1]) == last.position if last else reason == "reached consistency"):
+    _require_target_reached(wal, server.login, last)
+    roll_back_prepared(context, server.login)
+    return server
+
+
+def _replay_configuration(wal: WalReader, setup: ReplaySetup, last: WalCommit | None) -> str:
+    """Return the postgresql.conf of a server that replays up to `last`, or else to the backup's end."""
+    target = {"recovery_target_lsn": format_lsn(last.position)} if last else {"recovery_target": "immediate"}
+    settings = {
+        **setup.settings,
+        **target,
+        "recovery_target_timeline": str(wal.history.timeline),
+        # A paused server would hold the locks of unfinished transactions.
+        "recovery_target_action": "promote",
+        "restore_command": "sh ../fetch %f %p",
+        "unix_socket_directories": f'"{wal.location.folder}/run"',
+    }
+    return "\n".join(configuration_line(name, value) for name, value in settings.items())
+
+
+def _require_target_reached(wal: WalReader, login: Login, last: WalCommit | None) -> None:
+    """Raise Refused unless the replay stopped exactly at `last`, or at the backup's end if that is None.
+
+    The promoted server's history file ends with the reason for the stop, such as "after LSN 0/3000158".
+    """
+    history = require_on_history(wal.context, login, wal.history)
+    reason = history.text.strip().rpartition("\t")[2]
+    if last:
+        stop = re.fullmatch(r"after LSN (\S+)", reason)
+        is_reached = stop is not None and parse_lsn(stop[1]) == last.position
+    else:
+        is_reached = reason == "reached consistency"
+    if not is_reached:
         raise Refused(
             f"the replay has not stopped at the last commit of that moment, but: {reason}",
             hint=wal.stanza.hint("verify"),
             code="recovery.not_reached",
         )
-    roll_back_prepared(context, server.login)
-    return server
 
 
-def _wait(wal: WalReader, total: int) -> None:
-    context, clock = wal.context, wal.context.clock
-    logged, since = "", clock.monotonic()
+def _wait_for_promotion(wal: WalReader, total: int) -> None:
+    """Wait until the scratch server is promoted, reporting its progress through `total` bytes of WAL.
+
+    Raises if the disk fills up, the server exits, or its log stops growing. The archive is blamed for an exit
+    only if settings, memory and signals cannot explain it.
+    """
+    context = wal.context
+    clock = context.clock
+    previous_log_size = ""
+    last_progress = clock.monotonic()
     while True:
         answer = capture(context, wal.location.place, ["sh", "-c", _WATCH, "sh", wal.location.folder])
         if answer.exit_status:
             raise Untried(f"the folder of the scratch server is gone: {one_line(answer.stderr)}")
-        state, free, segments, log = answer.stdout.decode().strip("\n").split(" ")
+        state, free_kib, segments, log_size = answer.stdout.decode().strip("\n").split(" ")
         if state == "ready":
             return
-        if int(free) * 1024 < SPARE:
+        if int(free_kib) * 1024 < SPARE:
             raise unreadable("the replay", "No space left", "")
         if state == "ended":
             # up to its first segment, the server has read little but its settings
@@ -159,11 +201,12 @@ def _wait(wal: WalReader, total: int) -> None:
                 hint = "--scratch-setting NAME=VALUE changes its settings"
                 raise Untried(f"the scratch server has ended: {one_line(answer.stderr)}", hint=hint)
             raise unreadable("the archived WAL", answer.stderr, wal.stanza.hint("verify"))
-        if log != logged:
-            logged, since = log, clock.monotonic()
+        if log_size != previous_log_size:
+            previous_log_size = log_size
+            last_progress = clock.monotonic()
             done = min(int(segments) * wal.history.segment_size, total)
             context.reporter.emit(Progress("replay WAL", done, total))
-        elif clock.monotonic() - since > context.tuning.stall_seconds:
+        elif clock.monotonic() - last_progress > context.tuning.stall_seconds:
             raise Untried(
                 f"the replay has made no progress for {context.tuning.stall_seconds:.0f} s",
                 hint="--stall-timeout waits longer",

@@ -1,4 +1,4 @@
-"""Finds the pgBackRest stanza of a live server, and words the commands that read from it."""
+"""Finds the pgBackRest stanza of a live server, and builds the commands that read from it."""
 
 from __future__ import annotations
 
@@ -38,7 +38,11 @@ _UNREAD = 99
 
 @dataclass(frozen=True, slots=True)
 class Stanza:
-    """`command` is pgBackRest with the options that lead to it. `place` runs it as the server's `owner`."""
+    """A pgBackRest stanza with its base backups.
+
+    `command` is pgBackRest with the options that select the stanza. `place` runs commands as the `owner` of
+    the server's data directory.
+    """
 
     name: str
     command: tuple[str, ...]
@@ -53,79 +57,106 @@ class Stanza:
         return f"pgBackRest stanza {self.name}"
 
     def hint(self, *words: str) -> str:
-        """A command for the user."""
+        """Return the pgBackRest command with the arguments `words`, for the user to paste into a shell."""
         return scratch_command(ScratchLocation(self.place, "", self.place), [*self.command, *words])
 
     def restore(self, backup: BaseBackup, folder: str) -> list[str]:
-        """Restores the files into `folder`, and prints a line for each."""
+        """Return the command that restores `backup` into the scratch `folder`, printing a line per file."""
+        resets = [f"--reset-{option}" for option in _RESET]
         return [
-            *self._within(folder),
-            *(f"--reset-{option}" for option in _RESET),
-            *(f"--repo={backup.repository}", f"--set={backup.name}", f"--tablespace-map-all={folder}/spaces"),
+            *self._scratch_command(folder),
+            *resets,
+            f"--repo={backup.repository}",
+            f"--set={backup.name}",
+            f"--tablespace-map-all={folder}/spaces",
             # The replay sets its own timeline. The archive's latest may be one that a test restore has left.
             "--target-timeline=current",
-            # a restore empties the spool, which the live archiver may be using
-            *(f"--spool-path={folder}/spool", "--log-level-console=detail", "restore"),
+            # A restore empties the spool, which the live archiver may be using.
+            f"--spool-path={folder}/spool",
+            "--log-level-console=detail",
+            "restore",
         ]
 
     def archive_get(self, folder: str) -> list[str]:
-        """Takes the name of a WAL file and an absolute path. Exits with 1 if the archive lacks it."""
-        return [*self._within(folder), "--no-archive-async", "--log-level-console=off", "archive-get"]
+        """Return the command that fetches a WAL file. Append the file's name and an absolute target path.
 
-    def _within(self, folder: str) -> list[str]:
+        The command exits with status 1 if the archive lacks the file.
+        """
+        return [
+            *self._scratch_command(folder),
+            "--no-archive-async",
+            "--log-level-console=off",
+            "archive-get",
+        ]
+
+    def _scratch_command(self, folder: str) -> list[str]:
+        """Return the pgBackRest command with its data and lock paths in `folder`, away from the live
+        server.
+        """
         paths = (f"--pg1-path={folder}/data", f"--lock-path={folder}/lock")
         return [*self.command, *_QUIET, *paths, "--reset-pg1-host"]
 
 
 def command_of(archive_command: str) -> list[str]:
-    """The program as the archiver calls it. Behind a script, it is the one on the PATH with its defaults."""
-    if not (program := _PROGRAM.search(archive_command)):
+    """Return the pgBackRest program in `archive_command`, with its stanza, config and repository options.
+
+    ``PGBACKREST_STANZA=main pgbackrest archive-push %p`` gives ``["pgbackrest", "--stanza=main"]``. If the
+    archiver calls a script instead, the program on the PATH is used with its defaults.
+    """
+    program = _PROGRAM.search(archive_command)
+    if not program:
         return ["pgbackrest"]
-    options = {
-        option or variable.lower().replace("_", "-"): value.strip("\"'")
-        for option, variable, value in _OPTION.findall(archive_command)
-    }
-    return [program[1], *(f"--{name}={value}" for name, value in options.items())]
+    options = {}
+    for option, variable, value in _OPTION.findall(archive_command):
+        name = option or variable.lower().replace("_", "-")
+        options[name] = value.strip("\"'")
+    flags = [f"--{name}={value}" for name, value in options.items()]
+    return [program[1], *flags]
 
 
 def switched_off(why: str, hint: str = "") -> Refused:
-    """The refusal for a server that is not set up for a recovery."""
+    """Return the refusal for a server that is not set up for point-in-time recovery."""
     usual = "set up pgBackRest: archive_mode=on, archive_command='pgbackrest --stanza=NAME archive-push %p'"
     return Refused(why, hint=hint or usual, code="recovery.off")
 
 
 def find_stanza(context: EngineContext, host: HostRef, server: Server, archive_command: str) -> Stanza:
-    """The stanza with the server's system identifier."""
+    """Ask pgBackRest for the stanza that has the server's system identifier and version.
+
+    Raises Refused unless there is exactly one, and Untried if the repository cannot be read.
+    """
     if not archive_command:
         raise switched_off(f"the server in {server.login} does not archive its WAL")
     # the server chooses the program and its configuration, so root must not run it
     owner = capture(context, host, ["stat", "-L", "-c", "%u", "--", server.directory]).stdout.decode().strip()
-    as_owner = "run it on the server's host as the server's user: --via 'sudo -u postgres'"
+    owner_hint = "run it on the server's host as the server's user: --via 'sudo -u postgres'"
     if owner in {"", "0"}:
-        raise switched_off(f"the data directory {server.directory} cannot be seen in {host}", as_owner)
-    place, command = like_scratch(context, host, owner, ""), command_of(archive_command)
+        raise switched_off(f"the data directory {server.directory} cannot be seen in {host}", owner_hint)
+    place = like_scratch(context, host, owner, "")
+    command = command_of(archive_command)
     answer = capture(context, place, [*command, *_QUIET, "--log-level-console=off", "--output=json", "info"])
     # with a wrong passphrase, its error quotes random bytes
     stanzas = [] if answer.exit_status else json.loads(answer.stdout.decode(errors="replace"), strict=False)
-    unread = tuple(
-        f"repo{repository['key']}: {first_error(repository['status']['message'])}"
-        for stanza in stanzas
-        for repository in stanza.get("repo", ())
-        if repository["status"]["code"] == _UNREAD
-    )
-    ours = [stanza for stanza in stanzas if _generations(stanza, server)]
-    if len(ours) == 1:
-        name = ours[0]["name"]
-        named = tuple(dict.fromkeys([*command, f"--stanza={name}"]))
-        backups = _backups(ours[0], _generations(ours[0], server))
-        return Stanza(name, named, place, owner, backups, unread, len(ours[0].get("repo", ())))
-    if ours or not _PROGRAM.search(archive_command):
+    unread = _repository_errors(stanzas)
+    matching = [stanza for stanza in stanzas if _generations(stanza, server)]
+    if len(matching) == 1:
+        stanza = matching[0]
+        return Stanza(
+            name=stanza["name"],
+            command=tuple(dict.fromkeys([*command, f"--stanza={stanza['name']}"])),
+            place=place,
+            owner=owner,
+            backups=_backups(stanza, _generations(stanza, server)),
+            unread=unread,
+            repositories=len(stanza.get("repo", ())),
+        )
+    if matching or not _PROGRAM.search(archive_command):
         hint = "if a script calls pgBackRest: --via 'env PGBACKREST_CONFIG=FILE PGBACKREST_STANZA=NAME'"
         raise switched_off("archive_command names no stanza of pgBackRest", hint)
     check = Stanza("", tuple(command), place, owner, ()).hint("check")
     if answer.exit_status or unread:
         why = unread[0] if unread else first_error(answer.stderr)
-        hint = as_owner if "Permission denied" in why else check
+        hint = owner_hint if "Permission denied" in why else check
         raise Untried(f"pgBackRest cannot read its repository in {host}: {why}", hint=hint)
     raise Refused(
         f"pgBackRest has no stanza for this server, whose system identifier is {server.system_id}",
@@ -134,13 +165,30 @@ def find_stanza(context: EngineContext, host: HostRef, server: Server, archive_c
     )
 
 
+def _repository_errors(stanzas: Sequence[Mapping[str, Any]]) -> tuple[str, ...]:
+    """Return a message for each repository that ``pgbackrest info`` could not read."""
+    errors = []
+    for stanza in stanzas:
+        for repository in stanza.get("repo", ()):
+            status = repository["status"]
+            if status["code"] == _UNREAD:
+                errors.append(f"repo{repository['key']}: {first_error(status['message'])}")
+    return tuple(errors)
+
+
 def first_error(printed: str) -> str:
-    """Without the lines of the configuration, which pgBackRest quotes if it cannot parse them."""
+    """Return the start of pgBackRest's error on one line.
+
+    Lines of the configuration, which pgBackRest quotes if it cannot parse them, are cut off.
+    """
     return one_line(re.sub(r"(?s)(at line \d+).*|\*\*\* .*", r"\1", printed))[:600]
 
 
 def _generations(stanza: Mapping[str, Any], server: Server) -> list[dict[str, int]]:
-    """A stanza also has the backups from before a pg_upgrade."""
+    """Return the IDs under which a stanza knows this server's system identifier and major version.
+
+    A stanza also holds the backups from before a pg_upgrade, under other IDs.
+    """
     return [
         {"id": entry["id"], "repo-key": entry["repo-key"]}
         for entry in stanza["db"]
@@ -149,6 +197,7 @@ def _generations(stanza: Mapping[str, Any], server: Server) -> list[dict[str, in
 
 
 def _backups(stanza: Mapping[str, Any], generations: Sequence[Mapping[str, int]]) -> tuple[BaseBackup, ...]:
+    """Return the stanza's base backups that belong to one of `generations` and have WAL positions."""
     return tuple(
         BaseBackup(
             name=backup["label"],
@@ -160,6 +209,6 @@ def _backups(stanza: Mapping[str, Any], generations: Sequence[Mapping[str, int]]
             repository=backup["database"]["repo-key"],
         )
         for backup in stanza["backup"]
-        # that of a stopped server has no position
+        # The backup of a stopped server has no WAL position.
         if backup["database"] in generations and backup.get("lsn", {}).get("stop")
     )

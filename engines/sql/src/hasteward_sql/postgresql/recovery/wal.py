@@ -75,7 +75,10 @@ class WalCommit:
 
 
 def unreadable(what: str, why: str, hint: str) -> Refused:
-    """The failure to get something from the archive, for which a full disk is no verdict."""
+    """Return the refusal for something that could not be read from the archive.
+
+    A full disk gets its own code, because it does not show that the archive is damaged.
+    """
     if "No space left" in why or "quota exceeded" in why:
         hint = "set TMPDIR on the server's host to a folder with more space"
         return Refused(f"the scratch server has no space left for {what}", hint=hint, code="recovery.space")
@@ -86,7 +89,7 @@ def unreadable(what: str, why: str, hint: str) -> Refused:
 
 @dataclass(frozen=True, slots=True)
 class WalReader:
-    """The WAL after a `backup` that has been restored into `location`."""
+    """Fetches and scans the archived WAL that follows a `backup` which was restored into `location`."""
 
     context: EngineContext
     location: ScratchLocation
@@ -95,42 +98,58 @@ class WalReader:
     backup: BaseBackup
 
     def last_commit(self, time: datetime, archive: Callable[[], object] | None) -> WalCommit | None:
-        """None if the backup has all commits up to `time`. `archive` brings the archive up to date; it is
-        called once if the WAL ends too early.
+        """Fetch WAL until a commit after `time` appears, and return the last commit before that commit.
+
+        Returns None if the base backup already has all commits up to `time`. If the archive ends too early,
+        `archive` is called once to bring it up to date; after that, Refused is raised.
         """
-        size, backup = self.history.segment_size, self.backup
-        number, start = backup.start // size, backup.start
+        size = self.history.segment_size
+        backup = self.backup
+        next_segment = backup.start // size
+        start = backup.start
         commits: dict[str, WalCommit] = {}
         tablespaces: list[int] = []
         while True:
-            count, why = self._fetch(number)
-            number += count
-            if count:
-                printed = self._scan(start, number * size, time)
+            fetched, fetch_error = self._fetch_batch(next_segment)
+            next_segment += fetched
+            if fetched:
+                printed = self._scan(start, next_segment * size, time)
                 for kind, position, at in re.findall(r"(last|later) (\S+) (.+)", printed):
                     commits[kind] = WalCommit(parse_lsn(position), datetime.fromisoformat(f"{at}Z"))
                 tablespaces += map(parse_lsn, re.findall(r"tablespace (\S+)", printed))
-                self.context.reporter.emit(Progress("read WAL", number * size - backup.start))
+                self.context.reporter.emit(Progress("read WAL", next_segment * size - backup.start))
             last = commits.get("last")
             if "later" in commits:
-                return self._checked(last, commits["later"], tablespaces)
-            start = max(start, number * size - OVERLAP, last.position if last else 0)
-            if why and archive:
+                return self._check_target(last, commits["later"], tablespaces)
+            start = max(start, next_segment * size - OVERLAP, last.position if last else 0)
+            if fetch_error and archive:
                 archive()
                 archive = None
-            elif why:
+            elif fetch_error:
                 reach = f"; the last commit before it is of {in_utc(last.time)}" if last else ""
-                what = f"WAL segment {self.history.segment(number)}"
-                raise unreadable(what, why + reach, self.stanza.hint("verify"))
+                what = f"WAL segment {self.history.segment(next_segment)}"
+                raise unreadable(what, fetch_error + reach, self.stanza.hint("verify"))
 
-    def _fetch(self, first: int) -> tuple[int, str]:
-        """How many segments in a row have arrived, and why the next one has not."""
-        history, folder = self.history, self.location.folder
-        reserve, questions = (self.backup.size + 2048 * MIB) // 1024, []
+    def _fetch_batch(self, first: int) -> tuple[int, str]:
+        """Fetch a batch of WAL segments in parallel, starting with the segment number `first`.
+
+        Returns how many consecutive segments arrived, and why the next did not ("" if all did). If space is
+        short, segments that were already scanned are deleted.
+        """
+        history = self.history
+        folder = self.location.folder
+        reserve_kib = (self.backup.size + 2048 * MIB) // 1024
+        questions = []
         for number in range(first, first + BATCH):
-            old = history.segment(max(0, number - BATCH - OVERLAP // history.segment_size - 1))
-            words = (folder, history.segment(number), str(history.segment_size), old, str(reserve))
-            argv = ["sh", "-c", _FETCH, "sh", *words, *self.stanza.archive_get(folder)]
+            scanned = history.segment(max(0, number - BATCH - OVERLAP // history.segment_size - 1))
+            arguments = (
+                folder,
+                history.segment(number),
+                str(history.segment_size),
+                scanned,
+                str(reserve_kib),
+            )
+            argv = ["sh", "-c", _FETCH, "sh", *arguments, *self.stanza.archive_get(folder)]
             questions.append(Question(self.location.place, argv))
         for count, answer in enumerate(capture_each(self.context, questions)):
             if isinstance(answer, HastewardError):
@@ -140,6 +159,11 @@ class WalReader:
         return BATCH, ""
 
     def _scan(self, start: int, end: int, time: datetime) -> str:
+        """Run pg_waldump between two WAL positions, and return a summary of the records around `time`.
+
+        Its lines are ``last LSN TIME`` for the last commit up to `time`, ``later LSN TIME`` for the first
+        commit after it, and ``tablespace LSN`` for each CREATE TABLESPACE before that.
+        """
         until = f"{time.astimezone(UTC):%Y-%m-%d %H:%M:%S.%f}"
         argv = ["sh", "-c", _SCAN, "sh", self.location.folder, format_lsn(start), format_lsn(end), until]
         answer = capture(self.context, self.location.place, argv)
@@ -147,8 +171,16 @@ class WalReader:
             raise unreadable("the archived WAL", answer.stderr.partition("\n")[0], self.stanza.hint("verify"))
         return answer.stdout.decode()
 
-    def _checked(self, last: WalCommit | None, later: WalCommit, tablespaces: list[int]) -> WalCommit | None:
-        backup, timeline_at = self.backup, self.history.timeline_at
+    def _check_target(
+        self, last: WalCommit | None, later: WalCommit, tablespaces: list[int]
+    ) -> WalCommit | None:
+        """Return the commit `last` as the target of the replay, or None if the base backup contains it.
+
+        `later` is the first commit after the requested time. Raises Refused if the replay would include that
+        commit, or a CREATE TABLESPACE (at the positions `tablespaces`). Warns if a fork lies before `later`.
+        """
+        backup = self.backup
+        timeline_at = self.history.timeline_at
         end = max(last.position if last else 0, backup.stop - 1)
         if later.position <= end:
             raise Refused(
