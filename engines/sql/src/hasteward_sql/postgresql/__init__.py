@@ -1,6 +1,8 @@
-"""PostgreSQL: dump of roles and databases as proven sections, restored beside the live databases and swapped
-by rename.
+"""Dumps and restores PostgreSQL servers.
 
-It knows database servers, not operators. The engine decides which member to use and knows what the operator
-declares.
+Roles and databases are dumped as sections, each with a checked digest. They are restored beside the live
+databases, and swapped in by renaming.
+
+This package deals with database servers, not with operators. The engine decides which member to use, and
+knows what the operator declares.
 """

@@ -13,39 +13,54 @@ from hasteward_sql.postgresql.facts.table import table_names
 from hasteward_sql.postgresql.facts.table_names import Name
 from hasteward_sql.postgresql.names import FORMAT
 
-#: A heading has no quotes, a space for a line break, and U+FFFD for other encodings. Such names are in doubt.
-_CERTAIN = re.compile(r"table ([^ .\ufffd]+)\.([^ .\ufffd]+)")
+#: pg_dump's headings omit quotes and replace line breaks by spaces, and other encodings read as U+FFFD.
+#: So a name from a heading is only reliable if it has no space, dot or U+FFFD.
+_UNAMBIGUOUS_TABLE = re.compile(r"table ([^ .\ufffd]+)\.([^ .\ufffd]+)")
 
 
 def contents(source: RestoreSource, place: tuple[str, ...], *, recursive: bool) -> Contents | None:
-    """Implements the hook."""
+    """List the databases or tables at the path `place` in a backup; None if it has another format."""
     manifest = source.manifest
     if manifest.format != FORMAT:
         return None
     sizes = {section.name: section.length for section in manifest.sections if section.kind == "database"}
-    return of_databases(sizes, partial(_tables, source), place, recursive=recursive)
+    return of_databases(sizes, partial(_table_items, source), place, recursive=recursive)
 
 
-def _tables(source: RestoreSource, database: str) -> Iterator[Item]:
-    catalog, parts = source.manifest.catalog, source.manifest.part_sizes(f"database:{database}")
-    entry, names = catalog["databases"][database], _names(source, database, parts)
-    emptied = {Name(*name) for name in entry.get("emptied", ())}
-    headings = {name: re.sub("[\r\n]", " ", str(name)) for name in names}
-    namesakes = Counter(headings.values())
-    for name, heading in headings.items():
-        unique = namesakes[heading] == 1
-        spelled = ".".join(name) if unique else name.sql
-        dumped = parts.get(f"rows of table {heading}") if unique else None
-        on_disk = (entry.get("sizes") or {}).get(spelled)
-        yield table_item(database, spelled, dumped=dumped, on_disk=on_disk, emptied=name in emptied)
-
-
-def _names(source: RestoreSource, database: str, parts: Collection[str]) -> list[Name]:
-    """From the manifest if it names as many tables as the server has counted; otherwise from the dump."""
+def _table_items(source: RestoreSource, database: str) -> Iterator[Item]:
+    """Yield each table of a database, with its size in the dump and on disk where they are known."""
+    part_sizes = source.manifest.part_sizes(f"database:{database}")
     entry = source.manifest.catalog["databases"][database]
-    names = [Name(*found.groups()) for found in map(_CERTAIN.fullmatch, parts) if found]
-    foreign = sum(part.startswith("foreign table ") for part in parts)
-    if len(names) + foreign == (entry.get("counts") or {}).get("tables"):
+    names = _read_table_names(source, database, part_sizes)
+    emptied = {Name(*name) for name in entry.get("emptied", ())}
+    disk_sizes = entry.get("sizes") or {}
+    headings = {name: re.sub("[\r\n]", " ", str(name)) for name in names}
+    heading_counts = Counter(headings.values())
+    for name, heading in headings.items():
+        if heading_counts[heading] == 1:
+            label = ".".join(name)
+            dumped = part_sizes.get(f"rows of table {heading}")
+        else:
+            # Several tables share this heading, so its size belongs to none of them alone.
+            label = name.sql
+            dumped = None
+        yield table_item(
+            database, label, dumped=dumped, on_disk=disk_sizes.get(label), emptied=name in emptied
+        )
+
+
+def _read_table_names(source: RestoreSource, database: str, parts: Collection[str]) -> list[Name]:
+    """Return the names of a database's tables.
+
+    They come from the manifest's `parts` if these name as many tables as the server counted at the backup.
+    Otherwise the dump has to be read.
+    """
+    entry = source.manifest.catalog["databases"][database]
+    names = [Name(*match.groups()) for match in map(_UNAMBIGUOUS_TABLE.fullmatch, parts) if match]
+    foreign_tables = sum(part.startswith("foreign table ") for part in parts)
+    counts = entry.get("counts") or {}
+    if len(names) + foreign_tables == counts.get("tables"):
         return names
     sections = source.read([f"database:{database}"])
-    return table_names(next(sections)[1], entry["encoding"])
+    _, chunks = next(sections)
+    return table_names(chunks, entry["encoding"])

@@ -1,4 +1,4 @@
-"""Takes some databases, or one table, out of a stored dump. What it writes replays with plain psql."""
+"""Extracts some databases, or one table, from a stored dump. Plain psql can replay the output."""
 
 from __future__ import annotations
 
@@ -7,12 +7,14 @@ from hasteward_sql.postgresql.names import FORMAT
 from hasteward_sql.postgresql.restore.gates import check_source
 from hasteward_sql.postgresql.restore.table import read_table
 
-_OF_DATABASE = ("create", "session", "database", "sequences", "rights")
+_DATABASE_SECTION_KINDS = ("create", "session", "database", "sequences", "rights")
 
 
 def export(source: RestoreSource, sink: DumpSink, options: ExportOptions) -> bool:
-    """Write the databases as ``pg_dump --create`` would, without roles; or the table's columns and rows.
-    Returns False if neither is asked for, or if the snapshot has another format.
+    """Write the selected databases or table to `sink` as SQL.
+
+    Databases are written as ``pg_dump --create`` would, without roles. Of a table, the columns and rows are
+    written. Returns False if nothing is selected, or if the snapshot has another format.
     """
     if not options or source.manifest.format != FORMAT:
         return False
@@ -26,7 +28,7 @@ def export(source: RestoreSource, sink: DumpSink, options: ExportOptions) -> boo
     keys = [
         section.key
         for section in source.manifest.sections
-        if section.kind == "header" or (section.kind in _OF_DATABASE and section.name in databases)
+        if section.kind == "header" or (section.kind in _DATABASE_SECTION_KINDS and section.name in databases)
     ]
     for _, stored in source.read(keys):
         for chunk in stored:

@@ -31,5 +31,8 @@ def kept_schema(job: str) -> str:
 
 
 def section_keys(database: str) -> list[str]:
-    """The sections that a restore reads of a database; only the dump of a standby has ``sequences``."""
+    """Return the keys of the sections that the restore of a database reads.
+
+    Only the dump of a standby has a ``sequences`` section.
+    """
     return [f"{kind}:{database}" for kind in ("database", "sequences", "rights")]

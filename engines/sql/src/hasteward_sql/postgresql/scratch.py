@@ -1,12 +1,12 @@
-"""The scratch server of ``hasteward verify`` for PostgreSQL: reachable only through a socket, and without
-background jobs.
+"""The scratch server of ``hasteward verify`` for PostgreSQL.
+
+It is reachable only through a Unix socket, and runs no background jobs.
 """
 
 from __future__ import annotations
 
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
-from itertools import starmap
 from typing import Any, Final
 
 from hasteward import (
@@ -54,7 +54,8 @@ from hasteward_sql.postgresql.restore.load import Loader
 from hasteward_sql.postgresql.restore.survey import survey
 from hasteward_sql.postgresql.restore.target import Destination, Item, Target, Texts
 
-#: it connects to nothing, accepts no remote connection and runs no external program; no option changes these
+#: With these settings the server connects to nothing, accepts no remote connection and runs no external
+#: program. No option can change them.
 ISOLATED: Final = {
     "listen_addresses": "",
     "unix_socket_permissions": "0700",
@@ -64,7 +65,7 @@ ISOLATED: Final = {
     "max_logical_replication_workers": "0",
     "restart_after_crash": "off",
 }
-_USUAL: Final = {
+_DEFAULT_SETTINGS: Final = {
     "wal_level": "minimal",
     # autovacuum never runs, but is on: if it were off, the restore would analyze every table
     "autovacuum_naptime": "2147483",
@@ -78,7 +79,7 @@ _USUAL: Final = {
 #: Arguments: the folder, the superuser, the major version, the server's options, lines of postgresql.conf. A
 #: line that starts with "?" is left out, and printed, if the server rejects it. The server runs without
 #: network if we may create a network namespace; otherwise the script prints "open".
-_START = r"""
+_START_SCRIPT = r"""
 d=$1 u=$2 m=$3 o=$4; shift 4
 v=$(initdb --version) || exit 3
 case $v in *") $m"[!0-9]* | *") $m") ;; *) echo "$v" >&2; exit 4 ;; esac
@@ -101,7 +102,10 @@ $n pg_ctl -D "$d/data" -l "$d/log" -w -t 120 -o "-c unix_socket_directories=$d/r
 head -n 1 "$d/data/postmaster.pid" >"$d/pid"
 [ -n "$n" ] || echo open
 """
-_NO_PROGRAMS, _OTHER_VERSION, _NO_USER = 3, 4, 5
+#: exit statuses of `_START_SCRIPT`
+_NO_PROGRAMS = 3
+_OTHER_VERSION = 4
+_NO_USER = 5
 _INVALID_DEFINITION = "SQLSTATE 42P17"
 _TEXTS: Final = Texts(
     place="the scratch server",
@@ -120,8 +124,10 @@ _TEXTS: Final = Texts(
 
 @dataclass(slots=True)
 class PostgresScratch:
-    """Implements `hasteward.ScratchServer` and `hasteward.Rewording`. It is `like_source` if it has all the
-    settings of the source on which a load depends; `rejected` names those that it has not accepted.
+    """A running scratch server. Implements `hasteward.ScratchServer` and `hasteward.Rewording`.
+
+    `like_source` is true if the server has all of the source's settings that affect a load. `rejected` lists
+    the source's settings that the server did not accept.
     """
 
     context: EngineContext
@@ -134,15 +140,19 @@ class PostgresScratch:
     blocks: Blocks = field(default_factory=dict)
     columns: Columns = field(default_factory=dict)
     _target: Target | None = None
-    _entries: Mapping[str, Any] = field(default_factory=dict)
+    _restored_entries: Mapping[str, Any] = field(default_factory=dict)
 
     def restore(self, source: RestoreSource) -> RestoreOutcome:
-        """Restore every database, including ``postgres`` and ``template1``."""
-        login, release = self.server.login, self.server.release
+        """Restore every database, including ``postgres`` and ``template1``.
+
+        A failure is blamed on the backup only if no difference between the scratch server and the source can
+        explain it.
+        """
+        login = self.server.login
         destination = Destination(
             self.cluster,
             login,
-            release,
+            self.server.release,
             self.server.client,
             ("",),
             _TEXTS,
@@ -150,7 +160,7 @@ class PostgresScratch:
             disposable=True,
         )
         names = tuple(self.manifest.catalog["databases"])
-        # the replaced databases are empty, and to drop one takes a checkpoint
+        # Keep the replaced databases: they are empty, and dropping a database forces a checkpoint.
         options = RestoreOptions(databases=names, keep_old=True, as_superuser=self.as_superuser)
         self._target = prepare(
             self.context,
@@ -171,87 +181,109 @@ class PostgresScratch:
             raise
 
     def _is_fault_of_backup(self, error: RunFailed) -> bool:
-        """Whether a server like the source could not create the object either.
+        """Return whether the object that failed to load would also fail on a server like the source.
 
-        A hint names what the scratch server lacks. Other settings can make rows collide, but cannot make a
-        definition invalid.
+        An error with a hint names something that the scratch server lacks. Different settings can make rows
+        collide, but cannot make a definition invalid.
         """
         if error.hint:
             return False
         return self.like_source or _INVALID_DEFINITION in error.message
 
     def dump(self, sink: DumpSink) -> DumpProof:
-        """Dump everything that was restored, with the selection of the backup."""
-        found = read_globals(self.context, self.server.login)
+        """Dump everything that was restored, leaving out the same rows as the backup did."""
+        server_globals = read_globals(self.context, self.server.login)
         source = Source(self.server.login, self.server.release, in_recovery=False)
         stored = self.manifest.catalog["databases"]
         emptied = {
-            name: WithoutRows(tuple(one["emptied"])) for name, one in stored.items() if "emptied" in one
+            name: WithoutRows(tuple(entry["emptied"])) for name, entry in stored.items() if "emptied" in entry
         }
-        choice = replace(choose_databases(found).only(list(stored)), excluded=(), without_rows=emptied)
-        choice = replace(choice, unlogged_rows=not _is_of_standby(self.manifest))
-        writer, catalog = write(self.context, source, sink, found, choice)
-        self._entries = catalog["databases"]
+        choice = replace(
+            choose_databases(server_globals).only(list(stored)),
+            excluded=(),
+            without_rows=emptied,
+            unlogged_rows=not _is_from_standby(self.manifest),
+        )
+        writer, catalog = write(self.context, source, sink, server_globals, choice)
+        self._restored_entries = catalog["databases"]
         return DumpProof("", self.server.release.text, writer.sections, catalog)
 
     def inventory(self) -> DumpInventory:
-        """Reads dumps of the cluster and of the scratch server."""
+        """Return a new reader that lists the objects in the stored dump or in the scratch server's dump."""
         incomplete = [
             name for name, entry in self.manifest.catalog["databases"].items() if "incomplete" in entry
         ]
-        return DumpInventory(_superuser(self.manifest), self.blocks, self.columns, incomplete)
+        return DumpInventory(_superuser_name(self.manifest), self.blocks, self.columns, incomplete)
 
     def reworded(self, stored: Inventory, restored: Inventory) -> set[str]:
-        """The restored definitions that are what the server makes of the stored ones.
+        """Return the names of the objects whose stored and restored definitions differ only in wording.
 
-        The server keeps no text, and may word a definition differently once it has read it. So the stored
-        definitions are run once more, in an empty database, and that one's dump is the measure.
+        PostgreSQL does not keep the text of a definition, and may print it differently after parsing it.
+        So the stored definitions are run again in an empty database, and the restored definitions are
+        compared with the dump of that database.
         """
-        assert isinstance(stored, DumpInventory)  # noqa: S101  they are our own; for the type checker
+        assert isinstance(stored, DumpInventory)  # noqa: S101  made by `inventory`; for the type checker
         assert isinstance(restored, DumpInventory)  # noqa: S101  as above
-        assert self._target is not None  # noqa: S101  it is asked after the restore
-        was, now, loader = stored.things(), restored.things(), Loader(self.context, self._target)
-        same: set[str] = set()
+        assert self._target is not None  # noqa: S101  `restore` is called first
+        stored_objects = stored.things()
+        restored_objects = restored.things()
+        loader = Loader(self.context, self._target)
+        equivalent: set[str] = set()
         if self.rejected:
-            _check_written_alike(was, now, self.rejected)
+            _check_rows_comparable(stored_objects, restored_objects, self.rejected)
         for item in self._target.items:
-            if self._created_alike(item.name):
-                same |= stored.properties[item.name] | restored.properties[item.name]
-            defined = stored.definitions[item.name]
-            names = defined.names | restored.definitions[item.name].names
-            if doubtful := [name for name in names if was.get(name) != now.get(name)]:
-                # the name that it had during the load is free again
-                loader.database(replace(item, name=item.new_name, live=None)).define(bytes(defined.script))
-                meant = self._dumped(item).things()
-                same.update(name for name in doubtful if meant.get(name) == now.get(name))
-        return same
+            if self._has_same_properties(item.name):
+                equivalent |= stored.properties[item.name] | restored.properties[item.name]
+            definitions = stored.definitions[item.name]
+            names = definitions.names | restored.definitions[item.name].names
+            differing = [name for name in names if stored_objects.get(name) != restored_objects.get(name)]
+            if not differing:
+                continue
+            # The name that the database had during the load is free again.
+            empty_database = replace(item, name=item.new_name, live=None)
+            loader.database(empty_database).define(bytes(definitions.script))
+            expected = self._dump_definitions(item).things()
+            equivalent.update(name for name in differing if expected.get(name) == restored_objects.get(name))
+        return equivalent
 
-    def _created_alike(self, name: str) -> bool:
-        """By the manifests: in older backups, some version of pg_dump has worded how it is created."""
-        was, now = (
-            sorted(Creation(name, entries[name], self.server.release.major).sql().splitlines())
-            for entries in (self.manifest.catalog["databases"], self._entries)
-        )
-        return was == now
+    def _has_same_properties(self, database: str) -> bool:
+        """Return whether a restored database has the same properties as in the backup.
 
-    def _dumped(self, item: Item) -> DumpInventory:
-        """The database with the definitions of `item`, under the name of `item`."""
-        login, found = self.server.login, self.inventory()
-        found.begin("database", item.name)
+        The manifests are compared instead of the dumped SQL, because in older backups the wording of
+        CREATE DATABASE depends on the version of pg_dump.
+        """
+        major = self.server.release.major
+        stored = Creation(database, self.manifest.catalog["databases"][database], major).sql()
+        restored = Creation(database, self._restored_entries[database], major).sql()
+        return sorted(stored.splitlines()) == sorted(restored.splitlines())
+
+    def _dump_definitions(self, item: Item) -> DumpInventory:
+        """Dump the database in which the stored definitions were run again, and list its objects.
+
+        That database is named `item.new_name`. Its objects are listed under `item.name`, so that they can be
+        compared with the restored objects.
+        """
+        login = self.server.login
+        inventory = self.inventory()
+        inventory.begin("database", item.name)
         pg_dump = content_argv(item.new_name, item.entry["encoding"])
         argv = [*environment(self.context, login=login), *pg_dump, *login.options]
         what = f"the dump of the definitions of {item.name}"
-        download(self.context, login.place, argv, found.write, what=what, algorithm=login.algorithm)
-        return found
+        download(self.context, login.place, argv, inventory.write, what=what, algorithm=login.algorithm)
+        return inventory
 
 
-def _check_written_alike(
+def _check_rows_comparable(
     stored: Mapping[str, DumpObject], restored: Mapping[str, DumpObject], rejected: str
 ) -> None:
-    """Without a setting of the source, the same rows may be written differently: that is no verdict."""
-    for name, was in stored.items():
-        now = restored.get(name, was)
-        if was.rows and was.rows == now.rows and was.digest != now.digest:
+    """Raise RunFailed if a table has the same number of rows as in the backup, but different text.
+
+    The scratch server lacks the `rejected` settings of the source, so it may print the same rows differently.
+    The backup must not get a bad verdict for that.
+    """
+    for name, original in stored.items():
+        copy = restored.get(name, original)
+        if original.rows and original.rows == copy.rows and original.digest != copy.digest:
             raise RunFailed(
                 f"{name}: their text differs, but the scratch server does not accept {rejected}",
                 hint="install that locale or time zone where the scratch server runs",
@@ -266,97 +298,142 @@ def start(
     options: DrillOptions,
     quarters: ScratchLocation,
 ) -> PostgresScratch:
-    """Start an empty server that is set up like the source. Raises DependencyError if the programs are
-    missing or have another version, and RunFailed if the server does not start.
+    """Start an empty server that is set up like the source of the backup.
+
+    Raises DependencyError if the programs are missing or have another version, and RunFailed if the server
+    does not start.
     """
-    place, folder = quarters.place, quarters.folder
+    place = quarters.place
+    folder = quarters.folder
     major = source_major(manifest)
     isolated = " ".join(f"-c {name}={value}" for name, value in ISOLATED.items())
-    lines = _configuration(context, manifest, options, place)
-    argv = ["env", "LC_ALL=C", "sh", "-c", _START, "sh", folder, _superuser(manifest), str(major), isolated]
+    lines = _configuration_lines(context, manifest, options, place)
+    argv = [
+        "env",
+        "LC_ALL=C",
+        "sh",
+        "-c",
+        _START_SCRIPT,
+        "sh",
+        folder,
+        _superuser_name(manifest),
+        str(major),
+        isolated,
+    ]
     answer = capture(context, place, [*argv, *lines])
-    said = _started(answer, major)
+    output = _check_started(answer, major)
     in_pod = isinstance(place, PodRef)
-    if "open" in said and not in_pod:
+    if "open" in output and not in_pod:
         text = "the scratch server has network access, so code in the dump could connect to other machines"
         context.reporter.emit(Warned("scratch.open", text))
-    rejected = ", ".join(line.removeprefix("without ") for line in said if line.startswith("without "))
+    rejected = ", ".join(line.removeprefix("without ") for line in output if line.startswith("without "))
     if rejected:
         text = f"the scratch server does not accept these settings of the source: {rejected}"
         context.reporter.emit(Warned("scratch.setting", text))
-    login = Login(place, _superuser(manifest), host=f"{folder}/run", algorithm=answer.algorithm)
+
+    login = Login(place, _superuser_name(manifest), host=f"{folder}/run", algorithm=answer.algorithm)
     server = connect(context, login)
     _make_tablespaces(context, server, manifest, folder)
-    # an isolated pod may run code of the dump as superuser; on this machine, --as-superuser must allow it
-    needed = in_pod and any(entry["superuser"] for entry in manifest.catalog["databases"].values())
-    changed = {name.lower() for name, _ in options.settings} & {name.lower() for name in RECORDED}
-    like_source = "configuration" in manifest.catalog and not rejected and not changed
-    as_superuser = options.as_superuser or needed
-    return PostgresScratch(context, cluster, manifest, server, as_superuser, like_source, rejected)
+    # An isolated pod may run the dump's code as superuser. On this machine, --as-superuser must allow it.
+    superuser_in_pod = in_pod and any(entry["superuser"] for entry in manifest.catalog["databases"].values())
+    overridden = {name.lower() for name, _ in options.settings} & {name.lower() for name in RECORDED}
+    return PostgresScratch(
+        context,
+        cluster,
+        manifest,
+        server,
+        as_superuser=options.as_superuser or superuser_in_pod,
+        like_source="configuration" in manifest.catalog and not rejected and not overridden,
+        rejected=rejected,
+    )
 
 
-def _configuration(
+def _configuration_lines(
     context: EngineContext, manifest: Manifest, options: DrillOptions, place: Place
 ) -> list[str]:
-    """The lines for `_START`: ours, the source's, the user's. A later one overrides an earlier one."""
-    given = {name.lower(): value for name, value in options.settings}
-    if fixed := sorted(given.keys() & {*ISOLATED, "unix_socket_directories"}):
+    """Return the lines for postgresql.conf: our defaults, then the source's settings, then the user's.
+
+    Later lines override earlier lines. The source's lines start with "?", which makes the start script skip
+    them if the server rejects them.
+    """
+    user_settings = {name.lower(): value for name, value in options.settings}
+    fixed = sorted(user_settings.keys() & {*ISOLATED, "unix_socket_directories"})
+    if fixed:
         raise InvalidInput(
             f"{', '.join(fixed)} cannot be set: the scratch server must stay isolated", code="setting.invalid"
         )
-    databases: Mapping[str, Any] = manifest.catalog["databases"]
-    extensions = {str(row["name"]) for entry in databases.values() for row in entry["extensions"]}
+    source_settings = _source_settings(context, manifest, place)
+    defaults = dict(_DEFAULT_SETTINGS)
+    if "shared_preload_libraries" in source_settings | user_settings:
+        # Extensions such as pg_cron must get no workers. This also turns off parallel index builds.
+        defaults["max_worker_processes"] = "0"
+    lines = [configuration_line(name, value) for name, value in defaults.items()]
+    for name, value in source_settings.items():
+        if name.lower() not in user_settings:
+            lines.append(f"?{configuration_line(name, value)}")
+    lines += [configuration_line(name, value) for name, value in user_settings.items()]
+    return lines
+
+
+def _source_settings(context: EngineContext, manifest: Manifest, place: Place) -> dict[str, str]:
+    """Return the source's settings that the scratch server should copy, limited by its free memory."""
+    extensions: set[str] = set()
+    for entry in manifest.catalog["databases"].values():
+        extensions.update(str(row["name"]) for row in entry["extensions"])
     recorded = manifest.catalog.get("configuration")
-    free = free_memory(context, place, str(place)) if "maintenance_work_mem" in str(recorded) else None
-    source = like_the_source(recorded, extensions, free.value if isinstance(free, Known) else None)
-    # extensions such as pg_cron get no workers of their own; this also turns off parallel index builds
-    preloads = "shared_preload_libraries" in {*source, *given}
-    usual = _USUAL | ({"max_worker_processes": "0"} if preloads else {})
-    return [
-        *starmap(configuration_line, usual.items()),
-        *(f"?{configuration_line(*one)}" for one in source.items() if one[0].lower() not in given),
-        *starmap(configuration_line, given.items()),
-    ]
+    free_bytes = None
+    if "maintenance_work_mem" in str(recorded):
+        reading = free_memory(context, place, str(place))
+        if isinstance(reading, Known):
+            free_bytes = reading.value
+    return like_the_source(recorded, extensions, free_bytes)
 
 
-def _started(answer: Captured, major: int) -> list[str]:
-    """The lines that `_START` has printed. Raises if the server does not run."""
-    lines, said = answer.stdout.decode("utf-8", "replace").splitlines(), one_line(answer.stderr)
+def _check_started(answer: Captured, major: int) -> list[str]:
+    """Return the lines that the start script printed, or raise if the server did not start."""
+    lines = answer.stdout.decode("utf-8", "replace").splitlines()
+    reason = one_line(answer.stderr)
     if answer.exit_status in {_NO_PROGRAMS, _OTHER_VERSION}:
         raise DependencyError(
-            f"the scratch server needs the programs of PostgreSQL {major}: {said}",
+            f"the scratch server needs the programs of PostgreSQL {major}: {reason}",
             hint=f"--programs /usr/lib/postgresql/{major}/bin   # or --scratch-image IMAGE for a pod",
             code="scratch.programs",
         )
     if answer.exit_status == _NO_USER:
+        # The script printed its own UID, and then the UID of the user postgres if that user exists.
         raise RunFailed(
             f"the scratch server would run as user {lines[0]}, which has no name there; PostgreSQL needs one",
             hint=f"--scratch-user {lines[1] if lines[1:] else 'UID'}   # the user of the server in the image",
             code="scratch.start",
         )
     if answer.exit_status != 0:
-        hint = what_to_provide(said, _TEXTS.setting)
-        raise RunFailed(f"the scratch server did not start: {said}", hint=hint, code="scratch.start")
+        hint = what_to_provide(reason, _TEXTS.setting)
+        raise RunFailed(f"the scratch server did not start: {reason}", hint=hint, code="scratch.start")
     return lines
 
 
-def _is_of_standby(manifest: Manifest) -> bool:
-    """Older backups of a cluster do not say so, but only those of a standby have sections of sequences."""
-    return bool(manifest.catalog.get("standby")) or any(one.kind == "sequences" for one in manifest.sections)
+def _is_from_standby(manifest: Manifest) -> bool:
+    """Return whether the backup was taken from a standby."""
+    if manifest.catalog.get("standby"):
+        return True
+    # Older backups of a cluster lack the flag, but only a standby's dump has sections of sequences.
+    return any(section.kind == "sequences" for section in manifest.sections)
 
 
-def _superuser(manifest: Manifest) -> str:
+def _superuser_name(manifest: Manifest) -> str:
     return str(manifest.catalog.get("superuser") or "postgres")
 
 
 def _make_tablespaces(context: EngineContext, server: Server, manifest: Manifest, folder: str) -> None:
+    """Create the source's tablespaces in the scratch folder: the dump uses them without creating them."""
     names = [str(row["name"]) for row in manifest.catalog.get("tablespaces", [])]
     if not names:
         return
-    spaces = {f"{folder}/spaces/{number}": name for number, name in enumerate(names)}
-    capture(context, server.login.place, ["mkdir", "-m", "700", *spaces])
+    names_by_path = {f"{folder}/spaces/{number}": name for number, name in enumerate(names)}
+    capture(context, server.login.place, ["mkdir", "-m", "700", *names_by_path])
     script = "".join(
-        f"CREATE TABLESPACE {identifier(name)} LOCATION {literal(where)};\n" for where, name in spaces.items()
+        f"CREATE TABLESPACE {identifier(name)} LOCATION {literal(path)};\n"
+        for path, name in names_by_path.items()
     )
     run_script(context, server.login, script, what="creating tablespaces")
 

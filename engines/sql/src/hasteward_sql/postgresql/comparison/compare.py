@@ -36,7 +36,7 @@ SELECT to_json(array(SELECT ARRAY[nspname, relname]
 def compare_with_live(
     context: EngineContext, server: Source, snapshot: RestoreSource, options: CompareOptions
 ) -> RowComparison:
-    """Compare with a dump of the database in `server`."""
+    """Compare the rows of a snapshot with a fresh dump of the database in `server`."""
     database = options.database
     # A standby cannot apply the script, so the command that is shown must not lead there.
     dialect = PostgresDialect(database, server.primary if server.in_recovery else server.login)
@@ -54,6 +54,7 @@ def compare_with_live(
         context.reporter.emit(Warned("diff.standby", text))
 
     def dump_live(sink: DumpSink, unneeded: Sequence[TableName]) -> DumpProof:
+        """Dump the live database, without the rows of tables that are `unneeded` or cannot be read."""
         skipped = _under_row_security(context, server.login, database)
         for table in unneeded:
             for schema, name in dialect.with_partitions(table):
@@ -76,7 +77,10 @@ def compare_with_live(
 def compare_snapshots(
     context: EngineContext, login: Login | None, snapshot: RestoreSource, options: CompareOptions
 ) -> RowComparison:
-    """Compare with `options.against`. Nothing connects with `login`; it is for the command that is shown."""
+    """Compare the rows of `snapshot` with the snapshot `options.against`.
+
+    No connection is made: `login` only appears in the command that is shown to the user.
+    """
     return compare_rows(context, PostgresDialect(options.database, login), snapshot, options, _no_live_dump)
 
 
@@ -85,6 +89,7 @@ def _no_live_dump(_sink: DumpSink, _unneeded: Sequence[TableName]) -> DumpProof:
 
 
 def _under_row_security(context: EngineContext, login: Login, database: str) -> list[Name]:
+    """Return the tables whose rows pg_dump cannot read because row security applies to this user."""
     if login.superuser:
         return []
     return [(schema, name) for schema, name in query(context, login, _UNDER_ROW_SECURITY, database=database)]

@@ -27,22 +27,25 @@ class PostgresDialect:
         self._readers: list[RowReader] = []
 
     def sections(self, manifest: Manifest) -> Collection[str]:
-        """The one section with the content of the database."""
+        """Return the key of the section with the database's content. Raises if the backup lacks it."""
         check_source(manifest, RestoreOptions(databases=(self._database,)))
         return [f"database:{self._database}"]
 
     def reader(self, take_rows: TakeRows, wants_rows: Callable[[TableName], bool]) -> DumpReader:
-        """A reader for one dump."""
+        """Return a new reader for one dump, and keep it for later questions about its schema."""
         self._readers.append(RowReader(self._database, take_rows, wants_rows))
         return self._readers[-1]
 
     def shown(self, table: TableName) -> str:
-        """SCHEMA.TABLE, with quotes if a dot within a name would make that ambiguous."""
+        """Return SCHEMA.TABLE, with quotes if a dot within a name would make that ambiguous."""
         has_dot = any("." in part for part in table)
         return printable(_quoted(table) if has_dot else ".".join(table))
 
     def find_table(self, typed: str, tables: Collection[TableName]) -> TableName | None:
-        """The table that TABLE or SCHEMA.TABLE means."""
+        """Return the table that the user means by TABLE or SCHEMA.TABLE, or None if there is none.
+
+        Raises InvalidInput if the name is ambiguous or names a partition.
+        """
         matches = self._matches(typed, tables)
         if len(matches) > 1:
             choices = " or ".join(shlex.quote(self.shown(table)) for table in sorted(matches))
@@ -55,7 +58,8 @@ class PostgresDialect:
             return matches[0]
         schema = self._readers[0].schema
         for name in self._matches(typed, schema.relations):
-            if (root := schema.root_of(name)) in tables:
+            root = schema.root_of(name)
+            if root in tables:
                 raise InvalidInput(
                     f"{typed} is a partition, and its rows are compared as part of {self.shown(root)}",
                     hint=f"name that table instead: {shlex.quote(self.shown(root))}",
@@ -68,11 +72,11 @@ class PostgresDialect:
         return keeps_values(old.type, new.type)
 
     def write_script(self, script: Script) -> Iterable[bytes]:
-        """The file for psql."""
+        """Return the pieces of the psql script that puts rows back."""
         return map(str.encode, write_script(script, self._readers[-1].encoding))
 
     def client(self) -> tuple[str, ...]:
-        """The psql command. With ``-f -``, its errors have line numbers."""
+        """Return the psql command that applies the script. With ``-f -``, errors have line numbers."""
         is_plain = re.fullmatch(r"\w[\w.-]*", self._database)
         arguments = ("-X", "-d", self._database if is_plain else conninfo(self._database), "-f", "-")
         if self._login is None:
@@ -81,15 +85,17 @@ class PostgresDialect:
         return tuple(self._login.shown_argv(*arguments, exec_flags=["-i"]))
 
     def with_partitions(self, table: TableName) -> list[TableName]:
-        """A table, and the partitions that it has in the snapshot."""
+        """Return `table` and the partitions that it has in the snapshot."""
         relation = self._readers[0].schema.relations.get(table)
         return [member.name for member in relation.family()] if relation else [table]
 
     def _matches(self, typed: str, tables: Collection[TableName]) -> list[TableName]:
+        """Return the tables that match `typed` with their schema, or else by their name alone."""
         matches = [table for table in tables if typed in self._qualified_names(table)]
         return matches or [table for table in tables if typed in {table[-1], identifier(table[-1])}]
 
     def _qualified_names(self, table: TableName) -> set[str]:
+        """Return the ways in which a user may spell SCHEMA.TABLE."""
         schema, name = table
         return {f"{schema}.{name}", f"{schema}.{identifier(name)}", _quoted(table), self.shown(table)}
 

@@ -48,7 +48,10 @@ class _Copy:
                 self._respellings.append(rule)
 
     def normalized(self, rows: bytes) -> bytes:
-        """Return whole rows in their normal form, which they usually have already."""
+        """Return complete `rows` in the root table's column order, with one spelling for each value.
+
+        Usually the rows have that form already, which a search of the whole block finds out quickly.
+        """
         signs = {rule.sign for rule in self._respellings}
         present = {sign for sign in signs if sign.search(b"\n" + rows)}
         if self._is_in_order and not present:
@@ -68,7 +71,7 @@ class _Copy:
 
 
 class RowReader:
-    """Implements `DumpReader`."""
+    """The `DumpReader` for PostgreSQL: collects the schema of a database, and passes on its rows."""
 
     def __init__(self, database: str, take_rows: TakeRows, wants_rows: Callable[[TableName], bool]) -> None:
         self.schema = Schema()
@@ -123,7 +126,11 @@ class RowReader:
             self.schema.read(statement)
 
     def _begin_copy(self, table: TableName, copied: tuple[str, ...]) -> _Copy | None:
-        """Return None if the rows that follow are not wanted."""
+        """Count a COPY of the columns `copied`, and return the normaliser for its rows; None to skip them.
+
+        A partition's rows belong to its root table. A table that the dump has not defined belongs to an
+        extension.
+        """
         name = self.schema.root_of(table)
         if name not in self.schema.relations:
             self._of_extensions.add(name)
@@ -140,6 +147,7 @@ class RowReader:
         return _Copy(root, columns, copied)
 
     def _read_rows(self, copy: _Copy, data: bytes) -> None:
+        """Pass on the complete rows in `data`, and keep an unfinished last row for the next call."""
         end = data.rfind(b"\n") + 1
         if not end:
             self._unfinished_row.append(data)
@@ -152,6 +160,10 @@ class RowReader:
             self._take_rows(copy.table, copy.normalized(in_utf8(rows, self.encoding)))
 
     def _why_unread(self, root: Relation, entry: Mapping[str, Any]) -> TableNote | None:
+        """Return why the dump does not give all rows of a table, or None if it does.
+
+        `entry` is the database's entry in the manifest.
+        """
         with_rows = [member for member in root.family() if member.is_table and not member.is_partitioned]
         is_unlogged = any(member.is_unlogged for member in with_rows)
         if is_unlogged and entry.get("unlogged"):
@@ -167,11 +179,15 @@ class RowReader:
         return self._unread.get(root.name)
 
     def _has_compressed_chunk(self, hypertable: Relation) -> bool:
-        """A compressed chunk has the columns of its hypertable, and a count of the rows in each batch."""
+        """Return whether TimescaleDB has a table with compressed rows of `hypertable`.
+
+        Such a table has the columns of its hypertable, and a count of the rows in each batch.
+        """
         columns = {*hypertable.stored_columns, "_ts_meta_count"}
         return any(columns <= relation.columns.keys() for relation in self.schema.relations.values())
 
     def _table(self, root: Relation, unread: TableNote | None) -> Table:
+        """Describe a table for the comparison, including the foreign keys and triggers of its partitions."""
         columns = self._columns.get(root.name, root.stored_columns)
         # The dump has no values for a key on a generated column.
         unique_keys = [key for key in root.unique_keys() if set(key) <= set(columns)]

@@ -16,6 +16,7 @@ Key = tuple[str, ...]
 
 
 def _pattern(template: bytes) -> re.Pattern[bytes]:
+    """Compile a regular expression with the placeholders {table}, {qualified}, {names} and {name}."""
     template = template.replace(b"{table}", b"(?P<table>{qualified})")
     template = template.replace(b"{names}", b"{name}(?:, {name})*")
     return re.compile(template.replace(b"{qualified}", QUALIFIED).replace(b"{name}", NAME))
@@ -53,7 +54,7 @@ _CHUNK = re.compile(r"_hyper_\d+_\d+_chunk")
 
 
 def names_of(listed: bytes) -> tuple[str, ...]:
-    """The identifiers in a qualified name or a list."""
+    """Return the unquoted identifiers in a qualified name or a list, such as ``public."Orders"``."""
     return tuple(map(decoded, unquoted(listed)))
 
 
@@ -93,7 +94,7 @@ class Relation:
         return tuple(name for name, column in self.columns.items() if not column.is_generated)
 
     def family(self) -> Iterator[Relation]:
-        """The table and its partitions at all levels."""
+        """Yield the table and its partitions at all levels."""
         yield self
         for partition in self.partitions:
             yield from partition.family()
@@ -115,7 +116,7 @@ class Relation:
         return bool(self.partitions) and all(partition.is_not_null(name) for partition in self.partitions)
 
     def unique_keys(self) -> list[Key]:
-        """The keys that are unique across all partitions, the primary key first."""
+        """Return the keys that are unique across all partitions, the primary key first."""
         keys = list(self.keys)
         if self.partitions and self.partition_columns:
             first, *others = (partition.unique_keys() for partition in self.partitions)
@@ -136,14 +137,14 @@ class Schema:
         self._caseless_collations: set[bytes] = set()
 
     def root_of(self, name: TableName) -> TableName:
-        """The table under which the rows of `name` are compared."""
+        """Return the topmost parent of a partition, under which its rows are compared; else `name`."""
         relation = self.relations.get(name)
         if relation is None or relation.partition_of is None:
             return name
         return self.root_of(relation.partition_of)
 
     def read(self, statement: bytes) -> None:
-        """Take note of a statement in UTF-8."""
+        """Record what a statement of the dump, in UTF-8, says about tables, keys, triggers and types."""
         if match := _ALTER_TABLE.match(statement):
             self._alter(self._table_in(match), statement[match.end() :])
         elif match := _UNIQUE_INDEX.match(statement):
@@ -164,11 +165,12 @@ class Schema:
             self._create(statement)
 
     def _table_in(self, match: re.Match[bytes]) -> Relation:
-        """The table that a statement names. What is said about a view goes to a relation that is not kept."""
+        """Return the table that a statement names. For a view, return a relation that is not stored."""
         name = names_of(match["table"])
         return self.relations.get(name) or Relation(name, is_table=False)
 
     def _create(self, statement: bytes) -> None:
+        """Record the relation that a CREATE statement defines. Other statements are ignored."""
         definition = parse_definition(statement)
         if definition is None:
             return
@@ -188,6 +190,7 @@ class Schema:
         self.relations[relation.name] = relation
 
     def _declare(self, relation: Relation, listed: ListedColumn) -> None:
+        """Add a column to `relation`, or merge its options into the inherited column of that name."""
         name = names_of(listed.name)[0]
         column = relation.columns.setdefault(name, self._column_of_type(listed.type))
         column.is_not_null |= b" NOT NULL" in listed.masked_options
@@ -197,6 +200,7 @@ class Schema:
             column.ignores_case = collation[1] in self._caseless_collations
 
     def _column_of_type(self, declared: bytes) -> DeclaredColumn:
+        """Return a new column of the `declared` type, resolving a domain to its base type."""
         name = _type_text(declared)
         if domain := self._domains.get(name):
             return replace(domain)
@@ -205,6 +209,7 @@ class Schema:
         return DeclaredColumn(name)
 
     def _alter(self, relation: Relation, action: bytes) -> None:
+        """Apply `action`, the part of an ALTER TABLE after the table's name, to `relation`."""
         if match := _ATTACH.match(action):
             if relation.is_table:
                 _attach(self._table_in(match), relation)
@@ -229,6 +234,7 @@ class Schema:
 
 
 def _inherit(relation: Relation, parent: Relation) -> None:
+    """Give `relation` its parent's columns and link the two. A TimescaleDB chunk becomes a partition."""
     for name, column in parent.columns.items():
         relation.columns.setdefault(name, replace(column))
     if _CHUNK.fullmatch(relation.name[1]):
@@ -243,6 +249,7 @@ def _attach(partition: Relation, parent: Relation) -> None:
 
 
 def _add_key(relation: Relation, key: Key, *, is_primary: bool) -> None:
+    """Record a unique key. The primary key comes first, and makes its columns NOT NULL."""
     if not is_primary:
         relation.keys.append(key)
         return
@@ -257,5 +264,5 @@ def _trigger_name(kind: bytes, quoted: bytes) -> str:
 
 
 def _type_text(declared: bytes) -> str:
-    """A type without quotes: which words need them depends on the server."""
+    """Return a type's name without quotes, because servers differ in which words they quote."""
     return decoded(declared).replace('"', "")

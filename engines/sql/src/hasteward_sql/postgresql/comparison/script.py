@@ -75,8 +75,9 @@ _TWIN = " -- twin: a new row differs from this row only in its key"
 
 @dataclass(frozen=True, slots=True)
 class _Step:
-    """Updates the rows of `group`, or without a group inserts the table's missing rows. The steps of a
-    `batch` run as one statement.
+    """A step of the script: updates the rows of `group`, or without a group inserts the missing rows.
+
+    The steps of a `batch` run as one statement.
     """
 
     number: int
@@ -102,6 +103,7 @@ class _Literals:
         self._needs_bytes = encoding.startswith(("EUC_", "MULE_"))
 
     def text(self, text: str) -> str:
+        """Return `text` as a string constant, in the form E'...' if it needs escapes."""
         quoted = text.replace("'", "''")
         if quoted.isprintable() and "\\" not in quoted and not self._needs_bytes:
             return f"'{quoted}'"
@@ -119,6 +121,7 @@ class _Literals:
         return self.text(decoded(unescaped(value)))
 
     def _escape(self, match: re.Match[str]) -> str:
+        """Return a character as it is written in E'...'. Byte escapes use the database's encoding."""
         character = match[0]
         if character in _ESCAPES:
             return _ESCAPES[character]
@@ -133,7 +136,7 @@ class _Literals:
 
 
 def write_script(script: Script, encoding: str) -> Iterator[str]:
-    """The file in pieces. `encoding` is that of the database to which it will be applied."""
+    """Yield the psql script in pieces. `encoding` is the encoding of the database that it will change."""
     yield from map(_comment, script.comments)
     steps = _steps(script.tables)
     if not steps:
@@ -147,14 +150,19 @@ def write_script(script: Script, encoding: str) -> Iterator[str]:
     )
     for step in steps:
         yield _declaration(step, literals)
-    yield _code("prepare.sql")
+    yield _read_sql_file("prepare.sql")
     for step in steps:
         yield _heading(step)
-        yield from _staging(step, _lines(step, literals))
-    yield _code("apply.sql")
+        yield from _staging_inserts(step, _row_lines(step, literals))
+    yield _read_sql_file("apply.sql")
 
 
 def _steps(tables: Sequence[TableScript]) -> list[_Step]:
+    """Return the update and insert steps for `tables`, grouped into batches.
+
+    A batch runs as one statement. A table that refers to itself or to a later table shares a batch with that
+    table, so that the foreign key is checked only after both have their rows.
+    """
     steps: list[_Step] = []
     positions = {table.table.name: position for position, table in enumerate(tables)}
     batch = 0
@@ -177,6 +185,7 @@ def _steps(tables: Sequence[TableScript]) -> list[_Step]:
 
 
 def _declaration(step: _Step, literals: _Literals) -> str:
+    """Return the INSERT that adds `step` to the script's list of steps."""
     action = "update" if step.group else "insert"
     names = ", ".join(map(literals.text, (action, *step.table.table.name)))
     columns = ", ".join(map(literals.array, (step.table.key, step.columns, step.restored)))
@@ -184,6 +193,7 @@ def _declaration(step: _Step, literals: _Literals) -> str:
 
 
 def _heading(step: _Step) -> str:
+    """Return the comment that introduces a step's rows to the person who reviews the script."""
     table = ".".join(step.table.table.name)
     columns = ", ".join(step.columns)
     if step.group is None:
@@ -194,7 +204,8 @@ def _heading(step: _Step) -> str:
     return "\n" + _comment(f"Step {step.number}: {title}") + _comment(f"Columns: {columns}")
 
 
-def _lines(step: _Step, literals: _Literals) -> Iterator[str]:
+def _row_lines(step: _Step, literals: _Literals) -> Iterator[str]:
+    """Yield one line of a VALUES list for each row that `step` inserts or updates."""
     if step.group is None:
         for insert in step.table.inserts():
             yield f"({literals.values(insert.values)}),{_TWIN if insert.has_twin else ''}\n"
@@ -204,8 +215,11 @@ def _lines(step: _Step, literals: _Literals) -> Iterator[str]:
             yield f"({current}, /* put back: */ {restored}),\n"
 
 
-def _staging(step: _Step, lines: Iterable[str]) -> Iterator[str]:
-    """Each statement ends with an empty row that is ignored, so that any line before it can be removed."""
+def _staging_inserts(step: _Step, lines: Iterable[str]) -> Iterator[str]:
+    """Yield INSERT statements of limited size that load `lines` into the step's temporary table.
+
+    Each statement ends with an empty row that is ignored, so that the user can remove any line before it.
+    """
     opening = f"INSERT INTO pg_temp.hasteward_step_{step.number} VALUES\n"
     empty_row = ", ".join(["NULL"] * (len(step.columns) + len(step.restored)))
     closing = f"/* end of the list; keep this line */ ({empty_row});\n"
@@ -214,16 +228,18 @@ def _staging(step: _Step, lines: Iterable[str]) -> Iterator[str]:
     for line in lines:
         if size >= _STATEMENT_SIZE:
             yield "".join([opening, *pending, closing])
-            pending, size = [], 0
+            pending = []
+            size = 0
         pending.append(line)
         size += len(line)
     yield "".join([opening, *pending, closing])
 
 
 def _comment(text: str) -> str:
+    """Return `text` as an SQL comment, escaped so that a line break in a name cannot end the comment."""
     visible = "".join(character if character.isprintable() else ascii(character)[1:-1] for character in text)
     return f"-- {visible}".rstrip() + "\n"
 
 
-def _code(name: str) -> str:
+def _read_sql_file(name: str) -> str:
     return "\n" + files("hasteward_sql.postgresql.comparison").joinpath(name).read_text(encoding="utf-8")

@@ -57,27 +57,31 @@ def in_utf8(text: bytes, encoding: str) -> bytes:
 
 
 def unescaped(value: bytes) -> bytes:
-    """The text of a value that COPY has written."""
+    """Return a value without the backslash escapes of COPY's text format."""
     if b"\\" not in value:
         return value
     return _ESCAPE.sub(lambda escape: _CONTROLS.get(escape[1], escape[1]), value)
 
 
 def respelling(position: int, column_type: str) -> Respelling | None:
-    """How to respell a column of this type, or None if its values have only one spelling."""
+    """Return how to normalise the column at `position`, or None if its type has only one spelling."""
     name = _type_name(column_type)
-    before = rb"\n(?:[^\t\n]*+\t){%d}" % position
+    earlier_columns = rb"\n(?:[^\t\n]*+\t){%d}" % position
     if name.removesuffix("[]") in _ZONED_TYPES:
         return Respelling(position, _OTHER_ZONE, _in_utc)
     if name == "bytea":
-        return Respelling(position, re.compile(before + rb"(?!\\N|\\\\x|\Z)"), _bytea_in_hex)
+        return Respelling(position, re.compile(earlier_columns + rb"(?!\\N|\\\\x|\Z)"), _bytea_in_hex)
     if name == "bytea[]":
-        return Respelling(position, re.compile(before + rb"[{\[]"), _bytea_array_in_hex)
+        return Respelling(position, re.compile(earlier_columns + rb"[{\[]"), _bytea_array_in_hex)
     return None
 
 
 def fold_of(column_type: str, *, ignores_case: bool) -> Respell | None:
-    """See `Column.fold`. `ignores_case` is about the column's collation."""
+    """Return a function that maps values which the server treats as equal to the same bytes.
+
+    Examples are 1.0 and 1.00. None means that the type needs no such function. `ignores_case` describes the
+    column's collation.
+    """
     name = _type_name(column_type)
     if ignores_case or name == "citext":
         return _in_lower_case
@@ -107,17 +111,19 @@ def keeps_values(old_type: str, new_type: str) -> bool:
 
 
 def _type_name(column_type: str) -> str:
-    """The type without its modifier; citext also without its schema, which the user chooses."""
+    """Return a type's name without its modifier; citext also loses its schema, which the user chooses."""
     name = _MODIFIER.sub("", column_type)
     return re.sub(r".*\.(?=citext\b)", "", name)
 
 
 def _modifier(column_type: str) -> list[str]:
+    """Return the arguments of a type: ``["10", "2"]`` for ``numeric(10,2)``."""
     modifier = _MODIFIER.search(column_type)
     return modifier[1].split(",") if modifier else []
 
 
 def _precision(modifier: list[str]) -> int:
+    """Return the number of fractional digits of a time type; PostgreSQL's default is 6."""
     return int(modifier[0]) if modifier else 6
 
 
@@ -138,6 +144,7 @@ def _in_utc(value: bytes) -> bytes:
 
 
 def _timestamp_in_utc(stamp: re.Match[bytes]) -> bytes:
+    """Convert a timestamp such as ``2024-05-01 12:00:00+02`` to the text that a server in UTC prints."""
     year = 1 - int(stamp["year"]) if stamp["era"] else int(stamp["year"])
     # PostgreSQL has more years than Python, so calculate in a year with the same calendar.
     similar_year = 2000 + year % _CYCLE
@@ -154,6 +161,7 @@ def _timestamp_in_utc(stamp: re.Match[bytes]) -> bytes:
 
 
 def _hex_digits(text: bytes) -> bytes:
+    """Return the hexadecimal digits of a bytea value that is in the hex format or the escape format."""
     if text.startswith(b"\\x"):
         return text[2:]
     # The escape format has octal escapes and doubled backslashes, as Python has.
@@ -170,6 +178,7 @@ def _bytea_array_in_hex(value: bytes) -> bytes:
 
 
 def _element_in_hex(element: re.Match[bytes]) -> bytes:
+    """Return an element of a bytea array in the hex format, escaped for both the array and COPY."""
     if element[0] == b"NULL":
         return element[0]
     text = element[0] if element[1] is None else _ESCAPE.sub(rb"\1", element[1])
