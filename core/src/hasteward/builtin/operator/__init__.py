@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 
 @hookimpl
 def restore_guard(run: Execution, cluster: ClusterRequest, owner: str) -> Callable[[], None] | None:
-    """A DatabaseRestore runs only once."""
+    """Return the guard that lets the DatabaseRestore `owner` run only once; None without an owner."""
     if not owner:
         return None
     from hasteward.builtin.operator.objects.once import RestoreObject
@@ -37,14 +37,15 @@ def restore_guard(run: Execution, cluster: ClusterRequest, owner: str) -> Callab
 # under another name, because importing the module `repositories` would replace the function
 @hookimpl(specname="repositories")
 def backup_repositories(run: Execution, access: Access) -> tuple[NamedRepository, ...]:
-    """The BackupRepositories, as far as we may list them."""
+    """Return the BackupRepositories; none if their CRD is missing or the user may not list them."""
     from hasteward.builtin.operator.policies.kinds import REPOSITORIES
     from hasteward.domain.errors import HastewardError
     from hasteward.ports.kubernetes import ApiForbidden, ApiNotFound
 
     if run.plugins.is_missing("policies"):
         return ()
-    kubernetes, bodies = run.kubernetes(access), []
+    kubernetes = run.kubernetes(access)
+    bodies = []
     try:
         bodies = kubernetes.list(REPOSITORIES, "")
     except HastewardError as error:
@@ -61,7 +62,7 @@ def backup_repositories(run: Execution, access: Access) -> tuple[NamedRepository
 
 @hookimpl
 def promises(run: Execution, access: Access, clusters: tuple[FoundCluster, ...]) -> Promises:
-    """What the BackupPolicies promise."""
+    """Return what the BackupPolicies promise for these clusters."""
     from hasteward.builtin.operator.policies.broken import promises_of
 
     return promises_of(run, access, clusters)
@@ -71,7 +72,7 @@ def promises(run: Execution, access: Access, clusters: tuple[FoundCluster, ...])
 def cluster_retention(
     run: Execution, access: Access, clusters: Callable[[], Sequence[FoundCluster]], by_policy: bool
 ) -> tuple[ConfiguredRetention, ...]:
-    """That of the BackupPolicies, with the clusters' annotations."""
+    """Return the retention that the BackupPolicies and the clusters' annotations configure."""
     if run.plugins.is_missing("policies"):
         return ()
     from hasteward.builtin.operator.policies.retention import retentions
@@ -81,7 +82,7 @@ def cluster_retention(
 
 @hookimpl
 def commands() -> tuple[CommandSpec, ...]:
-    """Its command."""
+    """Register ``hasteward serve``."""
     return (
         CommandSpec(
             "serve", "Run the operator.", f"{__name__}.command:COMMAND", section="Unattended", mode=""

@@ -9,6 +9,7 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 from functools import partial
+from typing import NamedTuple
 
 from hasteward.app.document import stamp
 from hasteward.app.execution import Finished
@@ -63,14 +64,15 @@ from hasteward.scheduling.verdict import (
     promise_of,
 )
 
-_REASONS = {
+_TRIAGE_EVENTS = {
     TriageState.HEALTHY: "Healthy",
     TriageState.UNHEALTHY: "Unhealthy",
     TriageState.SPLIT_BRAIN: "SplitBrain",
     TriageState.UNKNOWN: "Unknown",
 }
-#: Events expire after an hour, so those of broken promises are repeated
-_REPEAT = timedelta(minutes=50)
+_MAX_TRIAGE_REASON = 1000
+#: Events expire after an hour, so the Events about broken promises are repeated
+_EVENT_INTERVAL = timedelta(minutes=50)
 _EVENTS = {POLICY: "ProtectionLost", STATUS: "StatusNotWritten", GAP: "BackupGap", SPACE: "NearlyFull"}
 _DEAD_RUN_EVENTS = {
     FAILOVER_OFF: "FailoverOff",
@@ -79,7 +81,15 @@ _DEAD_RUN_EVENTS = {
 }
 
 
-def _event(reason: Reason) -> EventText:
+class _PublishedReason(NamedTuple):
+    """A reason why a subject needs attention, and when its Event was last written."""
+
+    reason: Reason
+    last_event: datetime
+
+
+def _event_for_reason(reason: Reason) -> EventText:
+    """Return the warning Event for a broken promise, a nearly full repository or a dead run."""
     if reason.code in _DEAD_RUN_EVENTS:
         return EventText(_DEAD_RUN_EVENTS[reason.code], f"{reason.text}   [{reason.next}]", warning=True)
     name = _EVENTS.get(reason.about, f"{camel_case(reason.about)}Overdue")
@@ -87,15 +97,30 @@ def _event(reason: Reason) -> EventText:
     return EventText(name, with_hint(reason.text, reason.hint) + command, warning=True)
 
 
-def _may_pass(reason: Reason, now: datetime) -> bool:
-    """Whether it is too early for a message: a retry is to come, or evidence has only just gone missing."""
+def _may_be_transient(reason: Reason, now: datetime) -> bool:
+    """Whether a problem is too new to notify about: a retry is pending, or evidence has just gone missing."""
     missing = reason.unread or reason.code == "health.unknown"
     return reason.retrying or (missing and now < reason.since + PATIENCE)
 
 
+def _backup_overdue_since(records: Records, reasons: Collection[Reason]) -> datetime | None:
+    """Return the earliest time at which a failed or late backup was due; None if there is no such backup."""
+    backup_kinds = (TaskKind.BACKUP, TaskKind.NATIVE)
+    times = []
+    for promise, record in records.items():
+        if promise.kind in backup_kinds and record.error and record.due:
+            times.append(record.due)
+    for reason in reasons:
+        if promise_of(reason) in backup_kinds and not reason.retrying:
+            times.append(reason.since)
+    return min(times, default=None)
+
+
 class Announcer:
-    """No method raises. Objects are only written by `flush`, so that a task never waits for that; Events are
-    written at once, except those of broken promises. Up to `at_once` writes are sent at the same time.
+    """Publishes what the operator finds and does. No method raises.
+
+    Objects are only written by `flush`, so that no task waits for a write. Events are written immediately,
+    except the Events about broken promises. Up to `at_once` writes are sent at the same time.
     """
 
     def __init__(
@@ -120,25 +145,25 @@ class Announcer:
         #: current problems, which were already published: of the policies of clusters, and all others
         self._policy_problems: set[tuple[ClusterRef, str]] = set()
         self._problems: set[str] = set()
-        #: the writes by their purpose and subject; ``status`` is that of the subject's own object
+        #: the writes by their purpose and subject; the purpose ``status`` writes the subject's own object
         self._outbox: Outbox[tuple[str, Subject]] = Outbox(at_once)
         #: the annotations that are not written yet, without their prefix; None removes one
-        self._changes: dict[ClusterRef, dict[str, str | None]] = {}
+        self._pending_annotations: dict[ClusterRef, dict[str, str | None]] = {}
         #: the records of each cluster as they are written or about to be, and the version of the object then
         self._recorded: dict[ClusterRef, tuple[str, str]] = {}
-        #: the reasons of each subject, with the time of their last Event; "" is the operator itself
-        self._verdicts: dict[Subject, dict[tuple[str, ...], tuple[Reason, datetime]]] = {}
+        #: why each subject needs attention; the subject "" is the operator itself
+        self._reasons: dict[Subject, dict[tuple[str, ...], _PublishedReason]] = {}
         self._uncovered = UncoveredClusters()
         #: the databases that each cluster has dropped last, and the repository whose backup has found that
         self._dropped: dict[ClusterRef, tuple[str, str]] = {}
-        #: the gaps of each cluster's last backup that are accepted in its repository, and so are not over
+        #: the gaps of each cluster's last backup that are accepted in its repository, rather than closed
         self._accepted: dict[Subject, list[str]] = {}
         self._policies: Mapping[str, tuple[Json, str]] = {}
         self._managed: Mapping[ClusterRef, ManagedCluster] = {}
         self._unlisted: list[Json] = []
         self._policies_changed = False
         #: the last triage result of each cluster, and its reason; the annotations may be older
-        self._results: dict[ClusterRef, tuple[str, str]] = {}
+        self._triage_results: dict[ClusterRef, tuple[str, str]] = {}
         self._health_changed: set[ClusterRef] = set()
         #: the recent backups of each cluster, and their days; its annotations may be older
         self._recent: dict[ClusterRef, tuple[str, str]] = {}
@@ -151,51 +176,66 @@ class Announcer:
     # -- clusters ----------------------------------------------------------------------------------------
 
     def adopted(self, managed: ManagedCluster, since: datetime) -> None:
-        """Show on the object of a cluster that the operator manages it, unless it shows that."""
+        """Annotate a cluster's object as managed since `since`, unless it already has these annotations."""
         if managed.since is None or managed.found.annotations.get(f"{PREFIX}managed") != "true":
             changes = {"managed": "true", "managed-since": stamp(since.replace(microsecond=0))}
             self._annotate(managed.found, changes)
 
-    def released(self, found: FoundCluster) -> None:
-        """A cluster was excluded. From now on, it is no alarm if it loses its policy."""
-        self._annotate(found, {"managed": "false", ANNOTATION: None})
+    def released(self, discovered: FoundCluster) -> None:
+        """Annotate an excluded cluster as unmanaged, so that losing its policy raises no alarm."""
+        self._annotate(discovered, {"managed": "false", ANNOTATION: None})
 
     def update_policy(self, managed: ManagedCluster) -> None:
-        """A cluster is new, or its policy has changed."""
-        found = managed.found
+        """Set a cluster's metrics from its annotations, when it is new or its policy has changed."""
+        discovered = managed.found
         self._metrics.set_times(
-            found.cluster,
-            proven=annotated_time(found, LAST[TaskKind.BACKUP]),
-            native=annotated_time(found, LAST[TaskKind.NATIVE]),
-            verified=annotated_time(found, LAST[TaskKind.VERIFY]),
-            native_verified=annotated_time(found, LAST[TaskKind.NATIVE_VERIFY]),
-            repaired=annotated_time(found, LAST[TaskKind.REPAIR]),
+            discovered.cluster,
+            proven=annotated_time(discovered, LAST[TaskKind.BACKUP]),
+            native=annotated_time(discovered, LAST[TaskKind.NATIVE]),
+            verified=annotated_time(discovered, LAST[TaskKind.VERIFY]),
+            native_verified=annotated_time(discovered, LAST[TaskKind.NATIVE_VERIFY]),
+            repaired=annotated_time(discovered, LAST[TaskKind.REPAIR]),
         )
         if not managed.policy.active:
-            self._metrics.suspended(found.cluster)
+            self._metrics.suspended(discovered.cluster)
 
     def update_clusters(
         self, managed: Mapping[ClusterRef, ManagedCluster], problems: Collection[str]
     ) -> None:
-        """Publish the number of managed clusters, and each new problem once."""
+        """Forget removed clusters, and publish the number of managed clusters and each new problem."""
         for cluster in self._known - managed.keys():
-            self._metrics.forget(cluster)
-            self._dropped.pop(cluster, None)
-            self._dead_runs.pop(cluster, None)
-            self._accepted.pop(cluster, None)
-            self._outbox.drop(("status", cluster))
-            for known in (self._changes, self._recorded, self._not_repaired, self._results, self._recent):
-                known.pop(cluster, None)
+            self._forget_cluster(cluster)
         self._known = frozenset(managed)
-        engines = Counter(cluster.engine for cluster, one in managed.items() if one.policy.policy)
+        clusters_per_engine = Counter(cluster.engine for cluster in managed if managed[cluster].policy.policy)
         for engine in self._requests.plugins.engines:
-            self._metrics.managed(engine, engines[engine])
-        current = {(cluster, text) for cluster, one in managed.items() for text in one.policy.problems}
-        for cluster, text in sorted(current - self._policy_problems, key=str):
-            self._publish(managed[cluster], EventText("PolicyProblem", text, warning=True))
+            self._metrics.managed(engine, clusters_per_engine[engine])
+
+        policy_problems = set()
+        for cluster, managed_cluster in managed.items():
+            for text in managed_cluster.policy.problems:
+                policy_problems.add((cluster, text))
+        for cluster, text in sorted(policy_problems - self._policy_problems, key=str):
+            self._cluster_event(managed[cluster], EventText("PolicyProblem", text, warning=True))
         for text in sorted(set(problems) - self._problems):
             self.problem(text)
-        self._policy_problems, self._problems = current, set(problems)
+        self._policy_problems = policy_problems
+        self._problems = set(problems)
+
+    def _forget_cluster(self, cluster: ClusterRef) -> None:
+        """Drop the metrics, pending annotations and state of a cluster that is no longer managed."""
+        self._metrics.forget(cluster)
+        self._dropped.pop(cluster, None)
+        self._dead_runs.pop(cluster, None)
+        self._accepted.pop(cluster, None)
+        self._outbox.drop(("status", cluster))
+        for by_cluster in (
+            self._pending_annotations,
+            self._recorded,
+            self._not_repaired,
+            self._triage_results,
+            self._recent,
+        ):
+            by_cluster.pop(cluster, None)
 
     def update_policies(
         self,
@@ -204,43 +244,46 @@ class Announcer:
         unlisted: Mapping[str, str],
     ) -> None:
         """Set the BackupPolicies, whose status is updated by the next `flush`."""
-        self._policies, self._managed, self._policies_changed = policies, managed, True
+        self._policies = policies
+        self._managed = managed
+        self._policies_changed = True
         self._unlisted = [{"engine": engine, "message": why} for engine, why in unlisted.items()]
 
     def update_uncovered(self, uncovered: Iterable[FoundCluster], now: datetime) -> None:
-        """Tell once of each cluster that has no policy. Call this after `update_policies`."""
+        """Notify once about each cluster that has no policy. Call this after `update_policies`."""
         text = f"it has no BackupPolicy; set its annotation {PREFIX}policy, or {PREFIX}exclude=true"
-        for found in self._uncovered.new(uncovered, [body for body, _ in self._policies.values()], now):
-            event = partial(self.event, found.cluster, found.declared_by, EventText("NotCovered", text))
-            self.write_later("uncovered", found.cluster, event)
+        policies = [body for body, _ in self._policies.values()]
+        for discovered in self._uncovered.new(uncovered, policies, now):
+            cluster = discovered.cluster
+            write_event = partial(self.event, cluster, discovered.declared_by, EventText("NotCovered", text))
+            self.write_later("uncovered", cluster, write_event)
             if self._messenger:
-                said = "backup.uncovered", "no backup covers it", text, SHOW_POLICIES
-                self._messenger.notice(notice_part(found.cluster, *said), ())
+                notice = notice_part(cluster, "backup.uncovered", "no backup covers it", text, SHOW_POLICIES)
+                self._messenger.notice(notice, policies=())
 
-    def _write_policies(self, now: datetime) -> None:
-        """The status says whether a policy is valid, how many clusters have it, and whether it is kept."""
-        clusters: Counter[str] = Counter()
-        subjects: defaultdict[str, set[Subject]] = defaultdict(set)
-        for cluster, one in self._managed.items():
-            policy = one.policy
-            clusters[policy.policy] += 1
-            if self._verdicts:
+    def _queue_policy_statuses(self, now: datetime) -> None:
+        """Queue the status of each BackupPolicy: its validity, number of clusters and broken promises."""
+        cluster_counts: Counter[str] = Counter()
+        subjects_with_reasons: defaultdict[str, set[Subject]] = defaultdict(set)
+        for cluster, managed in self._managed.items():
+            policy = managed.policy
+            cluster_counts[policy.policy] += 1
+            if self._reasons:
                 used = {cluster, *policy.repositories, *policy.copy_to}
-                subjects[policy.policy] |= self._verdicts.keys() & used
+                subjects_with_reasons[policy.policy] |= self._reasons.keys() & used
         # the clusters that the operator cannot see may have any policy
-        unmanaged = self._verdicts.keys() - self._managed.keys()
+        unmanaged = self._reasons.keys() - self._managed.keys()
         unseen = {subject for subject in unmanaged if subject == "" or isinstance(subject, ClusterRef)}
         for name, (body, problem) in self._policies.items():
-            reasons = [
-                (str(subject), reason)
-                for subject in sorted(subjects[name] | unseen, key=str)
-                for reason, _ in self._verdicts[subject].values()
-            ]
-            status = policy_status(body, clusters[name], problem, now, reasons)
+            reasons = []
+            for subject in sorted(subjects_with_reasons[name] | unseen, key=str):
+                for published in self._reasons[subject].values():
+                    reasons.append((str(subject), published.reason))
+            status = policy_status(body, cluster_counts[name], problem, now, reasons)
             if self._unlisted or "unlisted" in (body.get("status") or {}):
                 status["unlisted"] = self._unlisted
-            if told := self._uncovered.told:
-                status[TOLD] = stamp(told)
+            if notified_until := self._uncovered.notified_until:
+                status[TOLD] = stamp(notified_until)
             self._outbox.put(("policy", name), partial(self._write_policy, body, status))
 
     def _write_policy(self, body: Json, status: Json) -> None:
@@ -249,22 +292,28 @@ class Announcer:
         body["status"] = status
 
     def triaged(self, managed: ManagedCluster, finished: Finished, now: datetime) -> None:
-        """A triage has ended. An Event is written only if the result has changed."""
+        """Publish a triage's result as metrics and annotations, and as an Event if the state has changed."""
         cluster = managed.found.cluster
         if finished.error is not None:
-            state, reason, healths = TriageState.UNKNOWN, finished.error.message, Counter[str]()
+            state = TriageState.UNKNOWN
+            reason = finished.error.message
+            healths = Counter[str]()
         else:
             state, reason = verdict(finished.data)
             healths = Counter(member.health for member in finished.data.members)
         self._metrics.reconciled(cluster.engine, succeeded=finished.error is None)
         self._metrics.triaged(cluster, state, healthy=healths[Health.HEALTHY], total=healths.total(), at=now)
-        before, reason = self._last_triage(managed)[0], reason[:1000]
-        if self._last_triage(managed) != (state, reason):
+        reason = reason[:_MAX_TRIAGE_REASON]
+        previous_state, previous_reason = self._last_triage(managed)
+        if (previous_state, previous_reason) != (state, reason):
             self._health_changed.add(cluster)
-        self._results[cluster] = str(state), reason
-        if state != before and (before or state != TriageState.HEALTHY):
+        self._triage_results[cluster] = str(state), reason
+        is_first_and_healthy = not previous_state and state == TriageState.HEALTHY
+        if state != previous_state and not is_first_and_healthy:
             message = f"{reason or 'every member is healthy'}   [{managed.request.command('triage')}]"
-            self._publish(managed, EventText(_REASONS[state], message, warning=state != TriageState.HEALTHY))
+            self._cluster_event(
+                managed, EventText(_TRIAGE_EVENTS[state], message, warning=state != TriageState.HEALTHY)
+            )
         changes = {"last-triage": stamp(now.replace(microsecond=0)), "last-triage-result": str(state)}
         findings = {
             "last-triage-reason": reason or None,
@@ -273,13 +322,13 @@ class Announcer:
         self._annotate(managed.found, changes | findings)
 
     def health(self, managed: ManagedCluster) -> list[Triaged]:
-        """The result of the last triage, if the policy keeps it up to date."""
+        """Return the last triage result as a fact; none unless the policy keeps it up to date."""
         state, reason = self._last_triage(managed)
-        known = managed.policy.active and managed.policy.triage and state in _REASONS
-        return [Triaged(state, reason, managed.found.cluster.flags)] if known else []
+        is_current = managed.policy.active and managed.policy.triage and state in _TRIAGE_EVENTS
+        return [Triaged(state, reason, managed.found.cluster.flags)] if is_current else []
 
     def update_dead_runs(self, managed: ManagedCluster, dead_runs: DeadRuns) -> None:
-        """The journal and the Leases of a cluster were read."""
+        """Record what dead runs have left on a cluster, and update its annotations if they differ."""
         cluster = managed.found.cluster
         facts = dead_runs.facts(managed.found, cluster.flags)
         has_changed = facts != self.dead_run_facts(managed)
@@ -290,55 +339,60 @@ class Announcer:
             self._annotate(managed.found, dead_runs.annotations)
 
     def dead_run_facts(self, managed: ManagedCluster) -> list[Fact]:
-        """What dead runs have left on a cluster. Until that is read, the last leader's word counts."""
+        """Return what dead runs have left on a cluster.
+
+        Until this leader has read the journal and the Leases, the previous leader's annotations are used.
+        """
         cluster = managed.found.cluster
         if cluster in self._dead_runs:
             return self._dead_runs[cluster]
         return DeadRuns.published(managed.found).facts(managed.found, cluster.flags)
 
     def health_changed(self) -> set[ClusterRef]:
-        """The clusters whose `health` or `dead_run_facts` have changed since the last call."""
-        clusters, self._health_changed = self._health_changed, set()
+        """Return the clusters whose `health` or `dead_run_facts` have changed since the last call."""
+        clusters = self._health_changed
+        self._health_changed = set()
         return clusters
 
     def _last_triage(self, managed: ManagedCluster) -> tuple[str, str]:
-        found = managed.found
-        written = found.annotation("last-triage-result"), found.annotation("last-triage-reason")
-        return self._results.get(found.cluster, written)
+        """Return the state and reason of the last triage: from memory, or else from the annotations."""
+        discovered = managed.found
+        written = discovered.annotation("last-triage-result"), discovered.annotation("last-triage-reason")
+        return self._triage_results.get(discovered.cluster, written)
 
     def repairing(self, task: Task, managed: ManagedCluster, reason: str) -> None:
-        """The operator has decided to repair a cluster."""
+        """Write the Event that announces a repair, with its reason and its command line."""
         self._not_repaired.pop(managed.found.cluster, None)
         command = shlex.join(self._requests.command(task, managed.found, managed.policy))
-        self._publish(managed, EventText("Repairing", f"{reason}   [{command}]"))
+        self._cluster_event(managed, EventText("Repairing", f"{reason}   [{command}]"))
 
     def not_repairing(self, managed: ManagedCluster, reason: str) -> None:
-        """An unhealthy cluster is not repaired yet. An Event is written only if the reason has changed.
+        """Write an Event about why an unhealthy cluster is not repaired yet, if the reason has changed.
+
         `reason` is "" if the cluster is healthy.
         """
         cluster = managed.found.cluster
         if reason and reason != self._not_repaired.get(cluster):
             command = f"{managed.request.command('repair')} --dry-run"
-            self._publish(managed, EventText("NotRepairedYet", f"{reason}   [{command}]"))
+            self._cluster_event(managed, EventText("NotRepairedYet", f"{reason}   [{command}]"))
         self._not_repaired[cluster] = reason
 
     # -- promises ----------------------------------------------------------------------------------------
 
     def recorded(self, managed: ManagedCluster, records: Records, reasons: Collection[Reason]) -> None:
-        """Publish the records of a cluster's promises."""
+        """Publish a cluster's promise records as an annotation, and its overdue backup as a metric."""
         cluster = managed.found.cluster
         text = annotation_of(records, str(cluster))
         version = managed.found.declared_by.version if managed.found.declared_by else ""
-        written, then = self._recorded.get(cluster, ("", None))
-        if then != version and ANNOTATION not in self._changes.get(cluster, {}):
+        written, version_at_write = self._recorded.get(cluster, ("", None))
+        is_write_pending = ANNOTATION in self._pending_annotations.get(cluster, {})
+        if version_at_write != version and not is_write_pending:
+            # The object has changed since, so compare with the annotation that it has now.
             written = managed.found.annotations.get(PREFIX + ANNOTATION, "[]")
         self._recorded[cluster] = text, version
         if text != written:
             self._annotate(managed.found, {ANNOTATION: text})
-        backups = (TaskKind.BACKUP, TaskKind.NATIVE)
-        failed = (one.due for promise, one in records.items() if promise.kind in backups and one.error)
-        late = (reason.since for reason in reasons if promise_of(reason) in backups and not reason.retrying)
-        self._metrics.backup_due(cluster, min(filter(None, (*failed, *late)), default=None))
+        self._metrics.backup_due(cluster, _backup_overdue_since(records, reasons))
 
     def is_recorded(self, managed: ManagedCluster) -> bool:
         """Whether the object of a cluster shows the records that were published last."""
@@ -348,102 +402,126 @@ class Announcer:
     def judged(
         self, subject: Subject, about: ClusterObject | None, reasons: Iterable[Reason], now: datetime
     ) -> None:
-        """Publish the verdict on a subject. `about` is its object, if it has one."""
-        before, after = self._verdicts.pop(subject, {}), {}
+        """Publish why a subject needs attention: as Events, policy status, metrics and notifications.
+
+        `reasons` replace the earlier reasons; a reason that persists keeps its start time. `about` is the
+        subject's Kubernetes object, if it has one.
+        """
+        before = self._reasons.pop(subject, {})
+        after = {}
         for reason in reasons:
-            # what cannot be read is the same reason, whatever the last error says
+            # Unreadable evidence stays the same reason, even if the text of the error changes.
             item = reason.summary if reason.unread else reason.item
             key: tuple[str, ...] = reason.about, reason.repository, reason.code, item
-            old, told = before.get(key, (reason, now - _REPEAT))
-            # `triaged` writes the Events about health
+            previous, last_event = before.get(key, _PublishedReason(reason, last_event=now - _EVENT_INTERVAL))
+            # `triaged` writes the Events about health.
             has_event = breaks_promise(reason) or reason.about == SPACE or reason.code in _DEAD_RUN_EVENTS
-            if abs(now - told) >= _REPEAT and has_event:
-                told = now
-                self._outbox.put((str(key), subject), partial(self.event, subject, about, _event(reason)))
-            after[key] = replace(reason, item=item, since=min(old.since, reason.since)), told
+            if abs(now - last_event) >= _EVENT_INTERVAL and has_event:
+                last_event = now
+                write_event = partial(self.event, subject, about, _event_for_reason(reason))
+                self._outbox.put((str(key), subject), write_event)
+            since = min(previous.since, reason.since)
+            after[key] = _PublishedReason(replace(reason, item=item, since=since), last_event)
         if after:
-            self._verdicts[subject] = after
-        self._policies_changed |= before != after
-        current = [reason for reason, _ in after.values()]
+            self._reasons[subject] = after
+        if before != after:
+            self._policies_changed = True
+        current = [published.reason for published in after.values()]
         self._metrics.judged(subject, current)
         if self._messenger and (before or after):
-            self._tell(self._messenger, subject, current, now)
+            self._notify(self._messenger, subject, current, now)
 
-    def _tell(self, messenger: Messenger, subject: Subject, reasons: list[Reason], now: datetime) -> None:
+    def _notify(self, messenger: Messenger, subject: Subject, reasons: list[Reason], now: datetime) -> None:
+        """Notify about a subject's health problems and broken promises, unless they may be transient."""
         managed = None if isinstance(subject, str) else self._managed.get(subject)
-        policies, accepted = self.policies_of(subject), managed.policy.accepted if managed else ()
+        policies = self.policies_of(subject)
+        accepted = managed.policy.accepted if managed else ()
         health = [reason for reason in reasons if reason.about == HEALTH]
-        # a cluster whose health has become unknown is not well again
-        if not any(_may_pass(reason, now) for reason in health):
+        # a cluster whose health has become unknown must not be reported as recovered
+        if not any(_may_be_transient(reason, now) for reason in health):
             messenger.update(subject, HEALTH, [reason_part(subject, reason) for reason in health], policies)
-        others = (reason for reason in reasons if reason.about != HEALTH and not _may_pass(reason, now))
+        others = (
+            reason for reason in reasons if reason.about != HEALTH and not _may_be_transient(reason, now)
+        )
         parts = [reason_part(subject, reason) for reason in others]
         messenger.update(subject, "promises", parts, policies, (*accepted, *self._accepted.get(subject, ())))
 
     def policies_of(self, subject: Subject) -> set[str]:
-        """The policies in force for a cluster, or for the clusters that use a repository; all for ""."""
+        """Return the names of the active policies of a cluster, or of the clusters that use a repository.
+
+        For "", the operator itself, return all policies.
+        """
         if subject == "":
             return set(self._policies)
+        policies = []
         if isinstance(subject, str):
-            using = (one.policy for one in self._managed.values())
-            policies = [one for one in using if subject in one.repositories or subject in one.copy_to]
-        else:
-            policies = [self._managed[subject].policy] if subject in self._managed else []
-        return {one.policy for one in policies if one.active}
+            for managed in self._managed.values():
+                if subject in managed.policy.repositories or subject in managed.policy.copy_to:
+                    policies.append(managed.policy)
+        elif subject in self._managed:
+            policies.append(self._managed[subject].policy)
+        return {policy.policy for policy in policies if policy.active}
 
-    def _ping(self, task: Task, ending: str) -> None:
-        if self._messenger and task.cluster and (managed := self._managed.get(task.cluster)):
-            self._messenger.backup(task, managed.policy.policy, ending)
+    def _ping(self, task: Task, suffix: str) -> None:
+        """Ping the monitor if the task is a scheduled backup. `suffix` is ``/start``, "" or ``/fail``."""
+        if not self._messenger or not task.cluster:
+            return
+        if managed := self._managed.get(task.cluster):
+            self._messenger.backup(task, managed.policy.policy, suffix)
 
     def unwritten(self, subject: Subject) -> Failure | None:
-        """Why the annotations of a cluster, or the status of a repository, cannot be written."""
+        """Return why a cluster's annotations or a repository's status cannot be written; None if they can."""
         return self._outbox.failures.get(("status", subject))
 
     # -- tasks -------------------------------------------------------------------------------------------
 
     def started(self, task: Task) -> None:
-        """A task was started."""
+        """Log the start of a task, and send its start ping."""
         about = task.cluster or task.repository
         self._reporter.emit(PhaseStarted(str(task.kind), f"{about} ({task.name})"))
         self._ping(task, "/start")
 
     def ended(self, task: Task, outcome: Outcome, managed: ManagedCluster | None) -> None:
-        """A task has ended: count it, and write its Event. `managed` is None if it is about a repository, or
-        the cluster is no longer managed.
+        """Publish the outcome of a task: as metrics, a ping and an Event.
+
+        `managed` is None if the task is about a repository, or the cluster is no longer managed.
         """
-        self._measure(task, outcome, managed)
+        self._update_task_metrics(task, outcome, managed)
         has_gap = managed and open_gaps(gaps_of(outcome.facts), managed.policy)
         self._ping(task, "" if outcome.is_done and not has_gap else "/fail")
         if managed and task.kind is TaskKind.BACKUP:
             self._accepted[task.subject] = str(outcome.facts.get("accepted", "")).split()
-        if managed and (dropped := outcome.facts.get("dropped")):
-            self._tell_dropped(managed, str(dropped), task.repository)
+        dropped = outcome.facts.get("dropped")
+        if managed and dropped:
+            self._notify_dropped(managed, str(dropped), task.repository)
         if task.kind in {TaskKind.RESTORE, TaskKind.PLAN}:
             return  # the Events are on the DatabaseRestore
-        found, policy = (managed.found, managed.policy) if managed else (None, None)
-        event = event_of(task, outcome, self._requests.command(task, found, policy))
-        self.event(task.subject, found.declared_by if found else None, event)
+        discovered = managed.found if managed else None
+        policy = managed.policy if managed else None
+        event = event_of(task, outcome, self._requests.command(task, discovered, policy))
+        self.event(task.subject, discovered.declared_by if discovered else None, event)
 
-    def _tell_dropped(self, managed: ManagedCluster, names: str, repository: str) -> None:
+    def _notify_dropped(self, managed: ManagedCluster, names: str, repository: str) -> None:
+        """Write an Event and notify that a backup to `repository` has found the databases `names` dropped."""
         cluster = managed.found.cluster
-        told, first = self._dropped.get(cluster, ("", ""))
-        if told == names and first != repository:
+        reported_names, reporting_repository = self._dropped.get(cluster, ("", ""))
+        if reported_names == names and reporting_repository != repository:
             return  # the backup to each repository finds the same
         self._dropped[cluster] = names, repository
         text = f"dropped since the last backup: {names}; older backups have the data until they are pruned"
         flags = f"{cluster.flags} --backups-path {location_of(repository)}"
         command = f"hasteward get backups {flags}"
-        self._publish(managed, EventText("DatabaseDropped", f"{text}   [{command}]"))
+        self._cluster_event(managed, EventText("DatabaseDropped", f"{text}   [{command}]"))
         if self._messenger:
             part = notice_part(cluster, "backup.dropped", "a database was dropped", text, command)
             self._messenger.notice(part, [managed.policy.policy])
 
     def succeeded(self, task: Task, outcome: Outcome, managed: ManagedCluster) -> None:
-        """Show on the object of a cluster when a task of this kind last succeeded."""
-        changes, cluster = annotations_of(task, outcome, managed.policy), managed.found.cluster
+        """Annotate a cluster with the time of a successful task, and add a backup to its recent backups."""
+        changes = annotations_of(task, outcome, managed.policy)
+        cluster = managed.found.cluster
         if task.kind is TaskKind.BACKUP and outcome.facts.get("snapshot"):
-            written = (managed.found.annotation(name) for name in (RECENT, DAYS))
-            recent, days = self._recent.get(cluster) or written
+            recent, days = self._backup_history(managed.found)
             day = outcome.begun.astimezone(UTC).date()
             self._recent[cluster] = recent_backups(recent, task, outcome), backup_days(days, day)
             changes[RECENT], changes[DAYS] = self._recent[cluster]
@@ -451,16 +529,24 @@ class Announcer:
             self._annotate(managed.found, changes)
 
     def vanished(self, managed: ManagedCluster, repository: str, before: datetime) -> None:
-        """Stop listing the cluster's backups in a repository from `before` that time."""
-        found = managed.found
-        recent, days = self._recent.get(found.cluster, (found.annotation(RECENT), found.annotation(DAYS)))
+        """Remove vanished backups from a cluster's annotations: all in `repository` older than `before`."""
+        recent, days = self._backup_history(managed.found)
         recent = remaining_backups(recent, repository, before)
-        days = days if recent else ""
-        self._recent[found.cluster] = recent, days
-        self._annotate(found, {RECENT: recent or None, DAYS: days or None})
+        if not recent:
+            days = ""
+        self._recent[managed.found.cluster] = recent, days
+        self._annotate(managed.found, {RECENT: recent or None, DAYS: days or None})
 
-    def _measure(self, task: Task, outcome: Outcome, managed: ManagedCluster | None) -> None:
-        succeeded, ended = outcome.succeeded, outcome.ended
+    def _backup_history(self, discovered: FoundCluster) -> tuple[str, str]:
+        """Return the annotations `RECENT` and `DAYS`: from memory, because the object may be outdated."""
+        if discovered.cluster in self._recent:
+            return self._recent[discovered.cluster]
+        return discovered.annotation(RECENT), discovered.annotation(DAYS)
+
+    def _update_task_metrics(self, task: Task, outcome: Outcome, managed: ManagedCluster | None) -> None:
+        """Count an ended task, and update its cluster's metrics for that kind of task."""
+        succeeded = outcome.succeeded
+        ended = outcome.ended
         cluster = managed.found.cluster if managed else None
         self._metrics.task_ended(task.kind, succeeded=succeeded)
         if cluster is None:
@@ -486,13 +572,17 @@ class Announcer:
 
     def update_queue(self, queue: Queue) -> None:
         """Publish the number of waiting and running tasks."""
-        waits, runs = Counter(one.kind for one in queue.waiting), Counter(one.kind for one in queue.running)
-        self._metrics.queue(waits, runs, since=queue.oldest)
+        waiting = Counter(task.kind for task in queue.waiting)
+        running = Counter(task.kind for task in queue.running)
+        self._metrics.queue(waiting, running, since=queue.oldest)
 
     # -- writing -----------------------------------------------------------------------------------------
 
     def write_later(self, purpose: str, subject: Subject, act: Callable[[], None]) -> None:
-        """Let `flush` call `act` until it raises no Api* error."""
+        """Queue a write, which `flush` retries until it raises no Api* error.
+
+        A later write with the same purpose and subject replaces it.
+        """
         self._outbox.put((purpose, subject), act)
 
     def flush(self, now: datetime, proceed: Callable[[], bool]) -> list[Subject]:
@@ -502,11 +592,11 @@ class Announcer:
         """
         if self._policies_changed:
             self._policies_changed = False
-            self._write_policies(now)
+            self._queue_policy_statuses(now)
         changed = self._outbox.flush(now, proceed)
-        for key in changed:
-            if failure := self._outbox.failures.get(key):
-                self.problem(f"{key[1]}: {failure.message}")
+        for purpose, subject in changed:
+            if failure := self._outbox.failures.get((purpose, subject)):
+                self.problem(f"{subject}: {failure.message}")
         self._metrics.stepped()
         return [subject for purpose, subject in changed if purpose == "status"]
 
@@ -514,7 +604,7 @@ class Announcer:
         """Log a problem that is not about a single cluster."""
         self._reporter.emit(Warned("operator.problem", text))
 
-    def _publish(self, managed: ManagedCluster, event: EventText) -> None:
+    def _cluster_event(self, managed: ManagedCluster, event: EventText) -> None:
         self.event(managed.found.cluster, managed.found.declared_by, event)
 
     def event(self, subject: Subject, about: ClusterObject | None, event: EventText) -> None:
@@ -524,15 +614,23 @@ class Announcer:
         if about:
             self._events.record(about, event.reason, event.message, warning=event.warning)
 
-    def _annotate(self, found: FoundCluster, changes: Mapping[str, str | None]) -> None:
-        if found.declared_by:
-            self._changes.setdefault(found.cluster, {}).update(changes)
-            self.write_later("status", found.cluster, partial(self._patch, found.cluster, found.declared_by))
+    def _annotate(self, discovered: FoundCluster, changes: Mapping[str, str | None]) -> None:
+        """Queue changes of a cluster's annotations. The names have no prefix; None removes an annotation."""
+        if discovered.declared_by:
+            self._pending_annotations.setdefault(discovered.cluster, {}).update(changes)
+            self.write_later(
+                "status",
+                discovered.cluster,
+                partial(self._write_annotations, discovered.cluster, discovered.declared_by),
+            )
 
-    def _patch(self, cluster: ClusterRef, target: ClusterObject) -> None:
-        annotations = {PREFIX + name: text for name, text in self._changes.get(cluster, {}).items()}
+    def _write_annotations(self, cluster: ClusterRef, target: ClusterObject) -> None:
+        """Write the queued annotations to a cluster's object. They stay queued if the request fails."""
+        annotations = {
+            PREFIX + name: text for name, text in self._pending_annotations.get(cluster, {}).items()
+        }
         with contextlib.suppress(ApiNotFound):  # the cluster was deleted
             self._api.patch(
                 target.resource, target.namespace, target.name, {"metadata": {"annotations": annotations}}
             )
-        self._changes.pop(cluster, None)
+        self._pending_annotations.pop(cluster, None)

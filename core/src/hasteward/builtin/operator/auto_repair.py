@@ -26,7 +26,8 @@ from hasteward.scheduling.backoff import backoff
 from hasteward.scheduling.tasks import Outcome
 
 #: a member must be unhealthy in this many consecutive triages, and for this time
-_TRIAGES, _UNHEALTHY_FOR = 3, timedelta(minutes=5)
+_MIN_TRIAGES = 3
+_UNHEALTHY_FOR = timedelta(minutes=5)
 #: the time if another member is recovering, for example in a slow rolling update
 _UNHEALTHY_FOR_WHILE_RECOVERING = timedelta(hours=1)
 #: a repair was successful if the cluster was healthy for this time after it
@@ -58,43 +59,54 @@ class Observation:
 
     @classmethod
     def of(
-        cls,
-        found: TriageData,
-        time: datetime,
-        *,
-        holder: str = "",
-        unfinished: bool = False,
+        cls, triage: TriageData, time: datetime, *, holder: str = "", unfinished: bool = False
     ) -> Observation:
-        """Convert the result of a triage.
+        """Summarise a triage, and work out whether a repair would treat members or refuse.
 
         `holder` is the holder of the cluster's Lease, "" if it is free. `unfinished` is whether the cluster
         has a journal (`hasteward.kit.journal`).
         """
-        report = _report(found)
+        report = _as_report(triage)
         decision = decide(report, RepairRequest())
         unhealthy = {
-            one.member: one.remediation
-            for one in report.assessments
-            if one.health not in _SERVING or one.remediation not in _PRELIMINARY
+            assessment.member: assessment.remediation
+            for assessment in report.assessments
+            if assessment.health not in _SERVING or assessment.remediation not in _PRELIMINARY
         }
         if holder:
             busy = f"another run is working on the cluster: {holder}"
+        elif unfinished:
+            busy = ""  # the interrupted repair has itself paused the database's operator
         else:
-            # an interrupted repair has itself paused the database's operator
-            busy = "" if unfinished else found.maintenance
-        healthy = found.healthy and not unfinished
-        health = {one.member: one.health for one in report.assessments}
+            busy = triage.maintenance
+        healthy = triage.healthy and not unfinished
+        health = {assessment.member: assessment.health for assessment in report.assessments}
         observation = cls(time, healthy, unhealthy, busy=busy, unfinished=unfinished, health=health)
         if not isinstance(decision, Refusal):
             return replace(observation, treated=tuple(target.member for target in decision.targets))
-        readable = [one for one in report.assessments if one.member in unhealthy and _is_readable(one)]
-        unread = report.authority is Authority.UNDETERMINABLE and not (report.illegible or report.unrepaired)
-        if unread and any(one.remediation in _PRELIMINARY for one in readable):
-            return replace(observation, treated=tuple(one.member for one in readable))
+        if members := _members_to_read(report, unhealthy):
+            return replace(observation, treated=members)
         return replace(observation, refusal=decision.message)
 
 
-def _is_readable(member: Assessment) -> bool:
+def _members_to_read(report: TriageReport, unhealthy: Mapping[str, Remediation]) -> tuple[str, ...]:
+    """Return the members whose data a repair would read to find the authority; none if that cannot help.
+
+    The operator's triage starts no helper pods, so it cannot read a server that is down. A repair can.
+    """
+    if report.authority is not Authority.UNDETERMINABLE or report.illegible or report.unrepaired:
+        return ()
+    readable = [
+        assessment
+        for assessment in report.assessments
+        if assessment.member in unhealthy and _is_worth_reading(assessment)
+    ]
+    if not any(assessment.remediation in _PRELIMINARY for assessment in readable):
+        return ()
+    return tuple(assessment.member for assessment in readable)
+
+
+def _is_worth_reading(member: Assessment) -> bool:
     """Whether a repair may learn more about an unhealthy member by reading its data."""
     match member.remediation:
         case Remediation.NONE:
@@ -127,28 +139,31 @@ class History:
 
     @classmethod
     def after(cls, before: History | None, last: Observation) -> History:
-        """The history with another observation."""
+        """Return the history extended by the observation `last`. A healthy observation resets it."""
         if last.healthy:
             return cls(last)
-        # members may be unhealthy because of the work on the cluster, so the count begins again after it
-        known = {} if before is None or last.busy or before.last.busy else before.members
-        return cls(
-            last=last,
-            since=(before and before.since) or last.time,
-            members={
-                name: _unhealthy(known.get(name), last.time, remediation)
-                for name, remediation in last.unhealthy.items()
-            },
-        )
+        # Members may be unhealthy because of work on the cluster, so the count begins again after it.
+        streaks = {} if before is None or last.busy or before.last.busy else before.members
+        members = {
+            name: _extend_streak(streaks.get(name), last.time, remediation)
+            for name, remediation in last.unhealthy.items()
+        }
+        since = before.since if before and before.since else last.time
+        return cls(last=last, since=since, members=members)
 
 
-def _unhealthy(before: Unhealthy | None, time: datetime, remediation: Remediation) -> Unhealthy:
-    if before is None or (
-        remediation != before.remediation and _PRELIMINARY.isdisjoint({remediation, before.remediation})
-    ):
-        return Unhealthy(time, 1, remediation)
-    latest = before.remediation if remediation in _PRELIMINARY else remediation
-    return Unhealthy(before.since, before.triages + 1, latest)
+def _extend_streak(streak: Unhealthy | None, time: datetime, remediation: Remediation) -> Unhealthy:
+    """Count another triage in which a member is unhealthy.
+
+    The count restarts if one definite remediation replaces another. NONE and WAIT are not definite.
+    """
+    if streak is None:
+        return Unhealthy(since=time, triages=1, remediation=remediation)
+    if remediation in _PRELIMINARY:
+        return replace(streak, triages=streak.triages + 1)
+    if remediation == streak.remediation or streak.remediation in _PRELIMINARY:
+        return replace(streak, triages=streak.triages + 1, remediation=remediation)
+    return Unhealthy(since=time, triages=1, remediation=remediation)
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,28 +178,31 @@ class AutoRepairDecision:
 def decide_repair(
     history: History, repairs: Sequence[Outcome], *, now: datetime, scheduled: datetime
 ) -> AutoRepairDecision:
-    """Decide after a triage. `repairs` are the earlier repairs of the cluster, the oldest first. `scheduled`
-    is the next triage of a healthy cluster.
+    """Decide after a triage whether to repair the cluster now, and when to triage it again.
+
+    `repairs` are the cluster's earlier repairs, the oldest first. `scheduled` is the next regular triage.
     """
     if history.since is None:
         return AutoRepairDecision(repair=False, reason="healthy", next_triage=scheduled)
-    # the longer the cluster has been unhealthy, the less often it is triaged
-    soon = min(scheduled, now + max(_UNHEALTHY_FOR / (_TRIAGES - 1), (now - history.since) / 2))
-    reason = _objection(history)
-    allowed = _allowed_from(history.since, repairs)
-    if not reason and allowed and now < allowed:
-        last = (
-            "the cluster is unhealthy again soon after a repair"
-            if repairs[-1].succeeded
-            else "the last repair did not succeed"
-        )
-        reason = f"{last}; the next one starts after {allowed:%Y-%m-%d %H:%M} UTC"
-        soon = min(soon, allowed)
-    return AutoRepairDecision(not reason, reason or _remediations(history), soon)
+    # The longer the cluster has been unhealthy, the less often it is triaged.
+    shortest_interval = _UNHEALTHY_FOR / (_MIN_TRIAGES - 1)
+    interval = max(shortest_interval, (now - history.since) / 2)
+    next_triage = min(scheduled, now + interval)
+    if objection := _objection(history):
+        return AutoRepairDecision(repair=False, reason=objection, next_triage=next_triage)
+    backoff_end = _backoff_end(history.since, repairs)
+    if backoff_end and now < backoff_end:
+        if repairs[-1].succeeded:
+            cause = "the cluster is unhealthy again soon after a repair"
+        else:
+            cause = "the last repair did not succeed"
+        reason = f"{cause}; the next one starts after {backoff_end:%Y-%m-%d %H:%M} UTC"
+        return AutoRepairDecision(repair=False, reason=reason, next_triage=min(next_triage, backoff_end))
+    return AutoRepairDecision(repair=True, reason=_describe_need(history), next_triage=next_triage)
 
 
 def _objection(history: History) -> str:
-    """The reason not to repair the cluster now; "" if there is none."""
+    """Return the reason not to repair the cluster now; "" if there is none."""
     last = history.last
     if last.busy:
         return last.busy
@@ -199,23 +217,26 @@ def _objection(history: History) -> str:
     ]
     if not last.treated:
         return f"{', '.join(recovering)} may recover by itself" if recovering else "a repair would not help"
-    time = _UNHEALTHY_FOR_WHILE_RECOVERING if recovering else _UNHEALTHY_FOR
-    members = [history.members[name] for name in last.treated]
-    if not all(one.triages >= _TRIAGES and last.time - one.since >= time for one in members):
-        minutes = time // timedelta(minutes=1)
-        return f"{_remediations(history)}; a repair starts if that lasts for {minutes} minutes"
+    min_duration = _UNHEALTHY_FOR_WHILE_RECOVERING if recovering else _UNHEALTHY_FOR
+    streaks = [history.members[name] for name in last.treated]
+    if not all(
+        streak.triages >= _MIN_TRIAGES and last.time - streak.since >= min_duration for streak in streaks
+    ):
+        minutes = min_duration // timedelta(minutes=1)
+        return f"{_describe_need(history)}; a repair starts if that lasts for {minutes} minutes"
     return ""
 
 
-def _remediations(history: History) -> str:
+def _describe_need(history: History) -> str:
+    """Describe why the cluster needs a repair, for example ``pg-2 is down, pg-3 does not replicate``."""
     last = history.last
     if last.unfinished:
         return "an interrupted repair must be finished"
-    return ", ".join(f"{member} {_state(last, member)}" for member in last.treated)
+    return ", ".join(f"{member} {_describe_member(last, member)}" for member in last.treated)
 
 
-def _state(last: Observation, member: str) -> str:
-    """What is known of a member: one that could not be asked may well be running."""
+def _describe_member(last: Observation, member: str) -> str:
+    """Describe an unhealthy member. An unreachable member is not called down, because it may be running."""
     if last.unhealthy[member] not in _PRELIMINARY:
         return f"needs a {last.unhealthy[member]}"
     match last.health.get(member):
@@ -227,40 +248,46 @@ def _state(last: Observation, member: str) -> str:
             return "cannot be assessed"
 
 
-def _allowed_from(unhealthy: datetime, repairs: Sequence[Outcome]) -> datetime | None:
-    """When the next repair is allowed after repairs that did not help; None if the last one did."""
-    failures, since = 0, unhealthy
-    for earlier in reversed(repairs):
-        if earlier.succeeded and since - earlier.ended > _HEALTHY_FOR:
+def _backoff_end(unhealthy_since: datetime, repairs: Sequence[Outcome]) -> datetime | None:
+    """Return when the next repair is allowed; None if there is no delay.
+
+    The delay grows with each consecutive repair that failed, or after which the cluster did not stay healthy.
+    """
+    failures = 0
+    healthy_until = unhealthy_since
+    for repair in reversed(repairs):
+        if repair.succeeded and healthy_until - repair.ended > _HEALTHY_FOR:
             break
         failures += 1
-        since = earlier.begun
-    return repairs[-1].ended + backoff(failures) if failures else None
+        healthy_until = repair.begun
+    if not failures:
+        return None
+    return repairs[-1].ended + backoff(failures)
 
 
-def _report(found: TriageData) -> TriageReport:
+def _as_report(triage: TriageData) -> TriageReport:
     """Convert the data back to a report, as far as the gates of a repair use it."""
     return TriageReport(
-        cluster=ClusterRef(found.cluster.engine, found.cluster.namespace, found.cluster.name),
-        authority=Authority(found.authority),
-        authority_reason=found.authority_reason,
+        cluster=ClusterRef(triage.cluster.engine, triage.cluster.namespace, triage.cluster.name),
+        authority=Authority(triage.authority),
+        authority_reason=triage.authority_reason,
         assessments=tuple(
             Assessment(
-                member=one.member,
-                role=one.role,
-                health=Health(one.health),
-                evidence=one.evidence,
-                ordinal=one.ordinal,
-                remediation=Remediation(one.remediation),
-                reason=one.reason,
-                branch=None if one.branch is None else Branch(one.branch.text, one.branch.commits),
+                member=member.member,
+                role=member.role,
+                health=Health(member.health),
+                evidence=member.evidence,
+                ordinal=member.ordinal,
+                remediation=Remediation(member.remediation),
+                reason=member.reason,
+                branch=None if member.branch is None else Branch(member.branch.text, member.branch.commits),
             )
-            for one in found.members
+            for member in triage.members
         ),
         diagnoses=(),
-        newest=found.newest,
-        primaries=found.primaries,
-        donors=found.donors,
-        illegible=found.illegible,
-        unrepaired=found.unrepaired,
+        newest=triage.newest,
+        primaries=triage.primaries,
+        donors=triage.donors,
+        illegible=triage.illegible,
+        unrepaired=triage.unrepaired,
     )

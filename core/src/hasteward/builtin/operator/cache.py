@@ -56,7 +56,7 @@ class Scope:
 
 
 @dataclass(frozen=True, slots=True)
-class _Stored:
+class _StoredObject:
     """An object as JSON, which takes a tenth of the memory of dicts, and gives each reader a copy."""
 
     version: str
@@ -65,7 +65,7 @@ class _Stored:
 
 OnChange = Callable[[frozenset[ObjectKey]], None]
 #: by namespace and name
-_Objects = dict[str, dict[str, _Stored]]
+_Objects = dict[str, dict[str, _StoredObject]]
 
 
 class Cache:
@@ -81,7 +81,7 @@ class Cache:
         self.scope = scope
         self._api = api
         self._clock = clock
-        self._changed = changed
+        self._on_change = changed
         self._watch_seconds = watch_seconds
         self._objects: _Objects = {}
         self._lock = threading.Lock()
@@ -90,7 +90,7 @@ class Cache:
         self._refused: ApiNotFound | ApiForbidden | None = None
         #: the resourceVersion from which to watch; "" if the objects must be listed first
         self._version = ""
-        self._listed: float | None = None
+        self._listed_at: float | None = None
         self._failures = 0
         self._retry_at = clock.monotonic()
         #: when the API server last responded, by the monotonic clock
@@ -101,27 +101,27 @@ class Cache:
     @property
     def synced(self) -> bool:
         """Whether the objects were listed, or cannot be read."""
-        return self._listed is not None
+        return self._listed_at is not None
 
     # -- reading -----------------------------------------------------------------------------------------
 
     def list(self, namespace: str) -> list[Json]:
-        """The objects of a namespace ("" for all) in the order of the API server. Only the first call sends a
-        request. Raises ApiNotFound or ApiForbidden if the objects cannot be read.
+        """Return the objects of a namespace ("" for all), in the order of the API server.
+
+        Only the first call sends a request. Raises ApiNotFound or ApiForbidden if the objects cannot be read.
         """
-        self._sync()
+        self._ensure_listed()
         with self._lock:
             namespaces = [namespace] if namespace else sorted(self._objects)
-            texts = [
-                stored.text
-                for each in namespaces
-                for _, stored in sorted(self._objects.get(each, {}).items())
-            ]
+            texts = []
+            for selected in namespaces:
+                objects = self._objects.get(selected, {})
+                texts += [objects[name].text for name in sorted(objects)]
         return [json.loads(text) for text in texts]
 
     def get(self, namespace: str, name: str) -> Json:
-        """One object; ApiNotFound if it does not exist."""
-        self._sync()
+        """Return a copy of one object. Raises ApiNotFound if it does not exist."""
+        self._ensure_listed()
         with self._lock:
             stored = self._objects.get(namespace, {}).get(name)
         if stored is None:
@@ -129,7 +129,8 @@ class Cache:
         body: Json = json.loads(stored.text)
         return body
 
-    def _sync(self) -> None:
+    def _ensure_listed(self) -> None:
+        """List the objects unless they were listed before. Raise the error if the last list was refused."""
         with self._listing:
             if not self.synced:
                 self._list()
@@ -145,11 +146,12 @@ class Cache:
         if self._clock.monotonic() < self._retry_at:
             return
         try:
-            self._update()
+            self._list_and_watch()
         except HastewardError as error:
-            self._failed(error)
+            self._record_failure(error)
 
-    def _update(self) -> None:
+    def _list_and_watch(self) -> None:
+        """List the objects if there is no resourceVersion to resume from, then apply one watch's events."""
         with self._listing:
             changes = frozenset() if self._version else self._list()
         self._notify(changes)
@@ -162,32 +164,40 @@ class Cache:
             scope.resource, scope.namespace, since=self._version, seconds=seconds, labels=scope.labels
         ):
             self._notify(self._apply(event))
-            self._succeeded()
-        self._succeeded()
-        if self._listed is None or self._clock.monotonic() - self._listed > _RELIST_SECONDS:
+            self._record_success()
+        self._record_success()
+        if self._listed_at is None or self._clock.monotonic() - self._listed_at > _RELIST_SECONDS:
             self._version = ""
 
     def _list(self) -> frozenset[ObjectKey]:
-        """List all objects, and return those that have changed."""
-        scope, found, version = self.scope, _Objects(), ""
+        """Replace the cache by a new list, and return the keys of the objects that have changed.
+
+        If the kind does not exist or may not be read, the cache becomes empty and keeps the error.
+        """
+        scope = self.scope
+        objects: _Objects = {}
+        version = ""
         try:
             for page in self._api.pages(scope.resource, scope.namespace, labels=scope.labels):
                 self.responded = self._clock.monotonic()
                 version = page.version
                 for body in page.items:
                     namespace, name = _namespace_and_name(body["metadata"])
-                    found.setdefault(namespace, {})[name] = _stored(body)
+                    objects.setdefault(namespace, {})[name] = _serialise(body)
             self._refused = None
             self.problem = ""
         except (ApiNotFound, ApiForbidden) as error:
-            found, version = {}, ""
+            objects = {}
+            version = ""
             self._refused = error
             self.problem = error.message
         with self._lock:
-            before, self._objects = self._objects, found
+            before = self._objects
+            self._objects = objects
         self._version = version
-        self.responded = self._listed = self._clock.monotonic()
-        old, new = dict(self._versions(before)), dict(self._versions(found))
+        self.responded = self._listed_at = self._clock.monotonic()
+        old = dict(self._versions(before))
+        new = dict(self._versions(objects))
         return frozenset(key for key in old.keys() | new.keys() if old.get(key) != new.get(key))
 
     def _versions(self, objects: _Objects) -> Iterator[tuple[ObjectKey, str]]:
@@ -196,45 +206,46 @@ class Cache:
                 yield ObjectKey(self.scope.resource, namespace, name), stored.version
 
     def _apply(self, event: Json) -> frozenset[ObjectKey]:
-        """Apply a watch event, and return the object that has changed."""
+        """Apply a watch event, and return the key of the changed object; no key for a bookmark."""
         body = event.get("object")
         meta = body.get("metadata") if isinstance(body, dict) else None
         if not isinstance(body, dict) or not isinstance(meta, dict) or not meta.get("resourceVersion"):
             raise self._unexpected(event)
-        kind, (namespace, name) = event.get("type"), _namespace_and_name(meta)
-        if kind != "BOOKMARK":
-            if not name or kind not in {"ADDED", "MODIFIED", "DELETED"}:
-                raise self._unexpected(event)
-            with self._lock:
-                rows = self._objects.setdefault(namespace, {})
-                if kind == "DELETED":
-                    rows.pop(name, None)
-                else:
-                    rows[name] = _stored(body)
-                if not rows:
-                    del self._objects[namespace]
-        self._version = str(meta["resourceVersion"])
-        return (
-            frozenset()
-            if kind == "BOOKMARK"
-            else frozenset({ObjectKey(self.scope.resource, namespace, name)})
-        )
+        event_type = event.get("type")
+        version = str(meta["resourceVersion"])
+        if event_type == "BOOKMARK":
+            self._version = version
+            return frozenset()
+        namespace, name = _namespace_and_name(meta)
+        if not name or event_type not in {"ADDED", "MODIFIED", "DELETED"}:
+            raise self._unexpected(event)
+        with self._lock:
+            objects = self._objects.setdefault(namespace, {})
+            if event_type == "DELETED":
+                objects.pop(name, None)
+            else:
+                objects[name] = _serialise(body)
+            if not objects:
+                del self._objects[namespace]
+        self._version = version
+        return frozenset({ObjectKey(self.scope.resource, namespace, name)})
 
     def _unexpected(self, event: Json) -> ApiUnavailable:
-        """The error for an invalid event. The objects are listed again, because a change may be lost."""
+        """Return the error for an invalid watch event, and force a new list: a change may have been lost."""
         self._version = ""
         return ApiUnavailable(f"watch {self.scope.resource.title}: unexpected event {str(event)[:200]!r}")
 
     def _notify(self, changes: frozenset[ObjectKey]) -> None:
         if changes:
-            self._changed(changes)
+            self._on_change(changes)
 
-    def _succeeded(self) -> None:
+    def _record_success(self) -> None:
         self.responded = self._clock.monotonic()
         self._failures = 0
         self.problem = ""
 
-    def _failed(self, error: HastewardError) -> None:
+    def _record_failure(self, error: HastewardError) -> None:
+        """Back off after a failed list or watch. Force a new list if the resourceVersion may be invalid."""
         self.problem = error.message
         self._failures += 1
         refused = isinstance(error, ApiConflict | ApiForbidden | ApiNotFound)
@@ -245,7 +256,7 @@ class Cache:
 
 
 def _jitter() -> float:
-    """A random factor, so that many clients do not retry at the same time."""
+    """Return a random factor, so that many clients do not retry at the same time."""
     return random.SystemRandom().uniform(0.6, 1.0)
 
 
@@ -253,10 +264,10 @@ def _namespace_and_name(meta: Mapping[str, Any]) -> tuple[str, str]:
     return str(meta.get("namespace") or ""), str(meta.get("name") or "")
 
 
-def _stored(body: Json) -> _Stored:
-    """Convert an object, without the fields that only `kubectl apply` reads. They are often half of it."""
+def _serialise(body: Json) -> _StoredObject:
+    """Serialise an object without the fields that only `kubectl apply` reads, often half of its size."""
     meta = {name: value for name, value in body["metadata"].items() if name != "managedFields"}
     if _APPLIED in (meta.get("annotations") or {}):
         meta["annotations"] = {key: text for key, text in meta["annotations"].items() if key != _APPLIED}
     text = json.dumps(body | {"metadata": meta}, separators=(",", ":")).encode()
-    return _Stored(str(meta.get("resourceVersion") or ""), text)
+    return _StoredObject(str(meta.get("resourceVersion") or ""), text)

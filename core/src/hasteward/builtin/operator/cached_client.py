@@ -51,59 +51,65 @@ class CachedClient:
     @property
     def synced(self) -> bool:
         """Whether there is a cache, and each has listed its objects."""
-        caches = self._all()
+        caches = self._all_caches()
         return bool(caches) and all(cache.synced for cache in caches)
 
     def silent_for(self, now: float) -> float:
-        """Seconds since the last response of the API server, for the cache that has waited longest. Up to 90
-        are normal. `now` is the time of the monotonic clock.
+        """Return the seconds since the API server last responded, for the cache that has waited longest.
+
+        Up to 90 seconds are normal. `now` is the time of the monotonic clock.
         """
-        return max((now - cache.responded for cache in self._all()), default=0.0)
+        return max((now - cache.responded for cache in self._all_caches()), default=0.0)
 
     @property
     def problems(self) -> tuple[str, ...]:
-        """Why caches may be outdated, for example because a right is missing. The oldest first."""
-        outdated = sorted((cache.responded, cache.problem) for cache in self._all() if cache.problem)
+        """The reasons why caches may be outdated, such as a missing privilege. The oldest comes first."""
+        outdated = sorted((cache.responded, cache.problem) for cache in self._all_caches() if cache.problem)
         return tuple(dict.fromkeys(problem for _, problem in outdated))
 
     def close(self) -> None:
         """Stop the watches. This waits until the server ends them; a process that exits need not do it."""
         with self._lock:
-            stops, self._stops = self._stops, []
+            stops = self._stops
+            self._stops = []
         for stop in stops:
             stop()
 
     # -- answered from the cache -------------------------------------------------------------------------
 
     def list(self, resource: Resource, namespace: str, *, labels: str = "") -> list[Json]:
-        """All objects in a namespace ("" for all namespaces) that match a label selector."""
-        cache = self._cache(Scope(resource, namespace, labels))
+        """Return all objects in a namespace ("" for all namespaces) that match a label selector."""
+        cache = self._find_or_start_cache(Scope(resource, namespace, labels))
         return self._api.list(resource, namespace, labels=labels) if cache is None else cache.list(namespace)
 
     def get(self, resource: Resource, namespace: str, name: str) -> Json:
         """Read one object, from the cache if its kind was listed without a selector."""
         with self._lock:
-            cache = self._covering(Scope(resource, namespace))
+            cache = self._find_cache(Scope(resource, namespace))
         return self._api.get(resource, namespace, name) if cache is None else cache.get(namespace, name)
 
-    def _all(self) -> tuple[Cache, ...]:
+    def _all_caches(self) -> tuple[Cache, ...]:
         with self._lock:
             return tuple(self._caches.values())
 
-    def _covering(self, scope: Scope) -> Cache | None:
+    def _find_cache(self, scope: Scope) -> Cache | None:
+        """Return an existing cache that holds the scope, preferably a cluster-wide cache; otherwise None."""
         everywhere = Scope(scope.resource, "", scope.labels)
         return self._caches.get(everywhere) or self._caches.get(scope)
 
-    def _cache(self, scope: Scope) -> Cache | None:
-        """The cache for a scope, which is created if necessary; None if there are too many for the kind."""
+    def _find_or_start_cache(self, scope: Scope) -> Cache | None:
+        """Return the cache for a scope, and start it if necessary; None if the kind has too many caches."""
         with self._lock:
-            found = self._covering(scope)
-            if found is None and sum(one.resource == scope.resource for one in self._caches) < _MAX_SCOPES:
-                found = self._caches[scope] = Cache(
-                    self._api, self._clock, scope, self._changed, watch_seconds=self._watch_seconds
-                )
-                self._stops.append(self._clock.every(_WATCH_INTERVAL, found.follow))
-            return found
+            cache = self._find_cache(scope)
+            if cache is not None:
+                return cache
+            scopes_of_kind = [cached for cached in self._caches if cached.resource == scope.resource]
+            if len(scopes_of_kind) >= _MAX_SCOPES:
+                return None
+            cache = Cache(self._api, self._clock, scope, self._changed, watch_seconds=self._watch_seconds)
+            self._caches[scope] = cache
+            self._stops.append(self._clock.every(_WATCH_INTERVAL, cache.follow))
+            return cache
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._api, name)

@@ -1,4 +1,7 @@
-"""Remember what the repositories were last found to hold. After a restart, the history of tasks tells it."""
+"""Remember the last census of each repository: the times of each cluster's oldest and newest backup.
+
+After a restart, the censuses are rebuilt from the history of tasks.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ GONE = frozenset({RepositoryMissing.code, "repository.changed"})
 
 
 def census_of(task: Task, outcome: Outcome) -> Census | None:
-    """What a task has found in its repository; None if it does not tell."""
+    """Return the census of a STATS task, which is empty if the repository is gone; None if there is none."""
     if task.kind is not TaskKind.STATS:
         return None
     if outcome.error in GONE:
@@ -39,7 +42,7 @@ class Censuses:
             self.previous[task.repository] = outcome.ended
 
     def newest_backup(self, cluster: ClusterRef, repository: str) -> datetime | None:
-        """The time of the cluster's newest backup; None if none is known."""
+        """Return the time of the cluster's newest backup; None if none is known."""
         census = self._last.get(repository)
         span = census.span_of(str(cluster)) if census else None
         return span.newest if span else None

@@ -36,14 +36,18 @@ class Changes:
         self(frozenset({ObjectKey(resource, "", "")}))
 
     def take(self) -> set[ObjectKey]:
-        """The changes since the last call. A key without a name stands for all objects of its kind."""
+        """Return the changes since the last call. A key without a name stands for all objects of its kind."""
         with self._lock:
-            found, self._keys = self._keys, set()
-        return found
+            keys = self._keys
+            self._keys = set()
+        return keys
 
 
 class Stale:
-    """Whether something must be read again: soon after a change, but the longer it takes, the less often."""
+    """Tracks whether a cached value must be read again.
+
+    The value is stale soon after a change, but the longer reading takes, the less often it is read.
+    """
 
     def __init__(self, clock: Clock) -> None:
         self._clock = clock
@@ -51,19 +55,23 @@ class Stale:
         self._begun = self._soonest = self._latest = clock.monotonic()
 
     def __bool__(self) -> bool:
-        """Whether it must be read now."""
+        """Whether the value is too old, or has changed and the pause after the last read is over."""
         return self._clock.monotonic() >= (self._soonest if self._changed else self._latest)
 
     def mark(self) -> None:
-        """It has changed."""
+        """Record that the source of the cached value has changed."""
         self._changed = True
 
     def begin(self) -> None:
-        """Call this before reading it. Later changes make it stale again."""
-        self._changed, self._begun = False, self._clock.monotonic()
+        """Record that reading the value begins. Later changes make it stale again."""
+        self._changed = False
+        self._begun = self._clock.monotonic()
 
     def end(self) -> None:
-        """Call this after reading it. If reading has failed, call `mark` instead."""
+        """Record that the value was read, and set the earliest and latest time to read it again.
+
+        If reading has failed, call `mark` instead.
+        """
         ended = self._clock.monotonic()
         self._soonest = ended + min(_WAIT_FACTOR * (ended - self._begun), _MAX_WAIT_SECONDS)
         self._latest = ended + _MAX_AGE_SECONDS

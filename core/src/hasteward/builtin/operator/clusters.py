@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime
+from itertools import chain
 
 from hasteward.app.clusters import Search, discovering
 from hasteward.app.execution import Execution
@@ -30,7 +31,7 @@ from hasteward.ports.kubernetes import ApiNotFound, Json
 from hasteward.ports.request import Access, ClusterRequest
 from hasteward.scheduling.tasks import Task
 
-_GRANT = "; grant it by the chart's engineRights.clusters, or in the role hasteward-operator"
+_GRANT_HINT = "; grant it by the chart's engineRights.clusters, or in the role hasteward-operator"
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,21 +59,21 @@ class Clusters:
         self, run: Execution, namespace: str, options: Mapping[str, Mapping[str, Value]], operator: str = ""
     ) -> None:
         self._run = run
-        self._operator = operator
+        self._operator_namespace = operator
         self._search = Search(Access(), namespace, options)
         self._engines = discovering(run)
-        self._found: dict[str, list[tuple[Engine, FoundCluster]]] = {}
+        self._by_engine: dict[str, list[tuple[Engine, FoundCluster]]] = {}
         self._by_namespace: dict[str, dict[ClusterRef, FoundCluster]] | None = None
         self._specs: dict[str, PolicySpec] = {}
         #: the last result, which is reused for clusters that have not changed
         self._managed: dict[ClusterRef, ManagedCluster] = {}
         #: the uid of each cluster in the last result, and when the last task of each was due before that
-        self._objects: dict[ClusterRef, str] = {}
-        self._history: dict[ClusterRef, datetime] = {}
+        self._managed_uids: dict[ClusterRef, str] = {}
+        self._last_task_due: dict[ClusterRef, datetime] = {}
         #: by engine, why its clusters cannot be listed
         self.unlisted: dict[str, str] = {}
         #: the BackupPolicies of other operators, and the clusters that name one of them
-        self._others: set[str] = set()
+        self._foreign_policies: set[str] = set()
         self.foreign: set[ClusterRef] = set()
         #: the clusters that were managed, and are now excluded
         self.released: list[FoundCluster] = []
@@ -82,148 +83,183 @@ class Clusters:
         self.policies: Mapping[str, tuple[Json, str]] = {}
 
     def refresh(self, *, discover: bool = True) -> dict[ClusterRef, ManagedCluster]:
-        """Return all clusters that have a policy or have lost it. Without `discover`, only the policies are
-        read again.
+        """Read policies and clusters, and return all clusters that have a policy or have lost it.
+
+        Without `discover`, only the policies are read again.
         """
-        problems = [*self._read_policies()]
-        if discover or not self._found:
+        problems = list(self._read_policies())
+        if discover or not self._by_engine:
             problems += self._discover()
         managed: dict[ClusterRef, ManagedCluster] = {}
-        self.released, self.foreign = [], set()
-        rows = [one for rows in self._found.values() for one in rows]
-        # an invalid object may have the name of a valid one's cluster, and must not take its place
-        for engine, found in sorted(rows, key=lambda row: bool(row[1].problem)):
-            one = self._with_policy(engine, found)
-            if one is None:
+        self.released = []
+        self.foreign = set()
+        for engine, discovered in self._valid_clusters_first():
+            candidate = self._with_policy(engine, discovered)
+            if candidate is None:
                 continue
-            first = managed.setdefault(found.cluster, one)
-            if first is not one:
-                problems += [f"{found.cluster}: {found.problem}"] if found.problem else []
-                managed[found.cluster] = _one_of(first, one)
-        self._objects = {cluster: _uid(one.found) for cluster, one in managed.items()}
+            first = managed.setdefault(discovered.cluster, candidate)
+            if first is not candidate:
+                if discovered.problem:
+                    problems.append(f"{discovered.cluster}: {discovered.problem}")
+                managed[discovered.cluster] = _resolve_duplicate(first, candidate)
+        self._managed_uids = {cluster: _uid(managed[cluster].found) for cluster in managed}
         self._managed = {cluster: self._managed[cluster] for cluster in managed}
         self.problems = tuple(problems)
         return managed
 
+    def _valid_clusters_first(self) -> list[tuple[Engine, FoundCluster]]:
+        """Return all discovered clusters with their engines, the invalid clusters last.
+
+        An invalid object may name the same cluster as a valid object, and must not take its place.
+        """
+        return sorted(chain.from_iterable(self._by_engine.values()), key=lambda row: bool(row[1].problem))
+
     def of(self, namespace: str) -> Mapping[ClusterRef, FoundCluster]:
-        """All clusters of a namespace, with or without a policy."""
+        """Return all clusters of a namespace, with or without a policy."""
         if self._by_namespace is None:
             self._by_namespace = {}
-            rows = (found for rows in self._found.values() for _, found in rows)
-            for found in sorted(rows, key=lambda one: bool(one.problem)):
-                self._by_namespace.setdefault(found.cluster.namespace, {}).setdefault(found.cluster, found)
+            for _, discovered in self._valid_clusters_first():
+                clusters = self._by_namespace.setdefault(discovered.cluster.namespace, {})
+                clusters.setdefault(discovered.cluster, discovered)
         return self._by_namespace.get(namespace, {})
 
     def policy(self, cluster: ClusterRef) -> ClusterPolicy | None:
-        """The policy of a cluster, if it has one."""
+        """Return the policy of a cluster, if it has one."""
         return self._managed[cluster].policy if cluster in self._managed else None
 
     def restore(self, tasks: Iterable[Task]) -> None:
-        """Set which tasks were started before, to notice a cluster that has lost all its annotations."""
-        self._history = {}
+        """Remember when each cluster last had a task, to notice a cluster that has lost its annotations."""
+        self._last_task_due = {}
         for task in tasks:
             if task.cluster:
-                self._history[task.cluster] = max(task.due, self._history.get(task.cluster, task.due))
+                self._last_task_due[task.cluster] = max(
+                    task.due, self._last_task_due.get(task.cluster, task.due)
+                )
 
     def unseen(self) -> dict[ClusterRef, str]:
-        """The clusters that had tasks and may still exist, but whose engine has never listed any; and why."""
+        """Return the clusters that had tasks but whose engine has never been able to list, with the reason.
+
+        Such clusters may still exist.
+        """
         return {
             cluster: self.unlisted.get(cluster.engine, f"the engine {cluster.engine} is not installed")
-            for cluster in self._history
-            if cluster.engine not in self._found
+            for cluster in self._last_task_due
+            if cluster.engine not in self._by_engine
         }
 
     def uncovered(self) -> list[FoundCluster]:
-        """The clusters that have no policy and are not excluded; none while some cannot be listed."""
-        every = (found for rows in self._found.values() for _, found in rows if found.declared_by)
-        others = (found for found in every if found.cluster not in self._managed)
-        return [] if self.unlisted else [found for found in others if is_uncovered(found.annotations)]
+        """Return the clusters that have no policy and are not excluded; none while an engine cannot list."""
+        if self.unlisted:
+            return []
+        uncovered = []
+        for _, discovered in chain.from_iterable(self._by_engine.values()):
+            is_unmanaged = discovered.declared_by and discovered.cluster not in self._managed
+            if is_unmanaged and is_uncovered(discovered.annotations):
+                uncovered.append(discovered)
+        return uncovered
 
-    def _with_policy(self, engine: Engine, found: FoundCluster) -> ManagedCluster | None:
-        cluster, declared = found.cluster, found.declared_by
+    def _with_policy(self, engine: Engine, discovered: FoundCluster) -> ManagedCluster | None:
+        """Return a cluster with its effective policy; None if this operator does not manage it.
+
+        Another operator's cluster is added to `foreign`, and a formerly managed cluster to `released`. The
+        last result is reused if the cluster has not changed.
+        """
+        cluster = discovered.cluster
+        declared = discovered.declared_by
         if declared is None:
             return None
-        if self._others and policy_name(declared.annotations) in self._others:
+        if self._foreign_policies and policy_name(declared.annotations) in self._foreign_policies:
             self.foreign.add(cluster)
             return None
-        known = self._managed.get(cluster)
-        if known is not None and known.found == found:
-            return known
-        last = self._history.get(cluster)
-        had_tasks = last is not None and declared.created is not None and last >= declared.created
-        was_managed = had_tasks or self._objects.get(cluster) == declared.uid
-        policy = policy_in_effect(engine, found, self._specs, was_managed=was_managed)
+        managed = self._managed.get(cluster)
+        if managed is not None and managed.found == discovered:
+            return managed
+        last_task_due = self._last_task_due.get(cluster)
+        had_tasks = (
+            last_task_due is not None and declared.created is not None and last_task_due >= declared.created
+        )
+        was_managed = had_tasks or self._managed_uids.get(cluster) == declared.uid
+        policy = policy_in_effect(engine, discovered, self._specs, was_managed=was_managed)
         if policy is None:
-            self._history.pop(cluster, None)
+            self._last_task_due.pop(cluster, None)
             if was_managed or declared.annotations.get(f"{PREFIX}managed") == "true":
-                self.released.append(found)
+                self.released.append(discovered)
             return None
-        known = self._managed[cluster] = ManagedCluster(found, self._search.request(engine, found), policy)
-        return known
+        managed = self._managed[cluster] = ManagedCluster(
+            discovered, self._search.request(engine, discovered), policy
+        )
+        return managed
 
     def _read_policies(self) -> Iterable[str]:
-        """Update the BackupPolicies. One that has become invalid keeps its last valid values."""
+        """Read the BackupPolicies, and yield the problems. An invalid policy keeps its last valid values."""
         try:
             bodies = self._run.kubernetes(Access()).list(POLICIES, "")
         except ApiNotFound:
-            self._specs, self._managed, self.policies = {}, {}, {}
+            self._specs = {}
+            self._managed = {}
+            self.policies = {}
             missing = not_installed("BackupPolicies")
             yield f"{missing.message}; {missing.hint}"
             return
         except HastewardError as error:
             yield f"the BackupPolicies cannot be read: {error.message}"
             return
-        specs, read, self._others = {}, {}, set()
+        specs = {}
+        policies = {}
+        self._foreign_policies = set()
         for body in bodies:
             name = str(body["metadata"]["name"])
-            if not belongs_to(self._operator, body["metadata"].get("labels") or {}):
-                self._others.add(name)
+            if not belongs_to(self._operator_namespace, body["metadata"].get("labels") or {}):
+                self._foreign_policies.add(name)
                 continue
-            read[name] = body, ""
+            policies[name] = body, ""
             try:
                 specs[name] = policy_spec(body)
             except HastewardError as error:
-                read[name] = body, error.message
+                policies[name] = body, error.message
                 yield error.message
                 if name in self._specs:
                     specs[name] = self._specs[name]
-        self.policies = read
+        self.policies = policies
         if specs != self._specs:
-            self._specs, self._managed = specs, {}
+            self._specs = specs
+            self._managed = {}  # the effective policies must be determined again
 
     def _discover(self) -> Iterable[str]:
-        """Update the clusters of all engines. If an engine cannot list them, the old ones are kept."""
-        found, unread = self._search.all(self._run, self._engines)
+        """List the clusters of all engines, and return the errors. A failing engine keeps its last list."""
+        discovered, unread = self._search.all(self._run, self._engines)
         failed = {engine.info.name for engine, _ in unread}
         rows: dict[str, list[tuple[Engine, FoundCluster]]] = {
             engine.info.name: [] for engine in self._engines if engine.info.name not in failed
         }
-        for engine, cluster in found:
+        for engine, cluster in discovered:
             rows[engine.info.name].append((engine, cluster))
-        self._found |= rows
+        self._by_engine |= rows
         self._by_namespace = None
-        self.unlisted = {
-            engine.info.name: f"the clusters of {engine.info.name} cannot be listed: {reading.reason}"
-            + (_GRANT if isinstance(reading, Forbidden) else "")
-            for engine, reading in unread
-        }
+        self.unlisted = {}
+        for engine, reading in unread:
+            problem = f"the clusters of {engine.info.name} cannot be listed: {reading.reason}"
+            if isinstance(reading, Forbidden):
+                problem += _GRANT_HINT
+            self.unlisted[engine.info.name] = problem
         return self.unlisted.values()
 
 
-def _uid(found: FoundCluster) -> str:
-    return found.declared_by.uid if found.declared_by else ""
+def _uid(discovered: FoundCluster) -> str:
+    return discovered.declared_by.uid if discovered.declared_by else ""
 
 
-def _one_of(first: ManagedCluster, second: ManagedCluster) -> ManagedCluster:
-    """Two objects declare the same cluster. Only one can be managed, so the other's policy is not kept."""
+def _resolve_duplicate(first: ManagedCluster, second: ManagedCluster) -> ManagedCluster:
+    """Choose which of two objects that declare the same cluster is managed: the first, if it has a policy.
+
+    If the second has an active policy too, the result gets a gap that says that it is not backed up.
+    """
     if not first.policy.policy:
         return second
     other = second.found.declared_by
-    if (
-        other is None
-        or other == first.found.declared_by
-        or not (second.policy.policy and second.policy.active)
-    ):
+    if other is None or other == first.found.declared_by:
+        return first
+    if not second.policy.policy or not second.policy.active:
         return first
     why = second.found.problem or "give it another name"
     gap = PolicyGap(

@@ -8,6 +8,7 @@ from collections.abc import Callable, Collection, Mapping
 from dataclasses import replace
 from datetime import datetime, timedelta
 from functools import partial
+from typing import NamedTuple
 
 from hasteward.app.clusters import each
 from hasteward.builtin.operator.announcer import Announcer
@@ -42,6 +43,11 @@ _START_SECONDS = 120.0
 _POLL_SECONDS = 30.0
 #: how far the clock of another node may be ahead of ours
 _SKEW = timedelta(minutes=5)
+
+
+class _EndedTask(NamedTuple):
+    task: Task
+    outcome: Outcome
 
 
 class Controller:
@@ -82,34 +88,35 @@ class Controller:
         self._ledger = Ledger(self._timetable, self._queue, repositories, announcer)
         self._managed: Mapping[ClusterRef, ManagedCluster] = {}
         #: since when each cluster is managed
-        self._since: dict[ClusterRef, datetime] = {}
-        self._tasks_stale, self._clusters_stale, self._policies_stale = (Stale(clock) for _ in range(3))
+        self._managed_since: dict[ClusterRef, datetime] = {}
+        self._tasks_stale = Stale(clock)
+        self._clusters_stale = Stale(clock)
+        self._policies_stale = Stale(clock)
         #: the names of tasks whose objects have changed
         self._changed_tasks: set[str] = set()
-        self._first = True
+        self._is_first_step = True
         #: running tasks without an object, and since when it is missing
-        self._missing: dict[Task, float] = {}
+        self._missing_since: dict[Task, float] = {}
         #: since when the tasks of a series are not accepted
-        self._unaccepted: dict[Series, float] = {}
+        self._first_start_attempt: dict[Series, float] = {}
         #: tasks whose outcome was published, while that could not be saved yet
-        self._unmarked: set[Task] = set()
+        self._published_but_unsaved: set[Task] = set()
         self._polled = clock.monotonic()
 
     def step(self) -> None:
         """Handle all changes, and start what is due. Raises the Api* errors; the next step then continues."""
         now = self._clock.now()
-        self._sort(self._changes.take())
-        if self._first:
+        self._mark_stale(self._changes.take())
+        if self._is_first_step:
             self._read_history()
         if self._clusters_stale or self._policies_stale:
             self._update_clusters(now)
         self._update_tasks()
-        self._forget_accepted()
-        for task in (
-            *self._triages.repairs(now, self._queue),
-            *self._timetable.due(now),
-            *self._repositories.due(now),
-        ):
+        self._reset_start_timeouts()
+        repairs = self._triages.repairs(now, self._queue)
+        scheduled = self._timetable.due(now)
+        stats = self._repositories.due(now)
+        for task in repairs + scheduled + stats:
             self._ledger.put(task)
         self._objects.review(self._clusters, self._repositories, self._queue, now)
         self._triages.start(now)
@@ -122,14 +129,18 @@ class Controller:
         self._announcer.update_queue(self._queue)
 
     def _flush(self, now: datetime) -> None:
+        """Send queued writes for up to `_FLUSH_SECONDS`, while this replica is the leader.
+
+        Subjects whose writes have begun or ceased to fail are assessed again.
+        """
         for name in self._repositories.changed():
             self._announcer.write_later("status", name, partial(self._repositories.write, name))
         until = self._clock.monotonic() + _FLUSH_SECONDS
         changed = self._announcer.flush(now, lambda: self._clock.monotonic() < until and self._leading())
         self._ledger.mark(*changed)
 
-    def _sort(self, changes: Collection[ObjectKey]) -> None:
-        """Mark what must be read again."""
+    def _mark_stale(self, changes: Collection[ObjectKey]) -> None:
+        """Mark the tasks, objects, policies or clusters that must be read again after these watch events."""
         for key in changes:
             if key.resource == self._task_resource and key.name:
                 self._changed_tasks.add(key.name)
@@ -153,14 +164,17 @@ class Controller:
         self._clusters.restore(tasks)
 
     def _read_tasks(self) -> Tasks:
-        """The tasks that have changed. All tasks in the first step, and from time to time."""
+        """Return the tasks that have changed, and fail running tasks whose objects are gone.
+
+        Running tasks are also polled. All tasks are read in the first step, and whenever the list is stale.
+        """
         names = self._changed_tasks
         if self._clock.monotonic() - self._polled >= _POLL_SECONDS:
             self._polled = self._clock.monotonic()
             names |= {task.name for task in self._queue.running}
-        if not self._first and not self._tasks_stale:
+        if not self._is_first_step and not self._tasks_stale:
             tasks = self._runner.tasks(names)
-            self._find_lost(tasks, names)
+            self._fail_lost_tasks(tasks, names)
         else:
             self._tasks_stale.begin()
             try:
@@ -169,39 +183,47 @@ class Controller:
                 self._tasks_stale.mark()
                 raise
             self._tasks_stale.end()
-            self._find_lost(tasks, None)
+            self._fail_lost_tasks(tasks, None)
         self._changed_tasks = set()
         return tasks
 
     def _update_tasks(self) -> None:
-        """Handle the tasks that have ended. In the first step, this includes all earlier ones, because their
-        results determine when the next tasks may start.
-        """
+        """Track running tasks, and publish and finish ended tasks in the order in which they ended."""
         tasks = self._read_tasks()
         self._objects.seen(tasks)
-        first, self._first = self._first, False
+        is_first_step = self._is_first_step
+        self._is_first_step = False
         ended = []
         for task, outcome in tasks.items():
             if outcome is None:
                 if task not in self._queue.running:
                     self._queue.add_running(task)
-            elif task in self._unmarked:
-                continue
-            elif (
-                not outcome.published
-                or task in self._queue.running
-                or ((first or self._ledger.missed(task, outcome)) and not self._is_misdated(task, outcome))
-            ):
-                ended.append((outcome.ended, task.name, task, outcome))
-        rows = [(task, outcome) for *_, task, outcome in sorted(ended, key=lambda row: row[:2])]
-        self._publish([row for row in rows if not row[1].published])
-        for task, outcome in rows:
+            elif self._needs_finishing(task, outcome, is_first_step=is_first_step):
+                ended.append(_EndedTask(task, outcome))
+        ended.sort(key=lambda row: (row.outcome.ended, row.task.name))
+        self._publish([row for row in ended if not row.outcome.published])
+        for task, outcome in ended:
             self._finish(task, outcome, tasks)
 
-    def _is_misdated(self, task: Task, outcome: Outcome) -> bool:
-        """Whether it ran while a clock was ahead. As the latest run, it would hide all that came after it.
+    def _needs_finishing(self, task: Task, outcome: Outcome, *, is_first_step: bool) -> bool:
+        """Whether this leader has yet to handle an ended task.
 
-        A repair always counts, so that a wrong clock cannot shorten the delay after a failed one.
+        In the first step, this includes the tasks of earlier leaders, because their outcomes determine when
+        the next tasks may start.
+        """
+        if task in self._published_but_unsaved:
+            return False
+        if not outcome.published or task in self._queue.running:
+            return True
+        if is_first_step or self._ledger.missed(task, outcome):
+            return not self._is_misdated(task, outcome)
+        return False
+
+    def _is_misdated(self, task: Task, outcome: Outcome) -> bool:
+        """Whether a task's end lies in the future, because it ran while a clock was ahead.
+
+        Such a task is ignored: as the latest run, it would hide all runs after it. A repair is never ignored,
+        so that a wrong clock cannot shorten the delay after a failed repair.
         """
         return task.kind is not TaskKind.REPAIR and outcome.ended > self._clock.now() + _SKEW
 
@@ -217,35 +239,37 @@ class Controller:
 
         def publish(group: list[tuple[Task, Outcome]]) -> None:
             for task, outcome in group:
-                self._announcer.ended(task, outcome, self._cluster_of(task))
-                self._unmarked.add(task)
+                self._announcer.ended(task, outcome, self._managed_cluster(task))
+                self._published_but_unsaved.add(task)
                 with contextlib.suppress(HastewardError):
-                    self._mark(task)
+                    self._mark_published(task)
 
         each(tuple(groups.values()), publish, self._announcer.at_once)
         for task, _ in rows:
-            if task in self._unmarked:
-                self._announcer.write_later(task.name, task.subject, partial(self._mark, task))
+            if task in self._published_but_unsaved:
+                self._announcer.write_later(task.name, task.subject, partial(self._mark_published, task))
 
-    def _mark(self, task: Task) -> None:
+    def _mark_published(self, task: Task) -> None:
         self._runner.mark_published(task)
-        self._unmarked.discard(task)
+        self._published_but_unsaved.discard(task)
 
-    def _cluster_of(self, task: Task) -> ManagedCluster | None:
+    def _managed_cluster(self, task: Task) -> ManagedCluster | None:
         return self._managed.get(task.cluster) if task.cluster else None
 
-    def _found(self, task: Task) -> FoundCluster | None:
-        """The target of a restore need not have a policy."""
-        if managed := self._cluster_of(task):
+    def _discovered_cluster(self, task: Task) -> FoundCluster | None:
+        """Return a task's cluster, even if it is unmanaged: the target of a restore needs no policy."""
+        if managed := self._managed_cluster(task):
             return managed.found
         return self._clusters.of(task.cluster.namespace).get(task.cluster) if task.cluster else None
 
     def _finish(self, task: Task, outcome: Outcome, tasks: Tasks) -> None:
-        """Handle the end of a task, and queue the tasks that follow it."""
-        managed, now = self._cluster_of(task), self._clock.now()
+        """Take an ended task out of the queue, and pass its outcome on. `tasks` are known to be started."""
+        now = self._clock.now()
         self._queue.ended(task, outcome)
-        self._ledger.mark(*filter(None, (task.repository, task.target)))
-        if not self._is_wanted(task):
+        for repository in (task.repository, task.target):
+            if repository:
+                self._ledger.mark(repository)
+        if not self._is_still_scheduled(task):
             self._queue.drop(task.series)  # otherwise it would be retried
         if task.owner:
             self._objects.seen({task: outcome})
@@ -253,65 +277,87 @@ class Controller:
                 if task.kind is TaskKind.BACKUP and outcome.error == NO_ROOM:
                     self._repositories.ended(task, outcome, now)
                 return
-            # a backup on request counts like one of the schedule; its failure breaks no promise
+            # A successful DatabaseBackup counts as a scheduled backup. A failed one breaks no promise.
             task = replace(task, owner="", due=outcome.ended.replace(second=0, microsecond=0))
+        self._record_outcome(task, outcome, tasks, now)
+
+    def _record_outcome(self, task: Task, outcome: Outcome, started: Tasks, now: datetime) -> None:
+        """Record an outcome for the repository and the cluster, and queue the copies that follow a backup."""
+        managed = self._managed_cluster(task)
         self._repositories.ended(task, outcome, now)
-        # an earlier leader may have been unable to write the annotations
-        news = self._ledger.ended(task, outcome, now) or not outcome.published
+        was_unrecorded = self._ledger.ended(task, outcome, now)
         if task.kind is TaskKind.REPAIR and task.cluster:
             self._triages.repair_ended(task.cluster, task, outcome)
-        if managed and outcome.is_done and task.purpose is not Purpose.UNPAUSE:
-            if news:
-                self._announcer.succeeded(task, outcome, managed)
-            for copy in copy_tasks(task, managed.policy):
-                if copy not in tasks and self._timetable.contains(copy):
-                    self._ledger.put(copy)
+        if not managed or not outcome.is_done or task.purpose is Purpose.UNPAUSE:
+            return
+        # An earlier leader may have published the outcome, but failed to write the annotations.
+        if was_unrecorded or not outcome.published:
+            self._announcer.succeeded(task, outcome, managed)
+        for copy in copy_tasks(task, managed.policy):
+            if copy not in started and self._timetable.contains(copy):
+                self._ledger.put(copy)
 
-    def _is_wanted(self, task: Task) -> bool:
+    def _is_still_scheduled(self, task: Task) -> bool:
+        """Whether a policy still schedules such tasks; for STATS, whether the repository still exists."""
         if task.kind is TaskKind.STATS:
             return task.repository in self._repositories.names
         return self._timetable.contains(task)
 
     def _fail(self, task: Task, status: ExitCode | None, code: str, message: str) -> None:
-        """End a task that has no object, and so no outcome of its own."""
+        """End a task as failed that has no Job or ConfigMap, and therefore no outcome of its own."""
         now = self._clock.now()
         outcome = Outcome(status, now, now, code, message)
-        self._announcer.ended(task, outcome, self._cluster_of(task))
+        self._announcer.ended(task, outcome, self._managed_cluster(task))
         self._finish(task, outcome, {})
 
-    def _find_lost(self, tasks: Tasks, names: Collection[str] | None) -> None:
-        """End running tasks whose objects were deleted. `tasks` are all tasks with these names."""
-        now, running = self._clock.monotonic(), tuple(self._queue.running)
+    def _fail_lost_tasks(self, tasks: Tasks, names: Collection[str] | None) -> None:
+        """Fail the running tasks whose objects have been missing for `_LOST_SECONDS`.
+
+        `tasks` is the result of looking up `names`; None means that all tasks were read.
+        """
+        now = self._clock.monotonic()
+        running = tuple(self._queue.running)
         for task in running:
             if task in tasks:
-                self._missing.pop(task, None)
+                self._missing_since.pop(task, None)
             elif names is None or task.name in names:
-                self._missing.setdefault(task, now)
-        for task, since in tuple(self._missing.items()):
+                self._missing_since.setdefault(task, now)
+        for task, since in tuple(self._missing_since.items()):
             if task not in running:
-                del self._missing[task]
+                del self._missing_since[task]
             elif now - since >= _LOST_SECONDS:
                 self._fail(task, None, "operator.lost", f"{task.name} was deleted")
 
-    def _forget_accepted(self) -> None:
-        """A task that waits no longer was started after all, or dropped. The next one gets the whole time."""
-        for series in tuple(self._unaccepted):
+    def _reset_start_timeouts(self) -> None:
+        """Reset the start timeout of each series whose task has been started or dropped.
+
+        The next task of the series then gets the full `_START_SECONDS` to be accepted by the API server.
+        """
+        for series in tuple(self._first_start_attempt):
             if series not in self._queue or self._queue.runs(series):
-                del self._unaccepted[series]
+                del self._first_start_attempt[series]
 
     def _start(self, task: Task, now: datetime) -> None:
+        """Start a task, or return it to the queue if this replica is no longer the leader.
+
+        While the API server is unavailable, the start is retried for `_START_SECONDS`. Any other error fails
+        the task.
+        """
         if not self._leading():
             self._queue.put_back(task)
             return
-        managed, clock = self._cluster_of(task), self._clock.monotonic()
-        tried = self._unaccepted.pop(task.series, clock)
+        managed = self._managed_cluster(task)
+        this_attempt = self._clock.monotonic()
+        first_attempt = self._first_start_attempt.pop(task.series, this_attempt)
         try:
             self._require_objects(task, managed)
-            started = self._runner.start(task, self._found(task), managed.policy if managed else None)
+            started = self._runner.start(
+                task, self._discovered_cluster(task), managed.policy if managed else None
+            )
         except HastewardError as error:
-            if isinstance(error, ApiUnavailable) and clock - tried < _START_SECONDS:
+            if isinstance(error, ApiUnavailable) and this_attempt - first_attempt < _START_SECONDS:
                 # the task may have been started although the response was lost; the next attempt will show
-                self._unaccepted[task.series] = tried
+                self._first_start_attempt[task.series] = first_attempt
                 self._announcer.problem(error.message)
                 self._queue.put_back(task)
             else:
@@ -327,6 +373,7 @@ class Controller:
         self._changed_tasks.add(task.name)
 
     def _require_objects(self, task: Task, managed: ManagedCluster | None) -> None:
+        """Raise InvalidInput if the task's cluster is invalid, or its BackupRepository is missing."""
         if managed and managed.found.problem:
             # an invalid object does not tell which server is meant
             raise InvalidInput(managed.found.problem)
@@ -345,7 +392,8 @@ class Controller:
         for name in self._repositories.refresh(now):
             # the edit may have removed the cause of a failure, so its delay ends
             self._queue.drop(Task(TaskKind.STATS, now, repository=name).series)
-        managed, unseen = self._clusters.refresh(discover=discover), self._clusters.unseen()
+        managed = self._clusters.refresh(discover=discover)
+        unseen = self._clusters.unseen()
         self._ledger.mark(*(unseen.keys() ^ self._ledger.unseen.keys()))
         if changed := repositories.symmetric_difference(self._repositories.names):
             self._ledger.mark(*managed, *changed)
@@ -354,21 +402,10 @@ class Controller:
         for cluster in self._managed.keys() - managed.keys():
             self._apply_policy(cluster, None, now)
             self._triages.dead_runs.forget(cluster)
-        for cluster, one in managed.items():
+        for cluster, after in managed.items():
             before = self._managed.get(cluster)
-            if before is one:
-                continue
-            self._triages.dead_runs.changed(before, one, now)
-            if before is None or before.policy != one.policy:
-                self._apply_policy(cluster, one, now)
-            elif before.found.annotation("last-triage") and not one.found.annotation("last-triage"):
-                # the object was replaced, and its triage would count as overdue until the next one
-                self._triages.set_policy(cluster, one.policy, now)
-            was_verified = before and before.found.annotation(FAILURE) != one.found.annotation(FAILURE)
-            if was_verified or not self._announcer.is_recorded(one):
-                self._ledger.mark(cluster)
-            # the next leader needs the time to determine which tasks were missed
-            self._announcer.adopted(one, self._since[cluster])
+            if before is not after:
+                self._apply_cluster_change(before, after, now)
         self._managed = managed
         self._objects.clusters_changed()
         stale.end()
@@ -376,17 +413,38 @@ class Controller:
         self._announcer.update_policies(self._clusters.policies, managed, self._clusters.unlisted)
         self._announcer.update_uncovered(self._clusters.uncovered(), now)
         self._ledger.review_engines(self._clusters.unlisted, now)
-        for found in self._clusters.released:
-            self._announcer.released(found)
+        for discovered in self._clusters.released:
+            self._announcer.released(discovered)
+
+    def _apply_cluster_change(
+        self, before: ManagedCluster | None, after: ManagedCluster, now: datetime
+    ) -> None:
+        """Update the schedules and annotations of a changed cluster. `before` is None if it is new."""
+        cluster = after.found.cluster
+        self._triages.dead_runs.changed(before, after, now)
+        if before is None or before.policy != after.policy:
+            self._apply_policy(cluster, after, now)
+        elif before.found.annotation("last-triage") and not after.found.annotation("last-triage"):
+            # The object was replaced, and its triage would count as overdue until the next scheduled time.
+            self._triages.set_policy(cluster, after.policy, now)
+        was_verified = before and before.found.annotation(FAILURE) != after.found.annotation(FAILURE)
+        if was_verified or not self._announcer.is_recorded(after):
+            self._ledger.mark(cluster)
+        # The next leader needs this time to determine which tasks were missed.
+        self._announcer.adopted(after, self._managed_since[cluster])
 
     def _apply_policy(self, cluster: ClusterRef, managed: ManagedCluster | None, now: datetime) -> None:
-        since = self._since.pop(cluster, now)
+        """Schedule a cluster's tasks and triages by its new policy; remove them if `managed` is None."""
+        since = self._managed_since.pop(cluster, now)
         if managed is not None:
-            since = self._since[cluster] = min(managed.since or since, now)
+            since = min(managed.since or since, now)
+            self._managed_since[cluster] = since
             self._announcer.update_policy(managed)
         policy = managed.policy if managed else None
-        for series in self._timetable.set_policy(cluster, policy, since=since, now=now):
-            self._queue.drop(series)
+        for removed_series in self._timetable.set_policy(cluster, policy, since=since, now=now):
+            self._queue.drop(removed_series)
         self._triages.set_policy(cluster, policy, now)
-        for one in filter(None, (managed, self._managed.get(cluster))):
-            self._ledger.mark(cluster, *(each.repository for each in one.policy.upkeep))
+        for new_or_old in (managed, self._managed.get(cluster)):
+            if new_or_old:
+                repositories = [maintenance.repository for maintenance in new_or_old.policy.upkeep]
+                self._ledger.mark(cluster, *repositories)

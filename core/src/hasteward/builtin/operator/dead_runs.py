@@ -29,7 +29,7 @@ from hasteward.scheduling.queue import Queue
 from hasteward.scheduling.tasks import Outcome, Purpose, Task, TaskKind
 from hasteward.scheduling.timers import Timers
 
-_POLL = timedelta(seconds=5)
+_POLL_INTERVAL = timedelta(seconds=5)
 _MINUTE = timedelta(minutes=1)
 #: so that a new leader with thousands of clusters still starts the tasks that are due
 _READS_PER_STEP = 20
@@ -47,7 +47,12 @@ class LastAttempt:
 
 
 def next_attempt(repair: OpenRepair, last: LastAttempt | None, now: datetime) -> Purpose | None:
-    """Decide what to do about an open repair now; None to wait."""
+    """Decide whether to resume an interrupted repair or to unpause its cluster; None means wait.
+
+    A repair is resumed at once, unless a run holds the Lease or the journal is held. After a failed
+    resumption the cluster is unpaused, and the next resumption waits for a backoff. An attempt that gave way
+    to another run is repeated after a minute.
+    """
     if repair.holder or repair.journal.held:
         return None
     created = repair.journal.created
@@ -76,7 +81,7 @@ def _our_annotations(cluster: FoundCluster) -> dict[str, str]:
 
 
 class DeadRunWatch:
-    """Watches the managed clusters. `api` must not use a cache."""
+    """Watches the managed clusters for what dead runs have left. `api` must not use a cache."""
 
     def __init__(self, api: Kubernetes, announcer: Announcer) -> None:
         self._api = api
@@ -92,7 +97,10 @@ class DeadRunWatch:
         self._to_read[cluster] = None
 
     def changed(self, before: ManagedCluster | None, managed: ManagedCluster, now: datetime) -> None:
-        """A cluster is new, or its object or its policy has changed."""
+        """Schedule a read of a cluster's journal if the change may point to a run, or allows repairs.
+
+        `before` is None if the cluster is new.
+        """
         cluster = managed.found.cluster
         if has_traces(managed.found):
             if cluster not in self._polls:
@@ -105,11 +113,14 @@ class DeadRunWatch:
             self.read_soon(cluster)
 
     def forget(self, cluster: ClusterRef) -> None:
-        """A cluster is not managed any more."""
+        """Forget the last repair of a cluster that is no longer managed."""
         self._attempts.pop(cluster, None)
 
     def repair_ended(self, cluster: ClusterRef, task: Task, outcome: Outcome) -> None:
-        """Add the outcome of a repair. Call this in the order in which the repairs have ended."""
+        """Remember a repair as the last attempt, and read the cluster's journal again soon.
+
+        Call this in the order in which the repairs have ended.
+        """
         last = self._attempts.get(cluster)
         rounds = last.rounds if last else 0
         if task.purpose is Purpose.UNPAUSE:
@@ -129,14 +140,18 @@ class DeadRunWatch:
             self._to_read.pop(cluster, None)
             if cluster not in managed:
                 continue
-            repair = self._read(managed[cluster], now)
+            repair = self._check_cluster(managed[cluster], now)
             if repair is None or not _may_repair(managed[cluster]) or is_repair_queued(cluster, queue):
                 continue
             if purpose := next_attempt(repair, self._attempts.get(cluster), now):
-                tasks.append(self._attempt(managed[cluster], repair, purpose, now))
+                tasks.append(self._announce_attempt(managed[cluster], repair, purpose, now))
         return tasks
 
-    def _read(self, managed: ManagedCluster, now: datetime) -> OpenRepair | None:
+    def _check_cluster(self, managed: ManagedCluster, now: datetime) -> OpenRepair | None:
+        """Read and publish what dead runs have left on a cluster, and keep polling while there are traces.
+
+        Return the open repair; None if there is none, or if reading has failed.
+        """
         cluster = managed.found.cluster
         try:
             repair = open_repair(self._api, cluster, now)
@@ -148,10 +163,13 @@ class DeadRunWatch:
             return None
         self._announcer.update_dead_runs(managed, DeadRuns.of(repair, scratch))
         if repair or has_traces(managed.found):
-            self._polls.set(cluster, now + _POLL)
+            self._polls.set(cluster, now + _POLL_INTERVAL)
         return repair
 
-    def _attempt(self, managed: ManagedCluster, repair: OpenRepair, purpose: Purpose, now: datetime) -> Task:
+    def _announce_attempt(
+        self, managed: ManagedCluster, repair: OpenRepair, purpose: Purpose, now: datetime
+    ) -> Task:
+        """Announce and return the task that resumes an interrupted repair, or unpauses its cluster."""
         cluster = managed.found.cluster
         last = self._attempts.get(cluster)
         # A later minute gives the task a name of its own. It starts at once all the same.

@@ -19,7 +19,7 @@ _ATTEMPTS = 3
 
 
 class Events:
-    """`instance` identifies this replica. `api` must not use a cache."""
+    """Writes Kubernetes Events. `instance` identifies this replica. `api` must not use a cache."""
 
     def __init__(self, api: Kubernetes, clock: Clock, instance: str) -> None:
         #: why the last Event could not be written; "" if it was written
@@ -60,26 +60,26 @@ class Events:
         now = self._clock.now().strftime("%Y-%m-%dT%H:%M:%SZ")
         for _ in range(_ATTEMPTS):
             try:
-                self._api.create(EVENTS, namespace, self._body(about, namespace, name, now) | event)
+                self._api.create(EVENTS, namespace, self._new_event_body(about, namespace, name, now) | event)
             except ApiConflict:
                 try:
-                    self._increase(namespace, name, now)
+                    self._increase_count(namespace, name, now)
                 except (ApiConflict, ApiNotFound):
                     # another replica has changed it, or it has just expired
                     continue
             return
 
-    def _increase(self, namespace: str, name: str, now: str) -> None:
-        found = self._api.get(EVENTS, namespace, name)
-        count = found.get("count")
+    def _increase_count(self, namespace: str, name: str, now: str) -> None:
+        existing = self._api.get(EVENTS, namespace, name)
+        count = existing.get("count")
         change = {
-            "metadata": {"resourceVersion": found["metadata"]["resourceVersion"]},
+            "metadata": {"resourceVersion": existing["metadata"]["resourceVersion"]},
             "count": (count if isinstance(count, int) else 1) + 1,
             "lastTimestamp": now,
         }
         self._api.patch(EVENTS, namespace, name, change)
 
-    def _body(self, about: ClusterObject, namespace: str, name: str, now: str) -> Json:
+    def _new_event_body(self, about: ClusterObject, namespace: str, name: str, now: str) -> Json:
         resource = about.resource
         return {
             "apiVersion": "v1",
@@ -102,18 +102,21 @@ class Events:
         }
 
     def _kind(self, about: ClusterObject) -> str:
-        """The kind of the object, which `kubectl describe` uses to find its Events. Read from the object."""
+        """Return the object's kind, by which `kubectl describe` finds Events.
+
+        It is read once per resource.
+        """
         if about.resource not in self._kinds:
-            found = self._api.get(about.resource, about.namespace, about.name)
-            self._kinds[about.resource] = str(found.get("kind") or about.resource.plural)
+            body = self._api.get(about.resource, about.namespace, about.name)
+            self._kinds[about.resource] = str(body.get("kind") or about.resource.plural)
         return self._kinds[about.resource]
 
 
 def _one_line(text: str) -> str:
-    """Convert a text to one line of limited length. Characters that cannot be printed are replaced, such as
-    terminal escapes and bidirectional controls.
+    """Convert a text to one line of limited length.
+
+    Unprintable characters, such as terminal escapes and bidirectional controls, are replaced.
     """
-    line = "".join(
-        each if each.isprintable() else "\N{REPLACEMENT CHARACTER}" for each in " ".join(text.split())
-    )
+    line = " ".join(text.split())
+    line = "".join(char if char.isprintable() else "\N{REPLACEMENT CHARACTER}" for char in line)
     return line if len(line) <= _MAX_MESSAGE else f"{line[: _MAX_MESSAGE - 1]}…"

@@ -20,35 +20,43 @@ _SILENT_BEATS = 4
 
 
 class Heartbeats:
-    """Call `beat` every `BEAT_SECONDS`, also while this replica is not the leader."""
+    """Sends and observes heartbeats. Call `beat` every `BEAT_SECONDS`, even if this replica does not lead."""
 
     def __init__(self, records: TaskRecords, clock: Clock) -> None:
         self._records = records
         self._clock = clock
         #: the version of each object, and in how many further beats it was the same
         self._versions: dict[str, tuple[str, int]] = {}
-        self._asked = False
+        self._is_waiting_for_replica = False
 
     def beat(self, running: Collection[Task]) -> bool:
-        """Change the objects of the tasks that are running here, and look at all objects.
+        """Send a heartbeat for the tasks that run here, and observe the heartbeats of all tasks.
 
-        Returns whether `is_dead` was called since the last beat for a task that is alive. Never raises.
+        Return True if `is_dead` has found a task alive since the last beat, so that the caller should ask
+        again. Never raises.
         """
-        asked, self._asked = self._asked, False
+        should_ask_again = self._is_waiting_for_replica
+        self._is_waiting_for_replica = False
         with contextlib.suppress(HastewardError):
             for task in running:
                 self._records.touch(task, self._clock.now())
         with contextlib.suppress(HastewardError):
-            before = self._versions
-            self._versions = {
-                name: (version, before[name][1] + 1 if before.get(name, ("", 0))[0] == version else 0)
-                for name, version in self._records.versions().items()
-            }
-        return asked
+            self._count_silent_beats()
+        return should_ask_again
+
+    def _count_silent_beats(self) -> None:
+        """Count for each task's object in how many consecutive beats its version has not changed."""
+        versions = {}
+        for name, version in self._records.versions().items():
+            previous_version, silent_beats = self._versions.get(name, ("", 0))
+            silent_beats = silent_beats + 1 if version == previous_version else 0
+            versions[name] = version, silent_beats
+        self._versions = versions
 
     def is_dead(self, task: Task) -> bool:
-        """Whether the replica that runs a task has died."""
-        _, beats = self._versions.get(task.name, ("", 0))
-        dead = beats >= _SILENT_BEATS
-        self._asked |= not dead
-        return dead
+        """Whether the replica that runs a task has died, judging by its missing heartbeats."""
+        _, silent_beats = self._versions.get(task.name, ("", 0))
+        if silent_beats >= _SILENT_BEATS:
+            return True
+        self._is_waiting_for_replica = True
+        return False

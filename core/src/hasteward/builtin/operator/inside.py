@@ -35,7 +35,7 @@ from hasteward.ports.kubernetes import CONFIG_MAPS, ApiNotFound, ApiUnavailable,
 from hasteward.scheduling.tasks import Outcome, Task
 
 
-class _Secrets(Recorder):
+class _SecretCollector(Recorder):
     """Only collects the secrets of a run, which `clean` removes from texts."""
 
     def emit(self, event: Event) -> None:
@@ -67,7 +67,7 @@ class InsideRunner:
         self._clock: Clock = world.clock()
         self._records = TaskRecords(api, CONFIG_MAPS, namespace, limits)
         self._heartbeats = Heartbeats(self._records, self._clock)
-        self._id = secrets.token_hex(8)
+        self._replica_id = secrets.token_hex(8)
         #: tasks whose ConfigMap may exist, although the API server has not responded
         self._uncertain: set[Task] = set()
         #: the running tasks
@@ -84,12 +84,15 @@ class InsideRunner:
         command = work.argv(self._requests.plugins)
         body = {"apiVersion": "v1", "kind": "ConfigMap"}
         try:
-            created = self._records.create(task, command, body, replica=self._id)
+            created = self._records.create(task, command, body, replica=self._replica_id)
         except ApiUnavailable:
             self._uncertain.add(task)
             raise
-        if not created and not (task in self._uncertain and self._records.owns(self._id, task)):
-            return False
+        if not created:
+            # An earlier request may have created the ConfigMap although its response was lost.
+            is_ours = task in self._uncertain and self._records.owns(self._replica_id, task)
+            if not is_ours:
+                return False
         self._uncertain.discard(task)
         thread = threading.Thread(target=self._run, args=(task, work), name=task.name, daemon=True)
         self._threads[task] = thread
@@ -97,12 +100,13 @@ class InsideRunner:
         return True
 
     def tasks(self, names: Collection[str] | None = None) -> Mapping[Task, Outcome | None]:
-        """All tasks with a ConfigMap, and all that run here; or those of them with these names. Raises the
-        Api* errors.
+        """Return the tasks that have a ConfigMap or run here; the outcome is None while a task runs.
+
+        `names` limits the tasks. Raises the Api* errors.
         """
-        found = {record.task: self._outcome(record) for record in self._records.read(names)}
+        recorded = {record.task: self._outcome(record) for record in self._records.read(names)}
         running = (task for task in tuple(self._threads) if names is None or task.name in names)
-        return dict.fromkeys(running) | found
+        return dict.fromkeys(running) | recorded
 
     def mark_published(self, task: Task) -> None:
         """Save that the outcome was published, and remove old ConfigMaps. Raises the Api* errors."""
@@ -129,46 +133,53 @@ class InsideRunner:
         self._stop_beating()
 
     def _outcome(self, record: TaskRecord) -> Outcome | None:
+        """Return a task's outcome; None while it runs, here or in another replica.
+
+        A task has failed if its replica has died without saving a result.
+        """
         task = record.task
         if record.outcome:
             # perhaps another replica has published it
             self._ended.pop(task, None)
             return record.outcome
-        # in this order, because the thread changes them in the opposite one
+        # Check `_threads` before `_ended`, because the task's thread updates them in the opposite order.
         if task in self._threads:
             return None
         if task not in self._ended:
             summary = saved_result(record)
             if summary is None and not self._heartbeats.is_dead(task):
                 return None
-            self._ended[task] = summary or self._lost(task)
+            self._ended[task] = summary or self._dead_replica_summary(task)
         return outcome_of(self._ended[task])
 
-    def _lost(self, task: Task) -> Summary:
+    def _dead_replica_summary(self, task: Task) -> Summary:
+        """Return the summary for a task whose replica has died."""
         now = self._clock.now()
         message = "the operator that ran it has ended"
         return Summary(str(task.kind), "", None, now, now, "operator.ended", message)
 
     def _beat(self) -> None:
+        """Retry unsaved results, send heartbeats, and wake the controller if it waits for another replica."""
         for task, summary in tuple(self._unsaved.items()):
-            self._save(task, summary)
+            self._save_result(task, summary)
         if self._heartbeats.beat(tuple(self._threads)):
             self._notify()
 
     def _run(self, task: Task, work: Description) -> None:
+        """Run a task in its thread, log its warnings, and save its summary. Secrets are removed from both."""
         begun = self._clock.now()
-        secrets = _Secrets(str(task.kind), "", now=self._clock.now)
+        secrets = _SecretCollector(str(task.kind), "", now=self._clock.now)
         finished = run(work, world=self._world, confirmation=work.confirmation, reporter=secrets, part_of="")
         answer = finished.answer()
         for warning in answer.warnings:
             self._log(Warned(warning.code, f"{task.name}: {secrets.clean(warning.message)}"))
         summary = summary_of(answer, secrets.clean)
         summary = self._ended[task] = replace(summary, ended=max(summary.ended, begun))
-        self._save(task, summary)
+        self._save_result(task, summary)
         del self._threads[task]
         self._notify()
 
-    def _save(self, task: Task, summary: Summary) -> None:
+    def _save_result(self, task: Task, summary: Summary) -> None:
         """Save a result, in case this replica stops, or is no longer the leader, before it publishes it."""
         try:
             self._records.save_result(task, summary)

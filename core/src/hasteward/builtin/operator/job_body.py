@@ -16,7 +16,7 @@ CONTAINER = "hasteward"
 #: the user of the image
 _IDENTITY = {"runAsUser": 65532, "runAsGroup": 65532, "fsGroup": 65532}
 #: the file from which the kubelet reads the termination message of the container
-_SUMMARY = "/dev/termination-log"
+_TERMINATION_LOG = "/dev/termination-log"
 #: exit codes after which a Job is retried: the repository was locked, or the run was interrupted or killed
 _RETRIED = (75, 130, 137, 143)
 #: backups and copies are also retried if they have failed or were not proven, because they change no database
@@ -25,10 +25,26 @@ _BACKUPS = frozenset({TaskKind.BACKUP, TaskKind.NATIVE, TaskKind.COPY})
 
 
 def resources_for(memory: str = "", cpu: str = "") -> dict[str, dict[str, str]]:
-    """The resources of the container. `memory` is both request and limit; `cpu` is a limit."""
-    requests = {"cpu": min("100m", cpu or "100m", key=amount), "memory": memory or "256Mi"}
-    limits = {name: value for name, value in (("cpu", cpu), ("memory", memory)) if value}
-    return {"requests": requests} | ({"limits": limits} if limits else {})
+    """Return the container's resources. `memory` is both request and limit, `cpu` a limit; "" is no limit."""
+    requests = {"cpu": "100m", "memory": memory or "256Mi"}
+    limits = {}
+    if cpu:
+        limits["cpu"] = cpu
+        requests["cpu"] = min(requests["cpu"], cpu, key=amount)  # a request must not exceed its limit
+    if memory:
+        limits["memory"] = memory
+    if not limits:
+        return {"requests": requests}
+    return {"requests": requests, "limits": limits}
+
+
+def main_container(pod: Json) -> Json:
+    """Return hasteward's container of a pod, by name if possible: a service mesh may put its proxy first."""
+    containers: list[Json] = pod["spec"]["containers"]
+    for container in containers:
+        if container.get("name") == CONTAINER:
+            return container
+    return containers[0]
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,21 +72,23 @@ class JobSettings:
     annotations: Mapping[str, str] = field(default_factory=dict)
 
     def like(self, pod: Json) -> JobSettings:
-        """Use the user, node selector, tolerations and pull secrets of a pod; its image if none is set."""
+        """Return these settings with a pod's user, node selector, tolerations and pull secrets.
+
+        The pod's image is used only if no image is set.
+        """
         spec = pod["spec"]
-        # a service mesh may have put its proxy first
-        own = next((one for one in spec["containers"] if one.get("name") == CONTAINER), spec["containers"][0])
+        container = main_container(pod)
         context = spec.get("securityContext") or {}
         identity = {name: context[name] for name in _IDENTITY if context.get(name)}
         # OpenShift assigns the ids, and refuses others
-        assigned = context.get("runAsNonRoot") and "runAsUser" not in identity
+        platform_assigns_ids = context.get("runAsNonRoot") and "runAsUser" not in identity
         return replace(
             self,
-            image=self.image or str(own["image"]),
-            identity=identity if assigned else _IDENTITY | identity,
+            image=self.image or str(container["image"]),
+            identity=identity if platform_assigns_ids else _IDENTITY | identity,
             node_selector=spec.get("nodeSelector") or {},
             tolerations=spec.get("tolerations") or (),
-            pull_secrets=[one["name"] for one in spec.get("imagePullSecrets") or ()],
+            pull_secrets=[secret["name"] for secret in spec.get("imagePullSecrets") or ()],
         )
 
 
@@ -83,8 +101,9 @@ def job_body(
     *,
     zone: str = "",
 ) -> Json:
-    """The Job without its metadata. `claims` are PersistentVolumeClaims by mount path. `zone` is the
-    time zone of the policy, which backups record.
+    """Return the manifest of a Job, without its metadata.
+
+    `claims` are PVCs by mount path. `zone` is the time zone of the policy, which backups record.
     """
     return {
         "apiVersion": "batch/v1",
@@ -99,14 +118,17 @@ def job_body(
                     "labels": {**NO_SIDECAR_LABELS, **settings.labels, **labels},
                     "annotations": {**NO_SIDECAR_ANNOTATIONS, **settings.annotations},
                 },
-                "spec": _pod(settings, command, claims, zone),
+                "spec": _pod_spec(settings, command, claims, zone),
             },
         },
     }
 
 
 def _failure_policy(kind: TaskKind) -> Json:
-    retried = [*_RETRIED, *(_RETRIED_BACKUPS if kind in _BACKUPS else ())]
+    """Return the podFailurePolicy that fails a Job at once, unless its exit status is worth a retry."""
+    retried = list(_RETRIED)
+    if kind in _BACKUPS:
+        retried += _RETRIED_BACKUPS
     return {
         "rules": [
             # a drained node does not count as a failure
@@ -123,7 +145,8 @@ def _failure_policy(kind: TaskKind) -> Json:
     }
 
 
-def _pod(settings: JobSettings, command: Sequence[str], claims: Mapping[str, str], zone: str) -> Json:
+def _pod_spec(settings: JobSettings, command: Sequence[str], claims: Mapping[str, str], zone: str) -> Json:
+    """Return the spec of an unprivileged pod that runs `command`. `claims` are PVCs by mount path."""
     volumes: list[Json] = [{"name": "tmp", "emptyDir": {}}]
     mounts: list[Json] = [{"name": "tmp", "mountPath": "/tmp"}]  # noqa: S108  the pod's own
     for number, (path, claim) in enumerate(sorted(claims.items())):
@@ -138,7 +161,7 @@ def _pod(settings: JobSettings, command: Sequence[str], claims: Mapping[str, str
         # an interrupted repair needs time to undo its steps
         "terminationGracePeriodSeconds": 120,
         "nodeSelector": dict(settings.node_selector),
-        "tolerations": [dict(one) for one in settings.tolerations],
+        "tolerations": [dict(toleration) for toleration in settings.tolerations],
         "imagePullSecrets": [{"name": name} for name in settings.pull_secrets],
         "securityContext": {
             "runAsNonRoot": True,
@@ -150,17 +173,13 @@ def _pod(settings: JobSettings, command: Sequence[str], claims: Mapping[str, str
             {
                 "name": CONTAINER,
                 "image": settings.image,
-                "command": [_literal(command[0])],
-                "args": [_literal(word) for word in command[1:]],
-                "env": [
-                    {"name": "HASTEWARD_SUMMARY", "value": _SUMMARY},
-                    {"name": "HOME", "value": "/tmp"},  # noqa: S108  the pod's own
-                    *([{"name": "TZ", "value": zone}] if zone else []),
-                ],
+                "command": [_escape_variables(command[0])],
+                "args": [_escape_variables(word) for word in command[1:]],
+                "env": _environment(zone),
                 "envFrom": [{"secretRef": {"name": settings.secret}}] if settings.secret else [],
                 "resources": {name: dict(values) for name, values in settings.resources.items()},
                 "volumeMounts": mounts,
-                "terminationMessagePath": _SUMMARY,
+                "terminationMessagePath": _TERMINATION_LOG,
                 # if the run was killed, it has written no summary
                 "terminationMessagePolicy": "FallbackToLogsOnError",
                 "securityContext": {
@@ -174,6 +193,17 @@ def _pod(settings: JobSettings, command: Sequence[str], claims: Mapping[str, str
     }
 
 
-def _literal(text: str) -> str:
+def _environment(time_zone: str) -> list[dict[str, str]]:
+    """Return the environment variables of the Job's container."""
+    variables = [
+        {"name": "HASTEWARD_SUMMARY", "value": _TERMINATION_LOG},
+        {"name": "HOME", "value": "/tmp"},  # noqa: S108  the pod's own
+    ]
+    if time_zone:
+        variables.append({"name": "TZ", "value": time_zone})
+    return variables
+
+
+def _escape_variables(text: str) -> str:
     """Escape an argument: the kubelet replaces ``$(NAME)`` by a variable, and ``$$`` by ``$``."""
     return text.replace("$", "$$")

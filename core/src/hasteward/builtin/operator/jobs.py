@@ -55,16 +55,20 @@ class JobRunner:
 
     def start(self, task: Task, cluster: FoundCluster | None, policy: ClusterPolicy | None) -> bool:
         """Create the Job of a task; False if it exists. Raises the Api* errors."""
-        command = self._requests.command(self._sparing_the_listing(task, cluster), cluster, policy)
-        claims = {one.repository: one.volume_claim for _, one in self._repositories(task) if one.volume_claim}
+        command = self._requests.command(self._with_listing_shortcuts(task, cluster), cluster, policy)
+        claims = {
+            restic.repository: restic.volume_claim
+            for _, restic in self._repositories(task)
+            if restic.volume_claim
+        }
         zone = policy.time_zone if policy else ""
-        # what follows an interrupted resumption is an unpause, and not the same again
+        # Kubernetes must not retry an interrupted resumption: the next step is to unpause the cluster.
         settings = replace(self._settings, retries=0) if task.purpose is Purpose.RESUME else self._settings
         body = job_body(settings, task.kind, command, claims, labels_of(task), zone=zone)
         return self._records.create(task, command, body)
 
     def tasks(self, names: Collection[str] | None = None) -> Mapping[Task, Outcome | None]:
-        """All tasks with a Job, or those of them with these names. Raises the Api* errors."""
+        """Return the tasks that have a Job, limited to `names` if given. Raises the Api* errors."""
         return {record.task: record.outcome or self._outcome(record) for record in self._records.read(names)}
 
     def mark_published(self, task: Task) -> None:
@@ -78,54 +82,66 @@ class JobRunner:
         """Remove the Job of a task. Raises the Api* errors."""
         self._records.remove(task)
 
-    def _sparing_the_listing(self, task: Task, cluster: FoundCluster | None) -> Task:
-        """A Job has no cache, and would fetch every snapshot of the repository to compare its backup, or to
-        find a manifest. It still does while damage is known, so that it warns of that.
+    def _with_listing_shortcuts(self, task: Task, cluster: FoundCluster | None) -> Task:
+        """Return the task with values that save its Job from listing the repository, where that is safe.
+
+        A Job has no cache, and would fetch every snapshot to compare its backup or to find a manifest. So a
+        backup gets its usual size and baseline. While the repository is known to be damaged, such hints are
+        withheld, so that the Job lists it and warns about the damage.
         """
         if task.values.get("manifest") and self._is_damaged(task.repository):
             return replace(task, values={**task.values, "manifest": None})
         if task.kind is not TaskKind.BACKUP or cluster is None:
             return task
-        usual = largest_backup(cluster.annotation(RECENT))
+        usual_size = largest_backup(cluster.annotation(RECENT))
         records = cluster_records(cluster)
         last = records.get(task.promise, PromiseRecord())
         # the sizes may be of another repository, and only this one knows whether a gap is still open
-        unsure = last.gaps or last.missing or not last.baseline
-        if usual is None or unsure or self._is_damaged(task.repository):
+        needs_listing = last.gaps or last.missing or not last.baseline
+        if usual_size is None or needs_listing or self._is_damaged(task.repository):
             return task
-        return replace(task, values={"usual_size": usual, "baseline": last.baseline})
+        return replace(task, values={"usual_size": usual_size, "baseline": last.baseline})
 
     def _is_damaged(self, name: str) -> bool:
+        """Whether the status of the BackupRepository `name` reports damage."""
         return any(
             body["metadata"]["name"] == name and (body.get("status") or {}).get("damage")
             for body in self._api.list(REPOSITORIES, "")
         )
 
     def _repositories(self, task: Task) -> Iterator[tuple[str, Restic]]:
-        """The task's BackupRepositories. An invalid one is ignored here; the run itself will report it."""
+        """Yield the name and restic settings of the task's BackupRepositories.
+
+        An invalid repository is skipped here; the run itself will report it.
+        """
         names = {task.repository, task.target}
-        # a list, because the cache answers it without the right to get single objects
-        for body in self._api.list(REPOSITORIES, "") if any(names) else ():
+        if not any(names):
+            return
+        # The cache answers a list without the privilege to get single objects.
+        for body in self._api.list(REPOSITORIES, ""):
             if body["metadata"]["name"] not in names:
                 continue
             with contextlib.suppress(InvalidInput):
                 yield str(body["metadata"]["name"]), repository(body).restic
 
     def _outcome(self, record: TaskRecord) -> Outcome | None:
+        """Return the outcome of an unpublished Job, with setup hints if it has failed; None while it runs."""
         task = record.task
         if task not in self._ended:
-            end = _end(record.body)
-            summary = saved_result(record) or (self._summary(record, end) if end else self._give_up(record))
+            end = _end_condition(record.body)
+            summary = saved_result(record)
+            if summary is None:
+                summary = self._summary(record, end) if end else self._terminate_if_stuck(record)
             if summary is None:
                 return None
             if self._pending:
                 self._pending.forget(task.name)
-            remedies = self._remedies(task, summary) if summary.error else ()
+            remedies = self._setup_hints(task, summary) if summary.error else ()
             self._ended[task] = replace(summary, message=". ".join((summary.message, *remedies)))
         return outcome_of(self._ended[task])
 
-    def _give_up(self, record: TaskRecord) -> Summary | None:
-        """End a Job whose pod cannot start; None if it can."""
+    def _terminate_if_stuck(self, record: TaskRecord) -> Summary | None:
+        """Terminate a Job whose pod cannot start, and return its summary; None if the Job is not stuck."""
         stuck = self._pending.stuck(record.body) if self._pending else None
         if stuck is None:
             return None
@@ -136,16 +152,19 @@ class JobRunner:
             self._records.save_result(record.task, summary, {"spec": {"activeDeadlineSeconds": 1}})
         return summary
 
-    def _remedies(self, task: Task, summary: Summary) -> Iterator[str]:
-        """What a Job lacks to use a BackupRepository. The run cannot know: it does not see its own pod."""
+    def _setup_hints(self, task: Task, summary: Summary) -> Iterator[str]:
+        """Yield hints for a Job that lacks access to a BackupRepository's Secret, or lacks its volume.
+
+        The run cannot give these hints itself, because it does not see its own pod.
+        """
         forbidden = summary.error == ApiForbidden.code and "secrets" in summary.message
         if not (forbidden or outcome_of(summary).is_repository_error):
             return
         account = f"{self._settings.namespace}:{self._settings.service_account}"
         for name, restic in self._repositories(task):
             secrets = restic.password_secret_ref, restic.env_secret_ref, restic.files_secret_ref
-            for secret in secrets if forbidden else ():
-                if secret and secret.namespace != self._settings.namespace:
+            for secret in secrets:
+                if forbidden and secret and secret.namespace != self._settings.namespace:
                     role = f"hasteward-{secret.name} -n {secret.namespace}"
                     yield (
                         f"Allow Jobs to read the Secret: `kubectl create role {role} --verb=get"
@@ -159,54 +178,62 @@ class JobRunner:
                     f" spec.restic.volumeClaim to a claim in namespace {self._settings.namespace}"
                 )
 
-    def _summary(self, record: TaskRecord, end: Json) -> Summary:
-        """The summary that the run has written, or else one from the status of its Job and its last pod."""
-        meta, status = record.body["metadata"], record.body["status"]
-        succeeded = end["type"] == "Complete"
-        ended = datetime.fromisoformat(status.get("completionTime") or end["lastTransitionTime"])
+    def _summary(self, record: TaskRecord, end_condition: Json) -> Summary:
+        """Return the summary that an ended Job's run has written, or derive it from the Job and its pod."""
+        meta = record.body["metadata"]
+        status = record.body["status"]
+        succeeded = end_condition["type"] == "Complete"
+        ended = datetime.fromisoformat(status.get("completionTime") or end_condition["lastTransitionTime"])
         begun = datetime.fromisoformat(status["startTime"]) if status.get("startTime") else ended
-        if end.get("reason") == "DeadlineExceeded":
+        if end_condition.get("reason") == "DeadlineExceeded":
             seconds = record.body["spec"].get("activeDeadlineSeconds")
             message = f"the Job has exceeded its deadline of {seconds} s"
             return Summary(str(record.task.kind), "", None, begun, ended, "job.deadline", message)
-        state = self._last_state(str(meta["name"]))
+        state = self._termination_state(str(meta["name"]))
         output = str(state.get("message") or "").strip()
-        if found := parse(output):
-            return found
+        if summary := parse(output):
+            return summary
         if succeeded:
             return Summary(str(record.task.kind), "", ExitCode.OK, begun, ended)
-        reason = str(end.get("message") or "the pod was killed")
+        reason = str(end_condition.get("message") or "the pod was killed")
         if state.get("reason") == "OOMKilled":
             reason = "the pod has exceeded its memory limit"
         message = f"{reason}: {output}" if output else reason
         return Summary(str(record.task.kind), "", None, begun, ended, "job.killed", message)
 
-    def _last_state(self, job: str) -> dict[str, Any]:
-        """The state of the Job's container that has terminated last; {} if its pods were deleted."""
+    def _termination_state(self, job: str) -> dict[str, Any]:
+        """Return the ``terminated`` state that shows how a Job has ended; {} if its pods were deleted.
+
+        This is normally the last pod's state. If that pod only refused because an earlier pod had begun the
+        restore, the earlier pod's state is returned.
+        """
         try:
             pods = pods_of(self._api, self._settings.namespace, job)
         except ApiForbidden as error:
             return {"message": error.message}
-        states = [
-            status["state"]["terminated"]
-            for pod in pods
-            for status in (pod.get("status") or {}).get("containerStatuses") or []
-            if status.get("name", CONTAINER) == CONTAINER and "terminated" in status.get("state", {})
-        ]
-        last: Json = max(states, key=lambda one: str(one.get("finishedAt") or ""), default={})
-        refusal = parse(str(last.get("message")))
-        if refusal and refusal.error == TAKEN:
-            # it only says that an earlier run has begun the restore; that run knows how it ended
-            summaries = ((one, parse(str(one.get("message")))) for one in states)
-            return next(
-                (one for one, its in summaries if its and its.run and its.run in refusal.message), last
-            )
+        states = list(_terminated_states(pods))
+        last: Json = max(states, key=lambda state: str(state.get("finishedAt") or ""), default={})
+        last_summary = parse(str(last.get("message")))
+        if last_summary and last_summary.error == TAKEN:
+            for state in states:
+                summary = parse(str(state.get("message")))
+                if summary and summary.run and summary.run in last_summary.message:
+                    return state
         return last
 
 
-def _end(job: Json) -> Json | None:
-    """The condition for the end of a Job; None if it has not ended."""
-    rows = (job.get("status") or {}).get("conditions") or []
-    return next(
-        (row for row in rows if row["type"] in {"Complete", "Failed"} and row["status"] == "True"), None
-    )
+def _terminated_states(pods: Collection[Json]) -> Iterator[Json]:
+    """Yield the state of hasteward's container for each pod in which it has terminated."""
+    for pod in pods:
+        for status in (pod.get("status") or {}).get("containerStatuses") or []:
+            if status.get("name", CONTAINER) == CONTAINER and "terminated" in status.get("state", {}):
+                yield status["state"]["terminated"]
+
+
+def _end_condition(job: Json) -> Json | None:
+    """Return the Job's Complete or Failed condition; None if the Job has not ended."""
+    conditions: list[Json] = (job.get("status") or {}).get("conditions") or []
+    for condition in conditions:
+        if condition["type"] in {"Complete", "Failed"} and condition["status"] == "True":
+            return condition
+    return None

@@ -42,7 +42,7 @@ class Leader:
         self._held: Json | None = None
         self._leads_until = clock.monotonic()
         #: the resourceVersion of another replica's Lease, and when this replica first saw it
-        self._seen = ""
+        self._seen_version = ""
         self._seen_at = 0.0
         self._stop_renewing: Callable[[], None] | None = None
 
@@ -85,37 +85,43 @@ class Leader:
             self.problem = error.message
 
     def _renew(self) -> None:
-        sent = self._clock.monotonic()
-        found = self._held or self._read()
-        if found is None:
+        """Create, renew or take over the Lease; stop leading if another replica holds it.
+
+        Leadership is counted from before the request, so that a slow response cannot extend it.
+        """
+        sent_at = self._clock.monotonic()
+        lease = self._held or self._read_lease()
+        if lease is None:
             meta = {"name": self._name, "namespace": self._namespace}
             body = {"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": meta}
-            self._held = self._api.create(LEASES, self._namespace, body | {"spec": self._spec({})})
-        elif self._is_free(found):
-            spec = self._spec(found.get("spec") or {})
-            self._held = self._api.replace(LEASES, self._namespace, self._name, found | {"spec": spec})
+            self._held = self._api.create(LEASES, self._namespace, body | {"spec": self._renewed_spec({})})
+        elif self._is_free(lease):
+            spec = self._renewed_spec(lease.get("spec") or {})
+            self._held = self._api.replace(LEASES, self._namespace, self._name, lease | {"spec": spec})
         else:
-            self._leads_until = sent
+            self._leads_until = sent_at
             return
-        self._leads_until = sent + DEADLINE_SECONDS
+        self._leads_until = sent_at + DEADLINE_SECONDS
 
-    def _read(self) -> Json | None:
+    def _read_lease(self) -> Json | None:
         try:
             return self._api.get(LEASES, self._namespace, self._name)
         except ApiNotFound:
             return None
 
-    def _is_free(self, found: Json) -> bool:
-        """Whether this replica holds the Lease, or it was released, or has not changed for its duration."""
-        spec = found.get("spec") or {}
+    def _is_free(self, lease: Json) -> bool:
+        """Whether this replica may take the Lease: it is ours, released, or unchanged for its duration."""
+        spec = lease.get("spec") or {}
         if (spec.get("holderIdentity") or "") in {"", self.identity}:
             return True
-        version = str(found["metadata"].get("resourceVersion"))
-        if version != self._seen:
-            self._seen, self._seen_at = version, self._clock.monotonic()
+        version = str(lease["metadata"].get("resourceVersion"))
+        if version != self._seen_version:
+            self._seen_version = version
+            self._seen_at = self._clock.monotonic()
         return self._clock.monotonic() - self._seen_at >= _duration(spec)
 
-    def _spec(self, old: dict[str, Any]) -> dict[str, Any]:
+    def _renewed_spec(self, old: dict[str, Any]) -> dict[str, Any]:
+        """Return the Lease's spec as renewed by this replica. A change of holder counts as a transition."""
         now = self._clock.now().strftime("%Y-%m-%dT%H:%M:%S.%fZ")
         renewed = old | {"renewTime": now, "leaseDurationSeconds": DURATION_SECONDS}
         if old.get("holderIdentity") == self.identity:
@@ -126,8 +132,11 @@ class Leader:
 
 
 def _duration(spec: dict[str, Any]) -> float:
-    """The duration of a Lease. Another release of hasteward may use a longer one; an invalid value is
-    limited.
+    """Return a Lease's duration in seconds, limited to between one and ten times our own.
+
+    Another release of hasteward may use a longer duration, but the value may also be invalid.
     """
-    found = spec.get("leaseDurationSeconds")
-    return min(max(DURATION_SECONDS, found if isinstance(found, int) else 0), 10 * DURATION_SECONDS)
+    seconds = spec.get("leaseDurationSeconds")
+    if not isinstance(seconds, int):
+        return DURATION_SECONDS
+    return min(max(DURATION_SECONDS, seconds), 10 * DURATION_SECONDS)

@@ -1,7 +1,8 @@
-"""Keep the records of all promises, judge them as time passes, and see that what is owed gets run.
+"""Keep a record of each promise, assess the records as time passes, and queue the tasks that are overdue.
 
-Records are read from the objects, and then from the history of tasks, which does not depend on the right to
-write those objects.
+A promise is a task that a policy schedules, such as a cluster's backup to one repository. Its subject is a
+cluster, or the name of a repository. Records are read from the subjects' objects, and then from the history
+of tasks, which does not depend on the privilege to write those objects.
 """
 
 from __future__ import annotations
@@ -53,13 +54,16 @@ _LATE = timedelta(minutes=5)
 #: how often a subject is judged while something is late
 _AGAIN = timedelta(minutes=1)
 #: the time that a person has to restore a cluster that was created again
-_TO_RESTORE = timedelta(hours=1)
+_RESTORE_GRACE = timedelta(hours=1)
 
-_Promised = Mapping[Promise, Collection[Schedule]]
+_SchedulesByPromise = Mapping[Promise, Collection[Schedule]]
 
 
 class Ledger:
-    """`review` is cheap: it only considers subjects that were marked, or whose time has come."""
+    """The promise records of all clusters and repositories.
+
+    `review` is cheap: it only considers subjects that were marked, or whose timer has expired.
+    """
 
     def __init__(
         self, timetable: Timetable, queue: Queue, repositories: Repositories, announcer: Announcer
@@ -72,7 +76,8 @@ class Ledger:
         self.managed: Mapping[ClusterRef, ManagedCluster] = {}
         self.unseen: Mapping[ClusterRef, str] = {}
         self._records: dict[Subject, dict[Promise, PromiseRecord]] = {}
-        self._kept_up: set[Subject] = set()
+        #: the repositories for which this leader has scheduled a prune or a check
+        self._maintained: set[Subject] = set()
         self._marked: set[Subject] = set()
         self._timers: Timers[Subject] = Timers()
         self._begun: dict[Series, datetime] = {}
@@ -85,11 +90,11 @@ class Ledger:
         self._last_due: dict[Subject, dict[Promise, datetime]] = {}
 
     def mark(self, *subjects: Subject) -> None:
-        """Judge these in the next review, because something about them has changed."""
+        """Assess these clusters or repositories in the next review, because they have changed."""
         self._marked.update(subjects)
 
     def put(self, task: Task) -> None:
-        """Queue a task that is due."""
+        """Queue a task that is due. A restore test is held back until the cluster has its first backup."""
         if self._awaits_backup(task.subject, task.promise):
             self._held.setdefault(task.subject, {})[task.promise] = task
         else:
@@ -97,11 +102,14 @@ class Ledger:
             self.mark(task.subject)
 
     def started(self, task: Task, now: datetime) -> None:
-        """A task was started."""
+        """Remember when a task was started."""
         self._begun[task.series] = now
 
     def missed(self, task: Task, outcome: Outcome) -> bool:
-        """Whether this run did what still counts as owed: another leader began and ended it unseen."""
+        """Whether a successful task fulfils a promise that is still recorded as due.
+
+        This happens if another leader started and published the task without this leader seeing it.
+        """
         record = self._records.get(task.subject, {}).get(task.promise)
         if not outcome.is_done or record is None or record.due is None or record.error:
             return False
@@ -109,45 +117,65 @@ class Ledger:
         return record.due <= ended and (record.succeeded is None or record.succeeded < ended)
 
     def ended(self, task: Task, outcome: Outcome, now: datetime) -> bool:
-        """Record an outcome. False if it is not about a promise, or a later one was recorded before."""
+        """Record the outcome of a task.
+
+        Return False if the task is not about a promise, or the record already has this or a later success.
+        """
         begun = self._begun.pop(task.series, outcome.begun)
         if task.kind is TaskKind.STATS and not outcome.published:
-            self._counted(task.repository, census_of(task, outcome))
+            self._apply_census(task.repository, census_of(task, outcome))
         self._censuses.ended(task, outcome)
         if task.cluster in self.unseen:
             self._unapplied.setdefault(task.subject, []).append((task, outcome))
-        if task.kind in {TaskKind.REPAIR, TaskKind.STATS} or (
-            task.cluster and task.cluster not in self.managed
-        ):
+        if task.kind in {TaskKind.REPAIR, TaskKind.STATS}:
+            return False
+        if task.cluster and task.cluster not in self.managed:
             return False
         self._last_due.setdefault(task.subject, {})[task.promise] = task.due
-        records = self._load(task.subject)
-        record, ended = records.get(task.promise, PromiseRecord()), outcome.ended.replace(microsecond=0)
-        due = _next(self._promised(task.subject).get(task.promise, ()), task.due)
+        return self._update_record(task, outcome, begun=begun, now=now)
+
+    def _update_record(self, task: Task, outcome: Outcome, *, begun: datetime, now: datetime) -> bool:
+        """Add a success or failure to the record of a task's promise; return False if it is not new.
+
+        A success also releases the tasks that were waiting for the first backup.
+        """
+        records = self._records_of(task.subject)
+        record = records.get(task.promise, PromiseRecord())
+        ended = outcome.ended.replace(microsecond=0)
+        schedules = self._schedules_by_promise(task.subject).get(task.promise, ())
+        next_due = _next_scheduled(schedules, task.due)
         self.mark(task.subject)
         if outcome.published and record.succeeded and ended <= record.succeeded <= now:
-            settled = not record.error and task.series not in self._queue
-            if outcome.is_done and ended == record.succeeded and settled:
-                # it counted as owed while we waited to start what another leader had already run
-                records[task.promise] = replace(record, due=due and max(due, record.due or due))
+            is_settled = not record.error and task.series not in self._queue
+            if outcome.is_done and ended == record.succeeded and is_settled:
+                # The promise counted as due while we waited to start a task that another leader had run.
+                if next_due and record.due:
+                    next_due = max(next_due, record.due)
+                records[task.promise] = replace(record, due=next_due)
             return False
         if not outcome.is_done:
-            records[task.promise] = record.after_failure(ended, *failure_of(task, outcome), outcome.hint)
+            code, message = failure_of(task, outcome)
+            records[task.promise] = record.after_failure(ended, code, message, outcome.hint)
             return True
         if task.cluster and task.kind in WRITES:
             record = _after_write(record, outcome, self.managed[task.cluster])
         seconds = (outcome.ended - min(begun, outcome.begun)).total_seconds()
-        records[task.promise] = record.after_success(ended, seconds, due)
-        for held in filter(self._timetable.contains, self._held.pop(task.subject, {}).values()):
-            self.put(held)
+        records[task.promise] = record.after_success(ended, seconds, next_due)
+        for held in self._held.pop(task.subject, {}).values():
+            if self._timetable.contains(held):
+                self.put(held)
         return True
 
-    def _counted(self, repository: str, census: Census | None) -> None:
-        """Correct the records of all clusters that use a repository."""
+    def _apply_census(self, repository: str, census: Census | None) -> None:
+        """Correct the records of backups and copies by what a repository really holds.
+
+        Backups that have vanished are removed from the annotations. Clusters that lack a backup are marked
+        for review, even if the STATS task has returned no `census`.
+        """
         previous = self._censuses.previous.get(repository)
         running = {(task.cluster, task.promise) for task in self._queue.running}
         for cluster, managed in self.managed.items():
-            records = self._load(cluster)
+            records = self._records_of(cluster)
             for promise, before in records.items():
                 if promise.kind not in WRITES or (promise.target or promise.repository) != repository:
                     continue
@@ -172,43 +200,50 @@ class Ledger:
         # the records of a cluster with unapplied outcomes are outdated until the review
         clusters = self.managed.keys() & (self._marked - self._unapplied.keys())
         for cluster in sorted(clusters, key=str):
-            for promise, schedules in self._promised(cluster).items():
-                if is_missing(promise, self._load(cluster)):
-                    self._make_up(cluster, promise, schedules, now)
+            for promise, schedules in self._schedules_by_promise(cluster).items():
+                if is_missing(promise, self._records_of(cluster)):
+                    self._queue_catch_up(cluster, promise, schedules, now)
 
-    def _make_up(
+    def _queue_catch_up(
         self, cluster: ClusterRef, promise: Promise, schedules: Collection[Schedule], now: datetime
     ) -> None:
+        """Queue an extra task for a backup or copy that a cluster lacks.
+
+        Nothing is queued if a task is pending, a repository is not ready, the cluster may be about to be
+        restored, or the repository turns out to hold a recent backup.
+        """
         record = self._records[cluster].get(promise, PromiseRecord())
         task = Task(promise.kind, min(record.due or now, now), cluster, promise.repository, promise.target)
         # after a failure, the queue decides when to try again
-        if record.error or task.series in self._queue or self._restore_time(cluster, promise, now):
+        if record.error or task.series in self._queue or self._restore_grace_end(cluster, promise, now):
             return
         if not all(self._repositories.is_ready(name) for name in (task.repository, task.target) if name):
             return
         newest = self._censuses.newest_backup(cluster, promise.repository)
-        if newest and not record.missing and newest >= (self._created(cluster) or newest):
+        if newest and not record.missing and newest >= (self._creation_time(cluster) or newest):
             # A backup that the operator has no record of counts, if it is recent enough for the schedule.
-            due = _next(schedules, min(newest, now))
+            due = _next_scheduled(schedules, min(newest, now))
             if due and due > now:
                 self._records[cluster][promise] = replace(record, stored_since=newest, due=due)
                 return
         if last := self._last_due.get(cluster, {}).get(promise):
-            # A later minute gives it a name of its own.
+            # A task is named after the minute in which it is due, and the name must be new.
             task = replace(task, due=max(task.due, last + _AGAIN))
         self._queue.put(task)
 
-    def _restore_time(self, cluster: ClusterRef, promise: Promise, now: datetime) -> datetime | None:
-        """Until when a cluster that was created again gets no extra backup; None if that does not apply.
+    def _restore_grace_end(self, cluster: ClusterRef, promise: Promise, now: datetime) -> datetime | None:
+        """Return until when a recreated cluster gets no extra backup; None if it need not wait.
 
-        It is probably about to be restored from its predecessor, and its own backup would become ``latest``.
+        The cluster is probably about to be restored from its predecessor's backup, and a backup of its own
+        would become ``latest``.
         """
-        created, newest = self._created(cluster), self._censuses.newest_backup(cluster, promise.repository)
-        if promise.kind is TaskKind.BACKUP and created and newest and newest < created:
-            return created + _TO_RESTORE if now < created + _TO_RESTORE else None
+        created = self._creation_time(cluster)
+        newest_backup = self._censuses.newest_backup(cluster, promise.repository)
+        if promise.kind is TaskKind.BACKUP and created and newest_backup and newest_backup < created:
+            return created + _RESTORE_GRACE if now < created + _RESTORE_GRACE else None
         return None
 
-    def _created(self, cluster: ClusterRef) -> datetime | None:
+    def _creation_time(self, cluster: ClusterRef) -> datetime | None:
         declared = self.managed[cluster].found.declared_by
         return declared.created if declared else None
 
@@ -218,13 +253,17 @@ class Ledger:
         self._announcer.judged("", None, verdict(facts, now), now)
 
     def review(self, now: datetime) -> None:
-        """Bring the records up to date, and publish them together with the judgement."""
-        subjects, self._marked = self._marked | set(self._timers.expired(now)), set()
+        """Update, assess and publish the records of the subjects that are marked or whose timer has expired.
+
+        The records of clusters that are no longer managed are dropped.
+        """
+        subjects = self._marked | set(self._timers.expired(now))
+        self._marked = set()
         for subject in sorted(subjects, key=str):
             if isinstance(subject, str) or subject in self.managed:
                 for task, outcome in self._unapplied.pop(subject, ()):
                     self.ended(task, replace(outcome, published=True), now)
-                self._review(subject, now)
+                self._review_subject(subject, now)
                 continue
             for known in (self._records, self._held, self._last_due):
                 known.pop(subject, None)
@@ -232,40 +271,57 @@ class Ledger:
             unseen = [not_carried_out("cluster.unseen", why, SHOW_RIGHTS)] if why else []
             self._announcer.judged(subject, None, verdict(unseen, now), now)
 
-    def _review(self, subject: Subject, now: datetime) -> None:
+    def _review_subject(self, subject: Subject, now: datetime) -> None:
+        """Update and publish a subject's records and problems, and schedule its next review."""
         managed = None if isinstance(subject, str) else self.managed[subject]
-        before, promised = self._load(subject), self._promised(subject)
-        records = {
-            promise: self._current(subject, promise, before.get(promise, PromiseRecord()), schedules, now)
+        before = self._records_of(subject)
+        promised = self._schedules_by_promise(subject)
+        active = {
+            promise: self._refresh_record(
+                subject, promise, before.get(promise, PromiseRecord()), schedules, now
+            )
             for promise, schedules in promised.items()
         }
-        records = self._records[subject] = paused(before, managed.policy if managed else None) | records
-        facts = [*self._unwritten(subject, now)]
+        policy = managed.policy if managed else None
+        records = paused(before, policy) | active
+        self._records[subject] = records
+
+        facts = list(self._write_failure_facts(subject, now))
         if managed:
-            facts += self._announcer.health(managed)
-            facts += self._announcer.dead_run_facts(managed)
-            facts += policy_facts(managed.policy, self._repositories.names, now)
-            facts += cluster_facts(managed.found, managed.policy, records)
-            facts += failure_on_object(managed.found)
-            reasons, about = verdict(facts, now), managed.found.declared_by
+            facts += self._cluster_facts(managed, records, now)
+            reasons = verdict(facts, now)
+            about = managed.found.declared_by
             self._announcer.recorded(managed, records, reasons)
         else:
             name = str(subject)
-            # with no promise of its own, an operator leaves those of one for another namespace alone
-            if promised or subject in self._kept_up:
-                self._kept_up.add(subject)
+            # An operator that never maintained the repository must not overwrite the records of an
+            # operator for another namespace.
+            if promised or subject in self._maintained:
+                self._maintained.add(subject)
                 self._repositories.update(name, {"promises": rows_of(records)})
             if self._announcer.policies_of(name):
                 facts += repository_facts(name, self._repositories.status(name), records)
-            reasons, about = verdict(facts, now), self._repositories.object(name)
+            reasons = verdict(facts, now)
+            about = self._repositories.object(name)
         self._announcer.judged(subject, about, reasons, now)
-        times = [record.due + _LATE for record in records.values() if record.due]
-        if reasons or self._announcer.unwritten(subject):
-            times.append(now)
-        if times:
-            self._timers.set(subject, max(min(times), now + _AGAIN))
 
-    def _current(
+        review_times = [record.due + _LATE for record in records.values() if record.due]
+        if reasons or self._announcer.unwritten(subject):
+            review_times.append(now)
+        if review_times:
+            self._timers.set(subject, max(min(review_times), now + _AGAIN))
+
+    def _cluster_facts(
+        self, managed: ManagedCluster, records: Mapping[Promise, PromiseRecord], now: datetime
+    ) -> Iterator[Fact]:
+        """Yield the facts about a cluster's health, dead runs, policy, promises and failed restore test."""
+        yield from self._announcer.health(managed)
+        yield from self._announcer.dead_run_facts(managed)
+        yield from policy_facts(managed.policy, self._repositories.names, now)
+        yield from cluster_facts(managed.found, managed.policy, records)
+        yield from failure_on_object(managed.found)
+
+    def _refresh_record(
         self,
         subject: Subject,
         promise: Promise,
@@ -273,52 +329,68 @@ class Ledger:
         schedules: Collection[Schedule],
         now: datetime,
     ) -> PromiseRecord:
-        """The record as the schedules and the queue are now. What is owed stays owed until a run succeeds."""
+        """Return a record with its times updated from the schedules and the queue.
+
+        A promise that is due stays due until a run succeeds. Once it is `_LATE`, a task is queued for it if
+        there is none, and the record shows since when that task has been waiting or running.
+        """
         cluster = None if isinstance(subject, str) else subject
-        series, second = (
-            (promise.kind, cluster, promise.repository, promise.target),
-            now.replace(microsecond=0),
-        )
+        series = (promise.kind, cluster, promise.repository, promise.target)
+        this_second = now.replace(microsecond=0)
         if self._awaits_backup(subject, promise):
             return replace(record, due=None)
-        due = record.due if record.due and record.due <= now else _next(schedules, now)
+        due = record.due if record.due and record.due <= now else _next_scheduled(schedules, now)
         retry = self._queue.delayed_until(series) if record.error else None
         record = replace(record, retry=retry)
         if series in self._queue or record.error:
-            due = min(due or second, second)
-        elif cluster and is_missing(promise, self._load(subject)):
-            due = self._restore_time(cluster, promise, now) or min(due or second, second)
+            due = min(due or this_second, this_second)
+        elif cluster and is_missing(promise, self._records_of(subject)):
+            due = self._restore_grace_end(cluster, promise, now) or min(due or this_second, this_second)
         if due is None or now < due + _LATE:
             return replace(record, due=due, queued=None, begun=None)
         if series not in self._queue and record.error not in SAVED_WITH_GAP:
-            # The queue delays it if the last one has failed. A later minute gives it a name of its own.
-            self._queue.put(Task(promise.kind, now + _AGAIN, *series[1:]))
+            # The queue delays the task after a failure. A later minute gives the task a new name.
+            self._queue.put(Task(promise.kind, now + _AGAIN, cluster, promise.repository, promise.target))
         if record.error:
             return replace(record, due=due)
         if self._queue.runs(series):
             begun = record.begun or self._begun.get(series, now).replace(microsecond=0)
             return replace(record, due=due, queued=None, begun=begun)
-        return replace(record, due=due, queued=record.queued or second, begun=None)
+        return replace(record, due=due, queued=record.queued or this_second, begun=None)
 
-    def _unwritten(self, subject: Subject, now: datetime) -> Iterator[Fact]:
+    def _write_failure_facts(self, subject: Subject, now: datetime) -> Iterator[Fact]:
+        """Yield a fact if writing the subject's status has been failing for at least `_LATE`."""
         failure = self._announcer.unwritten(subject)
         if failure and now >= failure.since + _LATE:
             text = f"the operator cannot write its status, which is therefore outdated: {failure.message}"
             repository = subject if isinstance(subject, str) else ""
             yield unwritten(text, repository, failure.since)
 
-    def _promised(self, subject: Subject) -> _Promised:
+    def _schedules_by_promise(self, subject: Subject) -> _SchedulesByPromise:
+        """Return a subject's promises with their schedules.
+
+        Prunes and checks belong to the repository, and all other promises to the cluster.
+        """
+        promised: dict[Promise, Collection[Schedule]] = {}
         if isinstance(subject, str):
-            shared = {Promise(kind, subject): self._timetable.upkeep(kind, subject) for kind in UPKEEP}
-            return {promise: schedules for promise, schedules in shared.items() if schedules}
-        found = promises(self.managed[subject].policy)
-        return {one: [schedule] if schedule else [] for one, schedule in found if one.kind not in UPKEEP}
+            for kind in UPKEEP:
+                if schedules := self._timetable.upkeep(kind, subject):
+                    promised[Promise(kind, subject)] = schedules
+            return promised
+        for promise, schedule in promises(self.managed[subject].policy):
+            if promise.kind not in UPKEEP:
+                promised[promise] = [schedule] if schedule else []
+        return promised
 
     def _awaits_backup(self, subject: Subject, promise: Promise) -> bool:
-        one = self.managed.get(subject) if isinstance(subject, ClusterRef) else None
-        return one is not None and awaits_first_backup(promise, one.found, one.policy, self._load(subject))
+        """Whether the promise cannot be kept before the cluster has its first backup."""
+        managed = self.managed.get(subject) if isinstance(subject, ClusterRef) else None
+        return managed is not None and awaits_first_backup(
+            promise, managed.found, managed.policy, self._records_of(subject)
+        )
 
-    def _load(self, subject: Subject) -> dict[Promise, PromiseRecord]:
+    def _records_of(self, subject: Subject) -> dict[Promise, PromiseRecord]:
+        """Return a subject's mutable records. They are read from its Kubernetes object on first use."""
         if subject not in self._records:
             if isinstance(subject, str):
                 self._records[subject] = records_of(self._repositories.status(subject).get("promises"))
@@ -328,7 +400,10 @@ class Ledger:
 
 
 def _after_write(record: PromiseRecord, outcome: Outcome, managed: ManagedCluster) -> PromiseRecord:
-    """Take the gaps of a new backup. Only the operator knows of vanished backups, so that gap stays."""
+    """Return the record with the gaps and the baseline of a new backup or copy.
+
+    An open gap about vanished backups is kept, because only the operator knows of it, and not the run.
+    """
     record = replace(record, stored_since=record.stored_since or outcome.ended.replace(microsecond=0))
     if not outcome.facts:
         return record
@@ -337,5 +412,5 @@ def _after_write(record: PromiseRecord, outcome: Outcome, managed: ManagedCluste
     return replace(record, gaps=gaps, baseline=str(outcome.facts.get("baseline", "")))
 
 
-def _next(schedules: Collection[Schedule], after: datetime) -> datetime | None:
-    return min((one.next(after) for one in schedules), default=None)
+def _next_scheduled(schedules: Collection[Schedule], after: datetime) -> datetime | None:
+    return min((schedule.next(after) for schedule in schedules), default=None)

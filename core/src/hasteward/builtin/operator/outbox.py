@@ -1,4 +1,4 @@
-"""Writes that no task waits for. One that fails is repeated later, and does not hold up the others."""
+"""Queue the writes that no task waits for. A failed write is retried later, and holds up no other write."""
 
 from __future__ import annotations
 
@@ -14,8 +14,8 @@ from hasteward.scheduling.timers import Timers
 
 KeyT = TypeVar("KeyT")
 
-#: the delay after the first failure, and after further ones
-_SOON, _LATER = timedelta(seconds=2), timedelta(minutes=1)
+_FIRST_RETRY_DELAY = timedelta(seconds=2)
+_LATER_RETRY_DELAY = timedelta(minutes=1)
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,7 +27,7 @@ class Failure:
 
 
 class Outbox(Generic[KeyT]):
-    """One write for each key; a later one replaces an earlier one. Up to `at_once` are sent together."""
+    """A queue that keeps the latest write for each key. Up to `at_once` writes are sent together."""
 
     def __init__(self, at_once: int) -> None:
         self._at_once = at_once
@@ -37,36 +37,45 @@ class Outbox(Generic[KeyT]):
         self.failures: dict[KeyT, Failure] = {}
 
     def put(self, key: KeyT, write: Callable[[], None]) -> None:
-        """Add a write, which may raise the Api* errors."""
-        (self._delayed if key in self._delayed else self._waiting)[key] = write
+        """Queue or replace a key's write, which may raise the Api* errors. A retry delay stays in force."""
+        if key in self._delayed:
+            self._delayed[key] = write
+        else:
+            self._waiting[key] = write
 
     def drop(self, key: KeyT) -> None:
         """Remove the write of a key, if there is one."""
         self._retries.cancel(key)
-        for known in (self._waiting, self._delayed, self.failures):
-            known.pop(key, None)
+        for by_key in (self._waiting, self._delayed, self.failures):
+            by_key.pop(key, None)
 
     def flush(self, now: datetime, proceed: Callable[[], bool]) -> list[KeyT]:
-        """Write as long as `proceed` returns true. Returns the keys that have begun or ceased to fail."""
+        """Send writes in batches as long as `proceed` returns true, and schedule retries for failed writes.
+
+        Return the keys that have begun or ceased to fail.
+        """
         for key in self._retries.expired(now):
             self._waiting[key] = self._delayed.pop(key)
         changed = []
         while self._waiting and proceed():
-            writes = {key: self._waiting.pop(key) for key in tuple(islice(self._waiting, self._at_once))}
-            for key, error in zip(writes, each(tuple(writes.values()), _try, self._at_once), strict=True):
-                failed = key in self.failures
-                if failed != bool(error):
+            keys = list(islice(self._waiting, self._at_once))
+            writes = [self._waiting.pop(key) for key in keys]
+            errors = each(writes, _try_write, self._at_once)
+            for key, write, error in zip(keys, writes, errors, strict=True):
+                was_failing = key in self.failures
+                if was_failing != bool(error):
                     changed.append(key)
                 if error:
                     self.failures.setdefault(key, Failure(now, error.message))
-                    self._delayed[key] = writes[key]
-                    self._retries.set(key, now + (_LATER if failed else _SOON))
+                    self._delayed[key] = write
+                    delay = _LATER_RETRY_DELAY if was_failing else _FIRST_RETRY_DELAY
+                    self._retries.set(key, now + delay)
                 else:
                     self.failures.pop(key, None)
         return changed
 
 
-def _try(write: Callable[[], None]) -> HastewardError | None:
+def _try_write(write: Callable[[], None]) -> HastewardError | None:
     try:
         write()
     except HastewardError as error:

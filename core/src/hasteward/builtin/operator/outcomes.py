@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import contextlib
 import json
 import re
 import shlex
@@ -10,6 +9,7 @@ from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import date, datetime, timedelta
 from functools import partial
+from typing import NamedTuple
 
 from hasteward.app.document import dumps, stamp
 from hasteward.builtin.operator.policies.promises import LAST
@@ -21,10 +21,12 @@ from hasteward.domain.units import counted, size
 from hasteward.scheduling.tasks import Outcome, Purpose, Task, TaskKind
 from hasteward.scheduling.verdict import DAMAGED
 
-#: the annotation with the last backups of a cluster, and their number
-RECENT, _MAX_RECENT = "recent-backups", 5
-#: the annotation that says on which days a cluster was backed up, and their number
-DAYS, _MAX_DAYS = "backup-days", 30
+#: the annotation with the last backups of a cluster
+RECENT = "recent-backups"
+_MAX_RECENT = 5
+#: the annotation that says on which days a cluster was backed up
+DAYS = "backup-days"
+_MAX_DAYS = 30
 #: all annotations of an object may have 256 KiB
 _MAX_REPORT = 32 * 1024
 
@@ -39,134 +41,166 @@ class EventText:
 
 
 def annotations_of(task: Task, outcome: Outcome, policy: ClusterPolicy) -> dict[str, str]:
-    """The annotations to change, without their prefix. A failure changes none.
+    """Return the cluster annotations, without prefix, that record a task's success; none after a failure.
 
     The time of the next backup is for users who may not read the BackupPolicy.
     """
     name = LAST.get(task.kind)
     if name is None or not outcome.is_done:
         return {}
-    found = {name: stamp(outcome.ended.replace(microsecond=0))}
+    changes = {name: stamp(outcome.ended.replace(microsecond=0))}
     if task.kind is TaskKind.BACKUP:
-        found["last-backup-duration"] = f"{(outcome.ended - outcome.begun).total_seconds():.0f}s"
+        changes["last-backup-duration"] = f"{(outcome.ended - outcome.begun).total_seconds():.0f}s"
     if task.kind in {TaskKind.BACKUP, TaskKind.NATIVE} and policy.backup:
-        found["next-backup"] = stamp(policy.backup.next(outcome.ended))
-    return found
+        changes["next-backup"] = stamp(policy.backup.next(outcome.ended))
+    return changes
 
 
-def _rows(recent: str) -> list[dict[str, object]]:
-    """Whoever may change the cluster's object may have written anything there."""
+def _parse_recent(recent: str) -> list[dict[str, object]]:
+    """Parse the annotation `RECENT`. Invalid content is ignored, because users can edit the annotation."""
     try:
-        return [one for one in json.loads(recent) if isinstance(one, dict)]
+        return [row for row in json.loads(recent) if isinstance(row, dict)]
     except (ValueError, TypeError):
         return []
 
 
 def largest_backup(recent: str) -> int | None:
-    """The largest size in the annotation `RECENT`; None if it has none."""
-    sizes = (row.get("size") for row in _rows(recent))
-    return max((one for one in sizes if type(one) is int and one > 0), default=None)
+    """Return the largest size in the annotation `RECENT`; None if it has none."""
+    sizes = (row.get("size") for row in _parse_recent(recent))
+    return max((value for value in sizes if type(value) is int and value > 0), default=None)
 
 
 def recent_backups(before: str, task: Task, outcome: Outcome) -> str:
-    """The annotation `RECENT` after a backup: JSON with one line for each, the newest first."""
-    rows = _rows(before)
+    """Return the annotation `RECENT` with a backup added: JSON with a line per backup, the newest first."""
+    rows = _parse_recent(before)
     new = {
         "snapshot": str(outcome.facts.get("snapshot"))[:8],
         "time": stamp(outcome.begun.replace(microsecond=0)),
         "size": number_in(outcome.facts, "size"),
         "repository": task.repository,
     }
-    rows = sorted(
-        (new, *(one for one in rows if one != new)), key=lambda one: str(one.get("time")), reverse=True
-    )
-    return _lines(rows[:_MAX_RECENT])
+    others = [row for row in rows if row != new]
+    rows = sorted([new, *others], key=lambda row: str(row.get("time")), reverse=True)
+    return _format_rows(rows[:_MAX_RECENT])
 
 
 def remaining_backups(recent: str, repository: str, before: datetime) -> str:
-    """The annotation `RECENT` without a repository's backups from `before` that time; "" if none remains."""
+    """Return the annotation `RECENT` without a repository's backups older than `before`; "" if empty."""
     # a run begins a moment before the time of its snapshot
-    border = stamp(before - timedelta(seconds=2))
+    cutoff = stamp(before - timedelta(seconds=2))
     rows = [
-        row for row in _rows(recent) if row.get("repository") != repository or str(row.get("time")) >= border
+        row
+        for row in _parse_recent(recent)
+        if row.get("repository") != repository or str(row.get("time")) >= cutoff
     ]
-    return _lines(rows) if rows else ""
+    return _format_rows(rows) if rows else ""
 
 
-def _lines(rows: Sequence[Mapping[str, object]]) -> str:
+def _format_rows(rows: Sequence[Mapping[str, object]]) -> str:
+    """Format rows as a JSON array with one row per line."""
     return "[" + ",\n ".join(map(json.dumps, rows)) + "]"
 
 
 def backup_days(before: str, day: date) -> str:
-    """The annotation `DAYS` after a backup: ``2026-03-04 pp-p`` has a letter for each day up to that one."""
-    found = re.fullmatch(r"(\d{4}-\d\d-\d\d) ([p-]+)", before)
-    days = {day.toordinal()}
-    with contextlib.suppress(ValueError):
-        last, letters = (date.fromisoformat(found[1]), found[2]) if found else (day, "")
-        days |= {last.toordinal() - ago for ago, letter in enumerate(reversed(letters)) if letter == "p"}
-    shown = range(min(days), max(days) + 1)[-_MAX_DAYS:]
-    return f"{date.fromordinal(max(days))} {''.join('p' if one in days else '-' for one in shown)}"
+    """Return the annotation `DAYS` with a backup on `day` added.
+
+    ``2026-03-04 pp-p`` has a character for each day up to that date: ``p`` for a backup, ``-`` for none.
+    """
+    days = _parse_backup_days(before) | {day.toordinal()}
+    last = max(days)
+    shown = range(min(days), last + 1)[-_MAX_DAYS:]
+    letters = "".join("p" if ordinal in days else "-" for ordinal in shown)
+    return f"{date.fromordinal(last)} {letters}"
+
+
+def _parse_backup_days(annotation: str) -> set[int]:
+    """Return the ordinals of the days with a backup (``p``) in ``2026-03-04 pp-p``; none if it is invalid."""
+    match = re.fullmatch(r"(\d{4}-\d\d-\d\d) ([p-]+)", annotation)
+    if match is None:
+        return set()
+    last_date, letters = match.groups()
+    try:
+        last = date.fromisoformat(last_date).toordinal()
+    except ValueError:
+        return set()
+    return {last - days_ago for days_ago, letter in enumerate(reversed(letters)) if letter == "p"}
 
 
 def triage_report(data: TriageData | None) -> str | None:
-    """The annotation with the answer of a triage; None if the cluster is healthy, or the answer too long."""
-    text = "" if data is None or data.healthy else dumps(replace(data, details={}))
-    return text if 0 < len(text) <= _MAX_REPORT else None
+    """Return a triage's result as JSON for an annotation; None if it is missing, healthy or too long."""
+    if data is None or data.healthy:
+        return None
+    text = dumps(replace(data, details={}))
+    return text if len(text) <= _MAX_REPORT else None
 
 
 def event_of(task: Task, outcome: Outcome, command: Sequence[str]) -> EventText:
-    """The Event for an outcome. It ends with the command that does the same as the task."""
-    kind, shown = camel_case(task.kind), shlex.join(command)
+    """Return the Event for an outcome. It ends with the command that does the same as the task."""
+    kind = camel_case(task.kind)
+    command_line = shlex.join(command)
     if task.purpose is Purpose.UNPAUSE:
         kind = "Unpause"
     if outcome.succeeded:
-        return EventText(f"{kind}Succeeded", f"{result_of(task, outcome)}   [{shown}]")
-    text = with_hint(failure_of(task, outcome)[1], outcome.hint)
-    return EventText(f"{kind}Failed", f"{text}   [{shown}]", warning=True)
+        return EventText(f"{kind}Succeeded", f"{result_of(task, outcome)}   [{command_line}]")
+    text = with_hint(failure_of(task, outcome).message, outcome.hint)
+    return EventText(f"{kind}Failed", f"{text}   [{command_line}]", warning=True)
 
 
 def camel_case(kind: str) -> str:
-    """A kind of task, as the reason of an Event has it."""
+    """Convert a kind of task for the reason of an Event: ``native-verify`` becomes ``NativeVerify``."""
     return kind.title().replace("-", "")
 
 
 def with_hint(text: str, hint: str) -> str:
-    """A cause and its advice, in one line."""
-    return "; ".join((text, *(f"hint: {line}" for line in hint.splitlines())))
+    """Join an error message and the lines of its hint into one line."""
+    hints = [f"hint: {line}" for line in hint.splitlines()]
+    return "; ".join([text, *hints])
 
 
-def failure_of(task: Task, outcome: Outcome) -> tuple[str, str]:
-    """The code and the text of what made a task fail. A run with a result may have reported no error."""
-    facts, status = outcome.facts, outcome.status
+class TaskFailure(NamedTuple):
+    """The error code and the message of a failed task."""
+
+    code: str
+    message: str
+
+
+def failure_of(task: Task, outcome: Outcome) -> TaskFailure:
+    """Return why a task has failed.
+
+    A run that has a result may have reported no error. The reason is then derived from its facts.
+    """
+    facts = outcome.facts
+    status = outcome.status
     if task.kind is TaskKind.BACKUP and status is ExitCode.PARTIAL:
         sizes = (
             f"{size(number_in(facts, 'size'))} instead of the usual {size(number_in(facts, 'shrunkFrom'))}"
         )
         code = outcome.error if outcome.error in SAVED_WITH_GAP else SHRUNK
-        return code, outcome.message or f"the backup was saved, but has {sizes}"
+        return TaskFailure(code, outcome.message or f"the backup was saved, but has {sizes}")
     if task.kind is TaskKind.CHECK and status is ExitCode.UNPROVEN:
-        return DAMAGED, outcome.message or _listed(facts.get("findings")) or "the check has found damage"
-    if (
-        task.kind is TaskKind.VERIFY
-        and not outcome.error
-        and (differences := _listed(facts.get("differences")))
-    ):
-        return "verify.differs", f"the restored backup differs: {differences}"
+        message = outcome.message or _join_items(facts.get("findings")) or "the check has found damage"
+        return TaskFailure(DAMAGED, message)
+    if task.kind is TaskKind.VERIFY and not outcome.error:
+        differences = _join_items(facts.get("differences"))
+        if differences:
+            return TaskFailure("verify.differs", f"the restored backup differs: {differences}")
     if task.kind is TaskKind.REPAIR and status is ExitCode.UNHEALTHY and facts.get("done"):
-        return outcome.error or "repair.failed", f"{_listed(facts['done'])}; the cluster is not healthy yet"
+        message = f"{_join_items(facts['done'])}; the cluster is not healthy yet"
+        return TaskFailure(outcome.error or "repair.failed", message)
     ended = "without an exit status" if status is None else f"with exit status {status.value}"
-    text = outcome.message or _listed(facts.get("failed")) or f"it has ended {ended}"
-    return outcome.error or f"{task.kind}.failed", text
+    message = outcome.message or _join_items(facts.get("failed")) or f"it has ended {ended}"
+    return TaskFailure(outcome.error or f"{task.kind}.failed", message)
 
 
-def _listed(texts: object) -> str:
+def _join_items(texts: object) -> str:
+    """Join the items of a list or mapping with semicolons. Return "" for any other value."""
     if isinstance(texts, Mapping):
         texts = [f"{name}: {text}" for name, text in texts.items()]
     return "; ".join(map(str, texts)) if isinstance(texts, list | tuple) else ""
 
 
 def result_of(task: Task, outcome: Outcome) -> str:  # noqa: C901  a case for each kind
-    """What a task has done that has succeeded."""
+    """Describe in one line what a successful task has done."""
     facts: Mapping[str, object] = outcome.facts
     count = partial(number_in, facts)
     snapshot = f"snapshot {str(facts.get('snapshot'))[:8]}"
@@ -175,11 +209,11 @@ def result_of(task: Task, outcome: Outcome) -> str:  # noqa: C901  a case for ea
             text = f"{snapshot} in {task.repository}, {size(count('size'))}"
         case TaskKind.RESTORE | TaskKind.PLAN:
             done = f"{snapshot} was restored" if facts.get("snapshot") else "undone"
-            text = f"{done}: {_listed(facts.get('restored')) or 'nothing'}"
+            text = f"{done}: {_join_items(facts.get('restored')) or 'nothing'}"
         case TaskKind.NATIVE:
             text = f"backup {facts.get('native')} is completed (reported by the database's operator)"
         case TaskKind.REPAIR if facts.get("done"):
-            text = _listed(facts["done"])
+            text = _join_items(facts["done"])
         case TaskKind.REPAIR:
             treated = facts.get("treated") or {}
             members = treated.items() if isinstance(treated, Mapping) else ()
@@ -202,6 +236,6 @@ def result_of(task: Task, outcome: Outcome) -> str:  # noqa: C901  a case for ea
 
 
 def number_in(facts: Mapping[str, object], name: str) -> int:
-    """A number in the facts of an outcome; 0 if they lack it."""
-    found = facts.get(name)
-    return found if isinstance(found, int) else 0
+    """Return a number in the facts of an outcome; 0 if they lack it."""
+    value = facts.get(name)
+    return value if isinstance(value, int) else 0

@@ -14,7 +14,10 @@ _MAX_SILENCE_SECONDS = 300.0
 
 
 def probes(client: CachedClient, clock: Clock) -> Mapping[str, Route]:
-    """``/healthz`` fails if the API server does not respond, ``/readyz`` until all objects were listed."""
+    """Return the routes of the liveness and the readiness probe.
+
+    ``/healthz`` fails if the API server does not respond, and ``/readyz`` until all objects were listed.
+    """
 
     def health() -> str:
         silent = client.silent_for(clock.monotonic())
@@ -29,7 +32,7 @@ def probes(client: CachedClient, clock: Clock) -> Mapping[str, Route]:
 
 
 def _probe(problem: Callable[[], str]) -> Route:
-    """Status 200 if there is no problem, else 503 and the problem."""
+    """Return a route that responds with 200 if `problem` returns "", and otherwise with 503 and the text."""
 
     def respond(_accept: str) -> Response:
         text = problem()

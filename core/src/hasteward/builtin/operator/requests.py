@@ -18,10 +18,26 @@ from hasteward.scheduling.tasks import Purpose, Task, TaskKind
 _NATIVE = {TaskKind.NATIVE: ("backup", "method"), TaskKind.NATIVE_VERIFY: ("verify", "verify_method")}
 
 
+def _backup_values(policy: ClusterPolicy, repository: str) -> dict[str, Value]:
+    """Return the settings that a policy adds to a backup: schedule, accepted gaps and allowed shrinkage."""
+    values: dict[str, Value] = {}
+    if policy.backup and repository in policy.repositories:
+        values["schedule"] = policy.backup.text
+        values["schedule_name"] = "policy"  # a fixed name, because a cluster has one policy at a time
+    if policy.accepted:
+        values["accepted"] = policy.accepted
+    if policy.may_shrink:
+        values["may_shrink"] = policy.may_shrink
+    return values
+
+
 @dataclass(frozen=True, slots=True)
 class Requests:
-    """`options` are values of the engines' own options, by engine. `namespace` is the one whose clusters are
-    managed, "" for all. `plugin_options` are those of other plugins, for every command that takes them.
+    """Converts tasks to hasteward commands.
+
+    `options` are values of the engines' own options, by engine. `namespace` is the namespace whose clusters
+    are managed, "" for all. `plugin_options` are the options of other plugins, for every command that takes
+    them.
     """
 
     plugins: Plugins
@@ -32,42 +48,29 @@ class Requests:
     def command(
         self, task: Task, cluster: FoundCluster | None, policy: ClusterPolicy | None
     ) -> tuple[str, ...]:
-        """The command line of a task."""
+        """Return the command line of a task."""
         return self.describe(task, cluster, policy).argv(self.plugins)
 
     def describe(self, task: Task, cluster: FoundCluster | None, policy: ClusterPolicy | None) -> Description:
-        """Raises InvalidInput if the cluster's engine is not installed."""
-        values: dict[str, Value] = {}
-        if about := task.cluster:
-            values = {"engine": about.engine, "namespace": about.namespace, "cluster": about.name}
+        """Return the command and settings for a task. Raises InvalidInput if its engine is not installed."""
+        values = dict(self.plugin_options)
+        if ref := task.cluster:
+            values |= {"engine": ref.engine, "namespace": ref.namespace, "cluster": ref.name}
         if cluster and task.kind is not TaskKind.COPY:
-            values |= self._options(cluster, policy)
-        command, more = self._command(task, policy)
-        if (
-            policy
-            and policy.backup
-            and task.kind is TaskKind.BACKUP
-            and task.repository in policy.repositories
-        ):
-            # one name for all policies: a cluster has only one at a time
-            more |= {"schedule": policy.backup.text, "schedule_name": "policy"}
-        if policy and policy.accepted and task.kind is TaskKind.BACKUP:
-            more["accepted"] = policy.accepted
-        if policy and policy.may_shrink and task.kind is TaskKind.BACKUP:
-            more["may_shrink"] = policy.may_shrink
-        undone = task.values.get("undo", "latest")
-        arguments = {} if undone == "latest" else {"run": (str(undone),)}
-        return Description(
-            command,
-            {**self.plugin_options, **values, **more},
-            policy.time_zone if policy else "",
-            self.options,
-            arguments,
-        )
+            values |= self._engine_options(cluster, policy)
+        command, command_values = self._command_and_values(task, policy)
+        values |= command_values
+        if policy and task.kind is TaskKind.BACKUP:
+            values |= _backup_values(policy, task.repository)
+        run_to_undo = task.values.get("undo", "latest")
+        arguments = {} if run_to_undo == "latest" else {"run": (str(run_to_undo),)}
+        time_zone = policy.time_zone if policy else ""
+        return Description(command, values, time_zone, self.options, arguments)
 
-    def _command(self, task: Task, policy: ClusterPolicy | None) -> tuple[str, dict[str, Value]]:
-        """The only confirmation that the operator gives is to remove backups according to a policy. That of
-        a restore comes from its object.
+    def _command_and_values(self, task: Task, policy: ClusterPolicy | None) -> tuple[str, dict[str, Value]]:
+        """Return the name of a task's command, and the settings that are specific to its kind.
+
+        The operator itself only confirms a prune by policy. A restore is confirmed in its DatabaseRestore.
         """
         command = str(task.kind)
         values: dict[str, Value] = {"backups_path": location_of(task.repository)} if task.repository else {}
@@ -86,7 +89,8 @@ class Requests:
                 values["unpause"] = task.purpose is Purpose.UNPAUSE
                 values["no_escrow"] = not (task.repository or values["unpause"])
             case TaskKind.VERIFY:
-                values["scratch_namespace"] = (policy and policy.verify_namespace) or None
+                scratch_namespace = policy.verify_namespace if policy else ""
+                values["scratch_namespace"] = scratch_namespace or None
                 values["scratch_pull_secret"] = policy.verify_pull_secrets if policy else ()
             case TaskKind.COPY:
                 values["to"] = (location_of(task.target),)
@@ -100,11 +104,11 @@ class Requests:
                 assert_never(task.kind)
         return command, values
 
-    def _options(self, found: FoundCluster, policy: ClusterPolicy | None) -> dict[str, Value]:
-        """The options of the cluster's engine, and the timeouts of its policy that the engine uses."""
-        info = self.plugins.engine(found.cluster.engine).info
+    def _engine_options(self, discovered: FoundCluster, policy: ClusterPolicy | None) -> dict[str, Value]:
+        """Return the options of the cluster's engine, and the timeouts of its policy that the engine uses."""
+        info = self.plugins.engine(discovered.cluster.engine).info
         timeouts = (
             {"heal_timeout": policy.heal_seconds, "delete_timeout": policy.delete_seconds} if policy else {}
         )
         used = {name: seconds for name, seconds in timeouts.items() if name not in info.ignores}
-        return {**self.options.get(info.name, {}), **found.options, **used}
+        return {**self.options.get(info.name, {}), **discovered.options, **used}

@@ -1,4 +1,4 @@
-"""What the operator needs of a way to run its tasks: `jobs` and `inside` are the two."""
+"""The interface for running tasks, which `JobRunner` and `InsideRunner` implement."""
 
 from __future__ import annotations
 
@@ -14,12 +14,13 @@ class Runner(Protocol):
     """Runs tasks. All methods raise the Api* errors."""
 
     def start(self, task: Task, cluster: FoundCluster | None, policy: ClusterPolicy | None) -> bool:
-        """Start a task; False if any replica has started it before. `cluster` and `policy` are None for a
-        task that is only about a repository.
+        """Start a task; return False if any replica has started it before.
+
+        `cluster` and `policy` are None for a task that is only about a repository.
         """
 
     def tasks(self, names: Collection[str] | None = None) -> Mapping[Task, Outcome | None]:
-        """All known tasks, or those with these names. The outcome is None while a task is running."""
+        """Return all known tasks, or those with these names. The outcome is None while a task is running."""
 
     def mark_published(self, task: Task) -> None:
         """Save that the outcome of a task was published. From now on, it may be removed from the history."""

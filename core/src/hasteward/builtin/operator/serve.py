@@ -96,20 +96,20 @@ class _Operator:
     """Creates all parts of the operator, and connects them."""
 
     def __init__(self, request: ServeRequest, run: Execution) -> None:
-        self._request, self._run = request, run
+        self._request = request
+        self._run = run
         self._clock = run.clock
         self._api = run.kubernetes(request.access)
         self._changes = Changes()
         self._client = CachedClient(self._api, self._clock, self._changes)
-        plugins, entries = run.plugins, tuple(run.world.entry_points())
+        plugins = run.plugins
+        entries = tuple(run.world.entry_points())
         # all runs in this process use the same client and the same loaded plugins
         world = replace(
             run.world, entry_points=lambda: entries, kubernetes=lambda _: self._api, loaded=plugins
         )
-        requests = self._requests = Requests(
-            plugins, request.options, request.namespace, self._plugin_flags()
-        )
-        self._runner = self._create_runner(requests, world)
+        self._requests = Requests(plugins, request.options, request.namespace, self._plugin_flags())
+        self._runner = self._create_runner(self._requests, world)
         self._triage_pool = TriagePool(world, request.triages, self._changes.wake.set)
         self._leader = Leader(self._api, self._clock, namespace=request.jobs.namespace)
         self._metrics = Metrics(
@@ -177,18 +177,25 @@ class _Operator:
         self._problems = problems
 
     def _plugin_flags(self) -> dict[str, Value]:
-        """The options of plugins that are set here and that a command line can pass on to the Jobs."""
-        run, request, found = self._run, self._request, {}
-        for plugin in run.plugins.loaded:
-            for option in () if plugin.is_engine or request.inside else options_of(plugin, run.world):
+        """Return the plugin options that are set here, and that the Jobs can get as command-line flags.
+
+        Secret options and options without a flag cause a warning, unless --job-secret can supply them.
+        """
+        if self._request.inside:
+            return {}
+        flags = {}
+        for plugin in self._run.plugins.loaded:
+            if plugin.is_engine:
+                continue
+            for option in options_of(plugin, self._run.world):
                 if option.origin is Origin.DEFAULT:
                     continue
                 if option.setting.has_flag and not option.setting.secret:
-                    found[option.setting.name] = option.value
-                elif not request.jobs.secret:
+                    flags[option.setting.name] = option.value
+                elif not self._request.jobs.secret:
                     text = f"the Jobs do not get {option.setting.name}; set it in the Secret of --job-secret"
-                    run.warn("operator.not_in_jobs", text)
-        return found
+                    self._run.warn("operator.not_in_jobs", text)
+        return flags
 
     def _create_announcer(self) -> Announcer:
         return Announcer(
@@ -203,7 +210,7 @@ class _Operator:
     def _create_runner(self, requests: Requests, world: World) -> InsideRunner | JobRunner:
         jobs = self._request.jobs
         if not self._request.inside:
-            return JobRunner(self._client, requests, self._with_image(jobs), self._clock)
+            return JobRunner(self._client, requests, self._complete_from_own_pod(jobs), self._clock)
         return InsideRunner(
             self._client,
             requests,
@@ -214,8 +221,11 @@ class _Operator:
             log=self._run.recorder.emit,
         )
 
-    def _with_image(self, jobs: JobSettings) -> JobSettings:
-        """The Jobs are like the operator's own pod. With an image for them, it need not have one."""
+    def _complete_from_own_pod(self, jobs: JobSettings) -> JobSettings:
+        """Return the Job settings, completed from the operator's own pod.
+
+        If that pod cannot be read, the settings are used as they are, provided that they name an image.
+        """
         name = platform.node()
         try:
             pod = self._api.get(PODS, jobs.namespace, name)
@@ -232,6 +242,7 @@ class _Operator:
         return jobs.like(pod)
 
     def _lead(self) -> None:
+        """Run one step of the controller. A new leader first creates a new controller, with no old state."""
         if self._controller is None:
             self._run.recorder.emit(PhaseStarted("leader", f"{self._leader.identity} is the leader"))
             self._announcer = self._create_announcer()

@@ -30,7 +30,7 @@ _REPLICA = f"{PREFIX}replica"
 #: when the replica that runs a task has last shown that it is alive
 _ALIVE = f"{PREFIX}alive"
 #: selects the objects of all tasks
-_OURS = "app.kubernetes.io/managed-by=hasteward"
+_TASK_SELECTOR = "app.kubernetes.io/managed-by=hasteward"
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,7 +51,10 @@ class TaskRecord:
 
 
 class TaskRecords:
-    """The objects in one namespace. `api` may use a cache. All methods raise the Api* errors."""
+    """The Jobs or ConfigMaps of the tasks in one namespace.
+
+    `api` may use a cache. All methods raise the Api* errors.
+    """
 
     def __init__(self, api: Kubernetes, resource: Resource, namespace: str, limits: HistoryLimits) -> None:
         self._api = api
@@ -67,12 +70,15 @@ class TaskRecords:
         self, task: Task, command: Sequence[str], body: Mapping[str, Any], *, replica: str = ""
     ) -> bool:
         """Create the object of a task; False if it exists. `replica` is set if this process runs the task."""
-        more = {f"{PREFIX}command": shlex.join(command)} | ({_REPLICA: replica} if replica else {})
+        annotations = _encode_task(task)
+        annotations[f"{PREFIX}command"] = shlex.join(command)
+        if replica:
+            annotations[_REPLICA] = replica
         meta = {
             "name": task.name,
             "namespace": self._namespace,
             "labels": labels_of(task),
-            "annotations": _annotations(task) | more,
+            "annotations": annotations,
         }
         try:
             self._api.create(self._resource, self._namespace, {**body, "metadata": meta})
@@ -81,14 +87,17 @@ class TaskRecords:
         return True
 
     def read(self, names: Collection[str] | None = None) -> Iterator[TaskRecord]:
-        """All records, or those with these names."""
+        """Yield the records with these names, or all for None, and remember the published tasks for `clean`.
+
+        An outcome that this process has published is included even before the cache shows it.
+        """
         if names is None:
             self._series.clear()
         for body in self._bodies(names):
-            task = _task(body)
+            task = _decode_task(body)
             if task is None:
                 continue
-            outcome = _outcome(body)
+            outcome = _published_outcome(body)
             if outcome:
                 self._published.pop(task, None)
             outcome = outcome or self._published.get(task)
@@ -97,6 +106,7 @@ class TaskRecords:
             yield TaskRecord(task, body, outcome)
 
     def _bodies(self, names: Collection[str] | None) -> Iterator[Json]:
+        """Yield the existing objects with these names; all objects for None."""
         # without a label selector, because the cache answers `get` only if the kind was listed without one
         if names is None:
             yield from self._api.list(self._resource, self._namespace)
@@ -106,8 +116,10 @@ class TaskRecords:
 
     def owns(self, replica: str, task: Task) -> bool:
         """Whether this replica has created the object of a task that has not ended."""
-        body = next((one for one in self._current() if one["metadata"]["name"] == task.name), None)
-        return body is not None and _annotation(body, _REPLICA) == replica and _outcome(body) is None
+        for body in self._list_uncached():
+            if body["metadata"]["name"] == task.name:
+                return _annotation(body, _REPLICA) == replica and _published_outcome(body) is None
+        return False
 
     def touch(self, task: Task, now: datetime) -> None:
         """Change the object of a running task, to show that this replica is alive."""
@@ -116,17 +128,17 @@ class TaskRecords:
             self._api.patch(self._resource, self._namespace, task.name, change)
 
     def versions(self) -> dict[str, str]:
-        """The resourceVersion of each object by its name, never from a cache."""
-        metas = (body["metadata"] for body in self._current())
+        """Return the resourceVersion of each object by its name, never from a cache."""
+        metas = (body["metadata"] for body in self._list_uncached())
         return {str(meta["name"]): str(meta["resourceVersion"]) for meta in metas}
 
-    def _current(self) -> Iterator[Json]:
-        """All objects, never from a cache."""
-        for page in self._api.pages(self._resource, self._namespace, labels=_OURS):
+    def _list_uncached(self) -> Iterator[Json]:
+        """Return all objects, never from a cache."""
+        for page in self._api.pages(self._resource, self._namespace, labels=_TASK_SELECTOR):
             yield from page.items
 
     def save_result(self, task: Task, summary: Summary, more: Json | None = None) -> None:
-        """Save how a task has ended, so that another replica can publish it. `more` is patched with it."""
+        """Save how a task has ended, so that another replica can publish it. `more` is added to the patch."""
         change = {"metadata": {"annotations": {_RESULT: text_of(summary)}}} | (more or {})
         self._api.patch(self._resource, self._namespace, task.name, change)
 
@@ -140,13 +152,13 @@ class TaskRecords:
 
     def clean(self, last: Task) -> None:
         """Remove the records that exceed the limits from the series of the task that has just ended."""
-        ended = self._series[last.series]
-        newest = sorted(ended, key=lambda task: task.due, reverse=True)
-        succeeded = [task for task in newest if ended[task]]
-        failed = [task for task in newest if not ended[task]]
+        has_succeeded = self._series[last.series]
+        newest_first = sorted(has_succeeded, key=lambda task: task.due, reverse=True)
+        succeeded = [task for task in newest_first if has_succeeded[task]]
+        failed = [task for task in newest_first if not has_succeeded[task]]
         # after a clock was set back, the last task is not the newest
-        kept = {last, *newest[:1], *succeeded[: self._limits.succeeded], *failed[: self._limits.failed]}
-        for task in newest:
+        kept = {last, *newest_first[:1], *succeeded[: self._limits.succeeded], *failed[: self._limits.failed]}
+        for task in newest_first:
             if task not in kept:
                 self.remove(task)
 
@@ -161,12 +173,12 @@ class TaskRecords:
 
 
 def saved_result(record: TaskRecord) -> Summary | None:
-    """The result that `TaskRecords.save_result` has saved, if any."""
+    """Return the result that `TaskRecords.save_result` has saved, if any."""
     return parse(_annotation(record.body, _RESULT))
 
 
 def labels_of(task: Task) -> dict[str, str]:
-    """The labels of a task's objects."""
+    """Return the labels of a task's objects."""
     return {
         "app.kubernetes.io/name": "hasteward",
         "app.kubernetes.io/managed-by": "hasteward",
@@ -191,8 +203,8 @@ def _annotation(body: Json, name: str) -> str:
     return str((body["metadata"].get("annotations") or {}).get(name, ""))
 
 
-def _annotations(task: Task) -> dict[str, str]:
-    """The fields of a task. Labels would not allow all names."""
+def _encode_task(task: Task) -> dict[str, str]:
+    """Encode the fields of a task as annotations. Labels would not allow all names."""
     cluster = task.cluster
     fields = {
         "cluster": f"{cluster.engine}/{cluster.namespace}/{cluster.name}" if cluster else "",
@@ -205,8 +217,8 @@ def _annotations(task: Task) -> dict[str, str]:
     return {PREFIX + name: text for name, text in fields.items() if text}
 
 
-def _task(body: Json) -> Task | None:
-    """The task of an object; None if the object was not created by an operator, or was changed."""
+def _decode_task(body: Json) -> Task | None:
+    """Decode the task from its object; None if no operator has created the object, or it was edited."""
     meta = body["metadata"]
     annotations = meta.get("annotations") or {}
     cluster = annotations.get(f"{PREFIX}cluster", "")
@@ -215,10 +227,10 @@ def _task(body: Json) -> Task | None:
         task = Task(
             TaskKind(meta["labels"][_KIND]),
             datetime.fromisoformat(annotations[f"{PREFIX}due"]),
-            ClusterRef(*cluster.split("/")) if cluster else None,
-            annotations.get(f"{PREFIX}repository", ""),
-            annotations.get(f"{PREFIX}target", ""),
-            annotations.get(f"{PREFIX}owner", ""),
+            cluster=ClusterRef(*cluster.split("/")) if cluster else None,
+            repository=annotations.get(f"{PREFIX}repository", ""),
+            target=annotations.get(f"{PREFIX}target", ""),
+            owner=annotations.get(f"{PREFIX}owner", ""),
             purpose=Purpose(purpose) if purpose else None,
         )
         return task if task.name == meta["name"] else None
@@ -226,7 +238,7 @@ def _task(body: Json) -> Task | None:
         return None
 
 
-def _outcome(body: Json) -> Outcome | None:
-    """The published outcome, if any."""
+def _published_outcome(body: Json) -> Outcome | None:
+    """Return the published outcome, if any."""
     summary = parse(_annotation(body, _SUMMARY))
     return replace(outcome_of(summary), published=True) if summary else None

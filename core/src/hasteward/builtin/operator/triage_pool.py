@@ -42,20 +42,22 @@ class TriagePool:
             self._waiting.put(request)
 
     def ended(self) -> list[FinishedTriage]:
-        """The triages that have ended since the last call."""
-        found = []
+        """Return the triages that have ended since the last call. Their clusters can be triaged again."""
+        triages = []
         while not self._ended.empty():
-            found.append(self._ended.get())
-            self._running.discard(found[-1].cluster)
-        return found
+            triage = self._ended.get()
+            self._running.discard(triage.cluster)
+            triages.append(triage)
+        return triages
 
     def close(self) -> None:
         """Let the threads end after the triages that were started. Does not wait for them."""
         self._waiting.put(None)
 
     def _work(self) -> None:
+        """Run waiting triages in this thread, until `close` puts None into the queue."""
         while (request := self._waiting.get()) is not None:
-            # without `warn`, because checking the rights would send a request for each right
+            # without `warn`, because checking the privileges would send a request for each privilege
             finished = run(TriageRequest(request, warn=False), world=self._world, part_of="serve")
             self._ended.put(FinishedTriage(request.cluster, finished))
             self._notify()

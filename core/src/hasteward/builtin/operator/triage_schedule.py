@@ -28,7 +28,7 @@ from hasteward.scheduling.timers import Timers
 _MAX_REPAIRS = 20
 
 
-def _backup_runs(cluster: ClusterRef, queue: Queue) -> bool:
+def _is_backup_running(cluster: ClusterRef, queue: Queue) -> bool:
     """Whether a backup of the cluster runs, which holds its Lease."""
     return any(
         task.cluster == cluster and task.kind in {TaskKind.BACKUP, TaskKind.NATIVE} for task in queue.running
@@ -50,20 +50,20 @@ class TriageSchedule:
         self._repairs: dict[ClusterRef, list[Outcome]] = {}
 
     def set_policy(self, cluster: ClusterRef, policy: ClusterPolicy | None, now: datetime) -> None:
-        """Set or replace the policy of a cluster; None removes the cluster."""
+        """Schedule a cluster's next triage by its new policy. Forget the cluster if it gets no triages."""
         if policy and policy.active and policy.triage:
-            # one that was missed is made up for, before its published result counts as outdated
+            # Catch up on a missed triage before the published result counts as outdated.
             due = triage_due(self.managed[cluster].found, policy, now) or now
             self._timers.set(cluster, min(policy.triage.next(now), due + PATIENCE / 2))
             return
         self._timers.cancel(cluster)
-        for known in (self._histories, self._repairs):
-            known.pop(cluster, None)
+        self._histories.pop(cluster, None)
+        self._repairs.pop(cluster, None)
 
     def repair_ended(self, cluster: ClusterRef, task: Task, outcome: Outcome) -> None:
-        """Add the outcome of a repair. Call this in the order in which the repairs have ended.
+        """Record a repair for the backoff. Call this in the order in which the repairs have ended.
 
-        The cluster is triaged immediately, so that its published health is that after the repair.
+        The cluster is triaged immediately, so that its published health reflects the repair.
         """
         self.dead_runs.repair_ended(cluster, task, outcome)
         if task.purpose is not Purpose.UNPAUSE:
@@ -84,17 +84,21 @@ class TriageSchedule:
         repairs = []
         for triage in self._pool.ended():
             managed = self.managed.get(triage.cluster)
+            if managed is None:
+                continue
             try:
-                if managed and (task := self._evaluate(managed, triage, now, queue)):
+                if task := self._handle_triage(managed, triage, now, queue):
                     repairs.append(task)
             except HastewardError as error:
                 self._announcer.problem(error.message)  # the next triage decides
         return [*repairs, *self.dead_runs.repairs(self.managed, queue, now)]
 
-    def _evaluate(
+    def _handle_triage(
         self, managed: ManagedCluster, triage: FinishedTriage, now: datetime, queue: Queue
     ) -> Task | None:
-        cluster, policy = triage.cluster, managed.policy
+        """Publish a finished triage and schedule the next. Return a repair task if one should start."""
+        cluster = triage.cluster
+        policy = managed.policy
         if not policy.active or policy.triage is None:
             return None
         scheduled = policy.triage.next(now)
@@ -109,7 +113,13 @@ class TriageSchedule:
     def _repair_if_due(
         self, managed: ManagedCluster, data: TriageData, queue: Queue, *, now: datetime, scheduled: datetime
     ) -> Task | None:
-        cluster, policy = managed.found.cluster, managed.policy
+        """Add a triage to the cluster's history, and announce and return a repair if it is time for one.
+
+        An interrupted repair is left to `dead_runs`, unless it has only postponed steps or holds a fence.
+        `scheduled` is the next regular triage; an unhealthy cluster is triaged sooner.
+        """
+        cluster = managed.found.cluster
+        policy = managed.policy
         journal = journal_summary(self._api, cluster)
         if journal and not (journal.only_postponed or journal.held):
             self.dead_runs.read_soon(cluster)
@@ -121,8 +131,8 @@ class TriageSchedule:
             return None
         unfinished = journal is not None
         # our own backups make no member unhealthy, and a repair waits for them in the queue
-        ask = (unfinished or not data.healthy) and not _backup_runs(cluster, queue)
-        holder = held_by(self._api, cluster, now) if ask else ""
+        should_read_lease = (unfinished or not data.healthy) and not _is_backup_running(cluster, queue)
+        holder = held_by(self._api, cluster, now) if should_read_lease else ""
         observation = Observation.of(data, now, holder=holder, unfinished=unfinished)
         history = self._histories[cluster] = History.after(self._histories.get(cluster), observation)
         decision = decide_repair(history, self._repairs.get(cluster, ()), now=now, scheduled=scheduled)
