@@ -1,5 +1,5 @@
-"""DatabaseBackup and DatabaseRestore: single runs that the users of a namespace ask the operator for.
+"""DatabaseBackup and DatabaseRestore: single runs that the users of a namespace request from the operator.
 
-`models` has their fields, `reach` decides what an object may use, `phases` what it does next, and `keeper`
-applies that.
+`models` has their fields, `authorization` decides what an object may use, `phases` decides its next step, and
+`reconciler` carries that step out.
 """

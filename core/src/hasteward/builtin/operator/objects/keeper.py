@@ -1,4 +1,4 @@
-"""Queue the tasks of the objects, write their status and Events, and remove what is finished."""
+"""Reconcile DatabaseBackups and DatabaseRestores: queue their tasks, write their status, and clean up."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import contextlib
 from collections import defaultdict
 from datetime import datetime
 from functools import partial
+from typing import NamedTuple
 
 from hasteward.builtin.operator.announcer import Announcer
 from hasteward.builtin.operator.cache import ObjectKey
@@ -24,14 +25,21 @@ from hasteward.scheduling.queue import Queue
 from hasteward.scheduling.tasks import Outcome, Task, TaskKind
 
 #: the reasons whose Events are no warnings
-_NORMAL = frozenset({"Planning", "AwaitingConfirmation", "Queued", "Running", "Succeeded"})
+_NORMAL_REASONS = frozenset({"Planning", "AwaitingConfirmation", "Queued", "Running", "Succeeded"})
+
+
+class _Completion(NamedTuple):
+    """The cluster of a finished object, and its ``completionTime``."""
+
+    cluster: str
+    time: str
 
 
 class Objects:
-    """The DatabaseBackups and DatabaseRestores of `namespace`, "" for all. `api` may use a cache. Of each
-    kind and cluster, the last `history` finished ones are kept.
+    """Reconciles the DatabaseBackups and DatabaseRestores of `namespace`, "" for all.
 
-    `review` is cheap: it only considers objects that were marked.
+    For each kind and cluster, the last `history` finished objects are kept. `api` may use a cache. `review`
+    is cheap: it only considers objects that were marked.
     """
 
     def __init__(
@@ -48,19 +56,22 @@ class Objects:
         #: the tasks that were started, also for deleted objects of the same name
         self._tasks: defaultdict[ObjectKey, dict[Task, Outcome | None]] = defaultdict(dict)
         self._queued: dict[ObjectKey, Task] = {}
-        #: by namespace: the cluster of each finished object, and its end
-        self._finished: defaultdict[str, dict[ObjectKey, tuple[str, str]]] = defaultdict(dict)
+        #: the finished objects, by namespace
+        self._finished: defaultdict[str, dict[ObjectKey, _Completion]] = defaultdict(dict)
 
     def mark(self, key: ObjectKey) -> None:
-        """An object was created, changed or deleted."""
+        """Mark an object for the next review, because it was created, changed or deleted."""
         self._marked.add(key)
 
     def clusters_changed(self) -> None:
-        """Clusters, policies or repositories have changed; perhaps a source has withdrawn its consent."""
+        """Mark all unfinished objects for review after a change of clusters, policies or repositories.
+
+        For example, the source of a restore may have withdrawn its consent.
+        """
         self._marked |= self._unfinished
 
     def seen(self, tasks: Tasks) -> None:
-        """These tasks were started, or have ended. Those of schedules are ignored."""
+        """Record started or ended tasks, and mark their objects for review. Scheduled tasks are ignored."""
         for task, outcome in tasks.items():
             if task.owner and task.cluster:
                 resource = RESTORES if task.kind in {TaskKind.PLAN, TaskKind.RESTORE} else BACKUPS
@@ -69,26 +80,31 @@ class Objects:
                 self._marked.add(key)
 
     def review(self, known: KnownClusters, repositories: Repositories, queue: Queue, now: datetime) -> None:
-        """Let each marked object take its next step."""
+        """Reconcile each marked object, and queue the task that it needs in place of any earlier task."""
         if not self._listed:
-            self._list()
+            self._mark_all()
         decide = partial(phases.state_of, known=known, repositories=repositories.status)
-        keys, self._marked = self._marked, set()
-        for key in sorted(keys, key=lambda one: (one.namespace, one.name, one.resource.plural)):
+        keys = self._marked
+        self._marked = set()
+        for key in sorted(keys, key=lambda marked: (marked.namespace, marked.name, marked.resource.plural)):
             wanted = None
             try:
-                wanted = self._review(key, self._read(key), decide, now)
+                wanted = self._reconcile(key, self._read(key), decide, now)
             except HastewardError as error:
                 # the cache reports the object when it can read it again
                 self._announcer.problem(error.message)
-            if (before := self._queued.pop(key, None)) and before != wanted:
+            before = self._queued.pop(key, None)
+            if before and before != wanted:
                 queue.drop(before.series)
             if wanted:
                 self._queued[key] = wanted
                 queue.put(wanted)
 
-    def _list(self) -> None:
-        """Also starts the caches. They go on trying if a definition or a right is missing."""
+    def _mark_all(self) -> None:
+        """Mark all existing objects for review.
+
+        Listing also starts the caches, which keep trying if a CRD or a privilege is missing.
+        """
         self._listed = True
         for resource, kind in OBJECTS.items():
             try:
@@ -104,17 +120,20 @@ class Objects:
         except ApiNotFound:
             return None
 
-    def _review(
+    def _reconcile(
         self, key: ObjectKey, body: Json | None, decide: partial[ObjectState], now: datetime
     ) -> Task | None:
-        """Returns the task that the object waits for."""
+        """Clean up after one object and update its status. Return the task to queue for it, if any.
+
+        `body` is None if the object was deleted. An object of another operator keeps its status.
+        """
         self._unfinished.discard(key)
         self._finished[key.namespace].pop(key, None)
-        tasks = self._keep_tasks(key, body)
+        tasks = self._prune_tasks(key, body)
         if body is None:
             return None
         if phases.is_finished(body):
-            self._limit(key, body)
+            self._limit_history(key, body)
             return None
         self._unfinished.add(key)
         state = decide(key.resource, body, tasks)
@@ -123,48 +142,60 @@ class Objects:
         before = {name: value for name, value in (body.get("status") or {}).items() if name != "run"}
         status = phases.status_of(key.resource, body, state, now)
         if status != before:
-            self._later(key, "status", partial(self._write, key, body, dict.fromkeys(before) | status, state))
+            patch = dict.fromkeys(before) | status  # None removes the fields that the new status lacks
+            self._write_later(key, "status", partial(self._write_status, key, body, patch, state))
         return state.task
 
-    def _keep_tasks(self, key: ObjectKey, body: Json | None) -> Tasks:
-        """Remove the ended tasks that the object needs no more; returns its others. The last task of a failed
-        object stays for its log, and so does that of a restore which has skipped objects.
+    def _prune_tasks(self, key: ObjectKey, body: Json | None) -> Tasks:
+        """Remove the ended tasks that an object no longer needs, and return its remaining tasks.
+
+        Running tasks of a deleted object with the same name stay tracked, but are not returned.
         """
-        uid, status = (body["metadata"]["uid"], body.get("status") or {}) if body else ("", {})
-        needed = bool(body) and (status.get("phase") != Phase.SUCCEEDED or "skipped" in status)
-        own = {}
+        uid = body["metadata"]["uid"] if body else ""
+        own_tasks = {}
         for task, outcome in self._tasks.pop(key, {}).items():
-            _, owner, *generation = task.owner.split("/")
-            current = not body or generation in ([], [str(body["metadata"].get("generation", 1))])
-            if outcome and not (owner == uid and needed and current):
-                self._later(key, task.name, partial(self._runner.remove, task))
+            if outcome and not _needs_ended_task(body, task):
+                self._write_later(key, task.name, partial(self._runner.remove, task))
                 continue
             self._tasks[key][task] = outcome
-            if owner == uid:
-                own[task] = outcome
-        return own
+            _, owner_uid, *_ = task.owner.split("/")
+            if owner_uid == uid:
+                own_tasks[task] = outcome
+        return own_tasks
 
-    def _limit(self, key: ObjectKey, body: Json) -> None:
-        spec, finished = body.get("spec"), self._finished[key.namespace]
-        # those that never ran count together, whatever cluster they name
+    def _limit_history(self, key: ObjectKey, body: Json) -> None:
+        """Record a finished object, and delete the oldest of its kind and cluster beyond the limit."""
+        spec = body.get("spec")
+        finished = self._finished[key.namespace]
+        # Objects that never ran count together, whatever cluster they name.
         cluster = str(spec.get("cluster")) if isinstance(spec, dict) and "job" in body["status"] else ""
-        finished[key] = cluster, str(body["status"].get("completionTime"))
-        alike = [one for one, (its, _) in finished.items() if (one.resource, its) == (key.resource, cluster)]
-        for old in sorted(alike, key=lambda one: (finished[one], one.name), reverse=True)[self._history :]:
+        finished[key] = _Completion(cluster, str(body["status"].get("completionTime")))
+        group = [
+            other
+            for other, completion in finished.items()
+            if other.resource == key.resource and completion.cluster == cluster
+        ]
+        newest_first = sorted(group, key=lambda other: (finished[other].time, other.name), reverse=True)
+        for old in newest_first[self._history :]:
             del finished[old]
-            self._later(old, "delete", partial(self._delete, old))
+            self._write_later(old, "delete", partial(self._delete, old))
 
-    def _later(self, key: ObjectKey, purpose: str, act: partial[None]) -> None:
+    def _write_later(self, key: ObjectKey, purpose: str, act: partial[None]) -> None:
         self._announcer.write_later(f"object {purpose}", _title(key), act)
 
     def _delete(self, key: ObjectKey) -> None:
-        # another object may have this name by now
-        if (body := self._read(key)) and phases.is_finished(body):
+        """Delete an object if it is still finished: a new object may have taken its name."""
+        body = self._read(key)
+        if body and phases.is_finished(body):
             with contextlib.suppress(ApiNotFound):
                 self._api.delete(key.resource, key.namespace, key.name)
 
-    def _write(self, key: ObjectKey, body: Json, status: Json, state: ObjectState) -> None:
-        """Write the status only to the version that it was made from. A newer one gets its own review."""
+    def _write_status(self, key: ObjectKey, body: Json, status: Json, state: ObjectState) -> None:
+        """Write an object's status, and an Event if its phase or message has changed.
+
+        Nothing is written if the object has changed since `body` was read: the new version gets its own
+        review.
+        """
         meta = body["metadata"]
         change = {"metadata": {"resourceVersion": meta["resourceVersion"]}, "status": status}
         try:
@@ -174,8 +205,25 @@ class Objects:
         before = body.get("status") or {}
         if (before.get("phase"), before.get("message")) != (status["phase"], status["message"]):
             about = ClusterObject(key.resource, key.namespace, key.name, meta["uid"], meta["resourceVersion"])
-            event = EventText(state.reason, status["message"], warning=state.reason not in _NORMAL)
+            event = EventText(state.reason, status["message"], warning=state.reason not in _NORMAL_REASONS)
             self._announcer.event(_title(key), about, event)
+
+
+def _needs_ended_task(body: Json | None, task: Task) -> bool:
+    """Whether an object still needs a task that has ended. `body` is None if the object was deleted.
+
+    The last task stays for its log if the object has failed, or if a restore has skipped something.
+    """
+    if not body:
+        return False
+    # The owner is NAME/UID, and NAME/UID/GENERATION for a plan.
+    _, owner_uid, *generation = task.owner.split("/")
+    if owner_uid != body["metadata"]["uid"]:
+        return False
+    if generation and generation != [str(body["metadata"].get("generation", 1))]:
+        return False
+    status = body.get("status") or {}
+    return status.get("phase") != Phase.SUCCEEDED or "skipped" in status
 
 
 def _title(key: ObjectKey) -> str:

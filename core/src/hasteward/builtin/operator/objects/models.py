@@ -1,7 +1,7 @@
 """The fields of DatabaseBackup and DatabaseRestore, from which ``tools/crds`` generates their definitions.
 
-Tenants write them, and the run has the rights of the operator's Jobs. So the fields are a list of what is
-allowed: none is a path, a URL, a command or a Secret, and none overrides a safety check.
+Tenants write them, and the run has the privileges of the operator's Jobs. So the fields are a list of what
+is allowed: none is a path, a URL, a command or a Secret, and none overrides a safety check.
 """
 
 from __future__ import annotations
@@ -28,9 +28,13 @@ _TIME = r"[0-9]{4}-[0-9]{2}-[0-9]{2}[T ][0-9]{2}:[0-9]{2}(:[0-9]{2}(\.[0-9]{1,6}
 
 
 def _setting(setting: Setting, form: str, more: str = "") -> Any:
-    """A field that stands for a setting of the command, and is described by it."""
+    """Return a text field with the name, default and help of a command's setting.
+
+    The value must be empty or match the regular expression `form`. `more` is appended to the help.
+    """
     description = f"{setting.help} {more}".strip()
-    default, pattern = setting.default or "", f"^({form})?$"
+    default = setting.default or ""
+    pattern = f"^({form})?$"
     return Field(
         default, alias=to_camel(setting.name), description=description, pattern=pattern, max_length=600
     )
@@ -111,6 +115,7 @@ class DatabaseRestoreSpec(Spec):
 
     @model_validator(mode="after")
     def _undo_stands_alone(self) -> Self:
+        """Reject ``undo`` together with a field that selects what to restore."""
         chosen = (self.repository, self.from_cluster, self.databases, self.table, self.rename)
         if self.undo and (any(chosen) or self.snapshot not in {"", SNAPSHOT.default}):
             raise ValueError("undo excludes repository, snapshot, fromCluster, databases, table and as")
@@ -118,18 +123,19 @@ class DatabaseRestoreSpec(Spec):
 
     @model_validator(mode="after")
     def _moment_is_the_only_source(self) -> Self:
-        snapshot = self.snapshot not in {"", SNAPSHOT.default}
-        if self.recovers and ((self.at and self.before) or snapshot or self.from_cluster or self.undo):
+        """Reject ``at`` or ``before`` together with any other source of the data."""
+        has_snapshot = self.snapshot not in {"", SNAPSHOT.default}
+        if self.recovers and ((self.at and self.before) or has_snapshot or self.from_cluster or self.undo):
             raise ValueError("at and before exclude each other, snapshot, fromCluster and undo")
         return self
 
     @property
     def recovers(self) -> bool:
-        """Whether the data comes from the cluster's logs. Then only the run makes a snapshot."""
+        """Whether this is a point-in-time recovery. Its snapshot does not exist until the run creates it."""
         return bool(self.at or self.before)
 
     def values(self) -> dict[str, Value]:
-        """The values for the settings of the command, by their names."""
+        """Return the values for the settings of the command, by their names."""
         if self.undo:
             return {"undo": self.undo}
         texts = {SNAPSHOT: self.snapshot, FROM_CLUSTER: self.from_cluster, TABLE: self.table, AS: self.rename}

@@ -22,12 +22,17 @@ class RestoreObject:
     """The DatabaseRestore `owner`, given as ``NAME/UID``, as the run with the id `run` sees it."""
 
     def __init__(self, api: Kubernetes, run: str, namespace: str, owner: str) -> None:
-        self._api, self._run, self._namespace = api, run, namespace
+        self._api = api
+        self._run = run
+        self._namespace = namespace
         self._name, self._uid = owner.split("/")
         self._taken = False
 
     def read(self) -> Json:
-        """The object. Raises Refused unless this run may carry it out."""
+        """Return the DatabaseRestore.
+
+        Raise Refused if another run has taken it, or it is gone or finished.
+        """
         body: Json = {"metadata": {}}
         with contextlib.suppress(ApiNotFound):
             body = self._api.get(RESTORES, self._namespace, self._name)
@@ -47,7 +52,11 @@ class RestoreObject:
         return body
 
     def take(self) -> None:
-        """Write the run's id into the status, unless that was done. Raises Refused and the Api* errors."""
+        """Take the DatabaseRestore by writing the run's id into its status, so that no other run repeats it.
+
+        The write is a compare-and-swap, which is retried after a conflict. Raises Refused and the Api*
+        errors.
+        """
         while not self._taken:
             version = self.read()["metadata"]["resourceVersion"]
             change = {"metadata": {"resourceVersion": version}, "status": {"run": self._run}}

@@ -1,8 +1,8 @@
-"""Decide what an object may use: a cluster of its namespace, and backups that are this namespace's own or
-were offered to it.
+"""Decide which cluster and repository a DatabaseBackup or DatabaseRestore may use.
 
-The run has rights in all namespaces, so this is the border between tenants. The run itself only accepts
-snapshots of the source that is named here, also by id.
+It may use a cluster of its namespace, and backups that belong to this namespace or were offered to it. The
+run has privileges in all namespaces, so this is the boundary between tenants. The run itself only accepts
+snapshots of the source that is named here, even if they are given by id.
 """
 
 from __future__ import annotations
@@ -25,16 +25,16 @@ CONSENT = f"{PREFIX}restore-to"
 class KnownClusters(Protocol):
     """The clusters that the operator knows."""
 
-    #: those whose policy is that of another operator
+    #: the clusters whose policy belongs to another operator
     foreign: set[ClusterRef]
     #: by engine, why its clusters cannot be listed
     unlisted: dict[str, str]
 
     def of(self, namespace: str) -> Mapping[ClusterRef, FoundCluster]:
-        """All clusters of a namespace, with or without a policy."""
+        """Return all clusters of a namespace, with or without a policy."""
 
     def policy(self, cluster: ClusterRef) -> ClusterPolicy | None:
-        """The policy of a cluster, if it has one."""
+        """Return the policy of a cluster, if it has one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,8 +59,8 @@ FOREIGN = ObjectObstacle("Foreign", "another operator carries it out")
 def reach(
     spec: DatabaseBackupSpec | DatabaseRestoreSpec, namespace: str, known: KnownClusters
 ) -> Reach | ObjectObstacle:
-    """What an object of this namespace may work on."""
-    cluster = _target(spec, namespace, known)
+    """Return the cluster and repository that an object of `namespace` may use, or why it must wait."""
+    cluster = _find_cluster(spec, namespace, known)
     if isinstance(cluster, ObjectObstacle):
         return cluster
     if cluster in known.foreign:
@@ -71,59 +71,80 @@ def reach(
     if isinstance(spec, DatabaseBackupSpec):
         if policy and policy.method is Method.NATIVE and not spec.repository:
             return Reach(cluster)
-        return _with_repository(cluster, spec.repository, policy.repositories if policy else ())
-    return Reach(cluster) if spec.undo else _for_restore(spec, cluster, known)
+        return _choose_repository(cluster, spec.repository, policy.repositories if policy else ())
+    return Reach(cluster) if spec.undo else _authorize_restore(spec, cluster, known)
 
 
-def _for_restore(
+def _authorize_restore(
     spec: DatabaseRestoreSpec, cluster: ClusterRef, known: KnownClusters
 ) -> Reach | ObjectObstacle:
+    """Return the repository from which a restore into `cluster` may read, or why it must wait.
+
+    A source in another namespace must consent, so that no tenant can read another tenant's backups.
+    """
     namespace = cluster.namespace
-    source = _source(spec, cluster)
+    source = _source_cluster(spec, cluster)
     if source in known.foreign and not known.policy(cluster):
         return FOREIGN
-    if source is None or (source.namespace != namespace and not _consents(source, namespace, known)):
-        # the same text if it does not exist, which is not this namespace's to know
+    if source is None or (source.namespace != namespace and not _has_consented(source, namespace, known)):
+        # One text for both cases, so that a tenant cannot find out which clusters exist elsewhere.
         text = f"{spec.from_cluster} does not exist, or its annotation {CONSENT} does not name {namespace}"
         return ObjectObstacle("NoConsent", text)
-    policies = filter(None, map(known.policy, (source, cluster)))
-    allowed = tuple(name for one in policies for name in (*one.repositories, *one.copy_to))
-    return _with_repository(cluster, spec.repository, allowed)
+    allowed: tuple[str, ...] = ()
+    for policy in (known.policy(source), known.policy(cluster)):
+        if policy:
+            allowed += (*policy.repositories, *policy.copy_to)
+    return _choose_repository(cluster, spec.repository, allowed)
 
 
-def _source(spec: DatabaseRestoreSpec, cluster: ClusterRef) -> ClusterRef | None:
-    """The cluster whose backup goes into `cluster`; None if no cluster can have that name."""
+def _source_cluster(spec: DatabaseRestoreSpec, cluster: ClusterRef) -> ClusterRef | None:
+    """Return the cluster whose backup goes into `cluster`; None if no cluster can have that name."""
     try:
         return ClusterRef.parse(spec.from_cluster, cluster.engine) if spec.from_cluster else cluster
     except InvalidInput:
         return None
 
 
-def _target(spec: Spec, namespace: str, known: KnownClusters) -> ClusterRef | ObjectObstacle:
-    there = known.of(namespace)
-    named = [one for one in there if one.name == spec.cluster and spec.engine in {None, one.engine}]
-    if not named:
-        others = f"; it has {some_of(sorted(f'{one.engine}/{one.name}' for one in there))}" if there else ""
-        others += "".join(f"; {why}" for name, why in known.unlisted.items() if spec.engine in {None, name})
-        wanted = "/".join(filter(None, (spec.engine, spec.cluster)))
-        return ObjectObstacle("NoCluster", f"namespace {namespace} has no cluster {wanted}{others}")
-    if len(named) > 1:
-        engines = " or ".join(sorted(one.engine for one in named))
+def _find_cluster(spec: Spec, namespace: str, known: KnownClusters) -> ClusterRef | ObjectObstacle:
+    """Return the cluster that a spec names, or an obstacle if it is missing, ambiguous or invalid."""
+    clusters = known.of(namespace)
+    matches = [ref for ref in clusters if ref.name == spec.cluster and spec.engine in {None, ref.engine}]
+    if not matches:
+        wanted = f"{spec.engine}/{spec.cluster}" if spec.engine else spec.cluster
+        message = f"namespace {namespace} has no cluster {wanted}"
+        if clusters:
+            names = sorted(f"{ref.engine}/{ref.name}" for ref in clusters)
+            message += f"; it has {some_of(names)}"
+        for engine, why in known.unlisted.items():
+            if spec.engine in {None, engine}:
+                message += f"; {why}"
+        return ObjectObstacle("NoCluster", message)
+    if len(matches) > 1:
+        engines = " or ".join(sorted(ref.engine for ref in matches))
         return ObjectObstacle(
             "NoCluster", f"several clusters are named {spec.cluster}: set spec.engine to {engines}"
         )
-    problem = there[named[0]].problem
-    return ObjectObstacle("InvalidCluster", problem) if problem else named[0]
+    cluster = matches[0]
+    if problem := clusters[cluster].problem:
+        return ObjectObstacle("InvalidCluster", problem)
+    return cluster
 
 
-def _consents(source: ClusterRef, namespace: str, known: KnownClusters) -> bool:
-    found = known.of(source.namespace).get(source)
-    return found is not None and namespace in re.split(r"[\s,]+", found.annotations.get(CONSENT, ""))
+def _has_consented(source: ClusterRef, namespace: str, known: KnownClusters) -> bool:
+    """Whether the source cluster's annotation ``restore-to`` allows restores into `namespace`."""
+    discovered = known.of(source.namespace).get(source)
+    return discovered is not None and namespace in re.split(
+        r"[\s,]+", discovered.annotations.get(CONSENT, "")
+    )
 
 
-def _with_repository(
+def _choose_repository(
     cluster: ClusterRef, wanted: str | None, allowed: tuple[str, ...]
 ) -> Reach | ObjectObstacle:
+    """Choose the `wanted` repository, by default the first allowed.
+
+    Return an obstacle if it is not allowed.
+    """
     if not allowed:
         text = (
             f"{cluster} has no policy with a repository: name a BackupPolicy in its annotation {PREFIX}policy"
