@@ -1,6 +1,6 @@
 """Use a repository on a PersistentVolumeClaim from a machine that has not mounted it.
 
-The command makes its request here, as always. `job` starts a Job that mounts the claim, `worker` is the
+The command makes its request here, as always. `job` starts a Job that mounts the PVC, `worker` is the
 process in it, and `follower` sends it the request and shows what it reports, as if the run were here.
 """
 
@@ -17,7 +17,7 @@ if TYPE_CHECKING:
 
 @hookimpl
 def commands() -> tuple[CommandSpec, ...]:
-    """Its command."""
+    """Register ``hasteward worker``."""
     return (
         CommandSpec(
             "worker",
@@ -31,7 +31,7 @@ def commands() -> tuple[CommandSpec, ...]:
 # under another name, because importing the module `worker` would replace the function
 @hookimpl(specname="worker")
 def worker_in_a_job(run: Execution, repositories: tuple[RepositoryRequest, ...]) -> Worker:
-    """A Job in the operator's namespace."""
+    """Return a worker that runs requests in a Job in the operator's namespace, where the PVCs are mounted."""
     from hasteward.builtin.operator.claims.follower import Follower
 
     return Follower(run, repositories)

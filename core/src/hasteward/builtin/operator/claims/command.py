@@ -16,12 +16,15 @@ if TYPE_CHECKING:
 
 
 def _text(data: WorkerData, _paint: Paint) -> Iterable[str]:
+    """Yield the result of the worker's last command as JSON, for the pod's log."""
     from hasteward.app.document import dumps
 
-    yield from dumps(data.result, indent=2).splitlines() if data.result else ()
+    if data.result:
+        yield from dumps(data.result, indent=2).splitlines()
 
 
 def _work(_inputs: Inputs) -> Work:
+    """Build the request of ``hasteward worker``. Raise InvalidInput outside a Job."""
     from hasteward.builtin.operator.claims.worker import WorkerRequest
     from hasteward.cli.summary import VARIABLE
 

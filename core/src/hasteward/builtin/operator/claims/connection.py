@@ -12,94 +12,111 @@ from hasteward.domain.errors import HastewardError
 from hasteward.ports.kubernetes import Channel, ExecStream, ExitStatus, Kubernetes, Output, PodRef
 
 #: An exec outlives its client, but its input ends. Then the reader is killed, which the worker notices.
-_READ = 'until [ -p "$0" ]; do sleep .1; done; cat "$0" & cat >/dev/null; kill $!'
-_WRITE = '[ -p "$0" ] && head -n 1 >"$0"'
+_READ_SCRIPT = 'until [ -p "$0" ]; do sleep .1; done; cat "$0" & cat >/dev/null; kill $!'
+_WRITE_SCRIPT = '[ -p "$0" ] && head -n 1 >"$0"'
 _STALL_SECONDS = 120.0
 _SLICE_SECONDS = 0.5
 _ALIVE_SECONDS = 15.0
 #: the frames that may wait in memory
-_AHEAD = 16
+_MAX_QUEUED_FRAMES = 16
 
 
 class Connection:
-    """`send` and `receive` raise ConnectionError. A thread reads, so that a signal never cuts a frame."""
+    """The workstation's connection to a worker, through execs in its pod.
+
+    `send` and `receive` raise ConnectionError. A separate thread reads, so that a signal never cuts a frame.
+    """
 
     def __init__(self, api: Kubernetes, pod: PodRef) -> None:
-        self._api, self._pod = api, pod
-        self._frames: queue.Queue[tuple[Frame, bytes]] = queue.Queue(_AHEAD)
+        self._api = api
+        self._pod = pod
+        self._frames: queue.Queue[tuple[Frame, bytes]] = queue.Queue(_MAX_QUEUED_FRAMES)
         self._closed = threading.Event()
         #: a long line is written in pieces, and no other may come between them
         self._sending = threading.Lock()
-        self._ending = "the worker has ended"
+        self._end_reason = "the worker has ended"
         self._reader = threading.Thread(target=self._read, name="follow", daemon=True)
         self._reader.start()
-        threading.Thread(target=self._stay, name="alive", daemon=True).start()
+        threading.Thread(target=self._send_keepalives, name="alive", daemon=True).start()
 
     def send(self, line: bytes) -> None:
-        """Send a message."""
-        argv = ["sh", "-c", _WRITE, TO_WORKER]
+        """Write one line to the worker's FIFO, through a new exec. Raise ConnectionError if that fails."""
+        argv = ["sh", "-c", _WRITE_SCRIPT, TO_WORKER]
         try:
             with (
                 self._sending,
                 self._api.exec(self._pod, argv, stdin=True, stall_seconds=_STALL_SECONDS) as stream,
             ):
                 stream.send(line)
-                while isinstance(status := stream.receive(), Output):
-                    pass
+                status = stream.receive()
+                while isinstance(status, Output):
+                    status = stream.receive()
         except HastewardError as error:
             raise ConnectionError(error.message) from error
         if status is None or not status.success:
             raise ConnectionError(status.message if status else "the connection was closed")
 
     def receive(self) -> tuple[Frame, bytes]:
-        """The next frame."""
+        """Wait for the next frame. Raise ConnectionError once the reader has ended and no frame is left."""
         while True:
             reading = self._reader.is_alive()
-            # for short times only, because a signal just before a wait is handled after it
+            # Wait in short slices, because a signal that arrives just before a wait is handled after it.
             with contextlib.suppress(queue.Empty):
                 return self._frames.get(timeout=_SLICE_SECONDS)
             if not reading:
-                raise ConnectionError(self._ending)
+                raise ConnectionError(self._end_reason)
 
     def close(self) -> None:
         """End the exec, at its next frame."""
         self._closed.set()
 
-    def _stay(self) -> None:
+    def _send_keepalives(self) -> None:
+        """Send empty lines while the connection is open, so that the worker knows that we are still there."""
         while not self._closed.wait(_ALIVE_SECONDS) and self._reader.is_alive():
             with contextlib.suppress(ConnectionError):
                 self.send(b"\n")
 
     def _read(self) -> None:
-        argv = ["sh", "-c", _READ, FROM_WORKER]
+        """Queue the worker's frames until it ends or the connection fails, and record the reason of a
+        failure.
+
+        Keepalives are dropped, except as the first frame, which shows that the worker is listening.
+        """
+        argv = ["sh", "-c", _READ_SCRIPT, FROM_WORKER]
         try:
             with self._api.exec(self._pod, argv, stdin=True, stall_seconds=_STALL_SECONDS) as stream:
                 for number, (kind, body) in enumerate(_frames(stream)):
                     if kind is Frame.END or self._closed.is_set():
                         return
-                    if kind is not Frame.ALIVE or not number:
-                        self._keep(kind, body)
+                    if kind is not Frame.ALIVE or number == 0:
+                        self._enqueue(kind, body)
         except HastewardError as error:
-            self._ending = error.message
+            self._end_reason = error.message
         except ValueError:
-            self._ending = "its data was damaged"
+            self._end_reason = "its data was damaged"
 
-    def _keep(self, kind: Frame, body: bytes) -> None:
+    def _enqueue(self, kind: Frame, body: bytes) -> None:
+        """Queue a frame as soon as there is room. Drop it if the connection is closed meanwhile."""
         while not self._closed.is_set():
             with contextlib.suppress(queue.Full):
-                return self._frames.put((kind, body), timeout=_SLICE_SECONDS)
-        return None
+                self._frames.put((kind, body), timeout=_SLICE_SECONDS)
+                return
 
 
 def _frames(stream: ExecStream) -> Iterator[tuple[Frame, bytes]]:
-    read = bytearray()
-    while (item := stream.receive()) is not None and not isinstance(item, ExitStatus):
+    """Split an exec's stdout into frames: a `HEADER` with the kind and the length, then the body."""
+    buffer = bytearray()
+    while True:
+        item = stream.receive()
+        if item is None or isinstance(item, ExitStatus):
+            return
         if item.channel is Channel.STDOUT:
-            read += item.data
-        while len(read) >= HEADER.size:
-            number, length = HEADER.unpack_from(read)
-            kind, end = Frame(number), HEADER.size + length
-            if len(read) < end:
+            buffer += item.data
+        while len(buffer) >= HEADER.size:
+            kind_number, length = HEADER.unpack_from(buffer)
+            kind = Frame(kind_number)
+            end = HEADER.size + length
+            if len(buffer) < end:
                 break
-            yield kind, bytes(read[HEADER.size : end])
-            del read[:end]
+            yield kind, bytes(buffer[HEADER.size : end])
+            del buffer[:end]

@@ -39,7 +39,7 @@ def for_an_older_job(run: Execution, request: Any) -> Any:
         return with_one_policy(run, request, request.by_hand)
     options = getattr(request, "options", None)
     if isinstance(options, RestoreOptions) and options.force_is_inherited:
-        # There, force enables only what an inherited force enables here.
+        # In earlier releases, force enables only what an inherited force enables in this release.
         request = replace(request, options=replace(options, force_is_inherited=False))
         return for_an_older_job(run, request) or request
     cluster = getattr(request, "cluster", None)
@@ -55,17 +55,17 @@ class Follower:
 
     def __init__(self, run: Execution, repositories: tuple[RepositoryRequest, ...]) -> None:
         self._run = run
-        self._claimed = next(one for one in repositories if one.claim)
-        self._job = WorkerJob(run, self._claimed, repositories)
+        self._pvc_repository = next(repository for repository in repositories if repository.claim)
+        self._job = WorkerJob(run, self._pvc_repository, repositories)
         self._connection: Connection | None = None
         self._lock = threading.Lock()
-        #: the worker has an order, and we can no longer see it
-        self._lost = False
+        #: whether the connection was lost while the worker had an order
+        self._is_connection_lost = False
 
     def perform(self, request: Any) -> Any:
-        """The result of the request. Raises its error."""
+        """Run a request in the worker's Job, and return its result or raise its error."""
         try:
-            return self._order_in_a_known_form(request)
+            return self._perform_with_fallback(request)
         except DependencyError as error:
             if error.code == "claim.release" and "selects_member" in error.message:
                 raise DependencyError(
@@ -75,19 +75,24 @@ class Follower:
                 ) from error
             raise
 
-    def _order_in_a_known_form(self, request: Any) -> Any:
+    def _perform_with_fallback(self, request: Any) -> Any:
+        """Run a request in the worker. If its release cannot decode the request, retry in an older form."""
         try:
-            return self._order(request)
+            return self._perform_in_job(request)
         except DependencyError as error:
-            # without a cause it is the Job's own: it could not read the order, and has done nothing
+            # An error without a cause comes from the Job, which could not read the order and did nothing.
             if error.code != "claim.release" or error.__cause__:
                 raise
             older_request = for_an_older_job(self._run, request)
             if older_request is None:
                 raise
-            return self._order(older_request)
+            return self._perform_in_job(older_request)
 
-    def _order(self, request: Any) -> Any:
+    def _perform_in_job(self, request: Any) -> Any:
+        """Send a request to the worker, follow its run, and return its result or raise its error.
+
+        An interrupt is passed on to the worker. An output file only appears if its digest matches.
+        """
         run = self._run
         confirmation = replace(run.confirmation, ask=Confirmation().ask)
         order = Order(request, run.run.id, run.command, confirmation, run.notes)
@@ -101,7 +106,7 @@ class Follower:
             except KeyboardInterrupt as interrupt:
                 done = self._stop(connection, interrupt)
             except ConnectionError as error:
-                self._lost = True
+                self._is_connection_lost = True
                 raise self._job.lost(str(error)) from error
             if done.error:
                 done.error.hint = self._job.with_account(done.error.hint)
@@ -110,15 +115,18 @@ class Follower:
             return done.result
 
     def close(self) -> None:
-        """Remove the Job, unless it is left to finish by itself."""
+        """Disconnect and delete the Job. After a lost connection, the Job is left to finish its order."""
         if self._connection:
             self._connection.close()
-        if not self._lost:
+        if not self._is_connection_lost:
             self._job.remove()
 
     def _connect(self) -> Connection:
+        """Return the connection to the worker. The first call starts the Job, and waits until it listens."""
         if self._connection is None:
-            self._connection = Connection(self._run.kubernetes(self._claimed.access), self._job.start())
+            self._connection = Connection(
+                self._run.kubernetes(self._pvc_repository.access), self._job.start()
+            )
             try:
                 self._connection.receive()  # the first frame shows that the worker listens
             except ConnectionError as error:
@@ -126,12 +134,17 @@ class Follower:
         return self._connection
 
     def _follow(self, connection: Connection, output: _Output | None) -> Done:
-        """Until the order is done. Without an `output`, data and questions are dropped."""
+        """Replay the worker's events, answer its questions and write its data, until the order is done.
+
+        Without an `output`, data and questions are dropped.
+        """
         while True:
             kind, body = connection.receive()
             if kind is Frame.DATA and output:
                 output.write(body)
-            match decoded(body) if kind is Frame.MESSAGE else None:
+            if kind is not Frame.MESSAGE:
+                continue
+            match decoded(body):
                 case Done() as done:
                     return done
                 case PlanQuestion() if output:
@@ -149,24 +162,26 @@ class Follower:
         except ConnectionError:
             raise interrupt from None  # removing the Job interrupts it too
         if done.digest:
-            raise interrupt
+            raise interrupt  # the worker has finished its output file, but the rest of the data was dropped
         if isinstance(done.error, Interrupted):
             name = getattr(interrupt, "signal_name", "SIGINT")
             done.error.message = done.error.message.replace("SIGTERM", name)
         return done
 
     def _for_the_job(self, part: Any) -> Any:
-        """A part of a request as the Job needs it. Raises InvalidInput for what only this machine reaches:
-        in the Job, the same path or name would be something else.
+        """Convert a part of a request for use in the Job, for example by resolving a password.
+
+        Raise InvalidInput for anything that only this machine can reach: in the Job, the same path or name
+        would mean something else.
         """
         match part:
             case RepositoryRequest() if not part.name:
-                raise self._elsewhere("the other repository", "declare it as a BackupRepository")
+                raise self._unreachable_from_job("the other repository", "declare it as a BackupRepository")
             case RepositoryRequest():
                 secret = self._run.secret(part.password, part.access)
                 return replace(part, password=PasswordText(secret.value, secret.source, secret.exact))
             case ClusterRequest() if part.via is not None:
-                raise self._elsewhere(part.cluster.name, "use another repository for it")
+                raise self._unreachable_from_job(part.cluster.name, "use another repository for it")
             case ClusterRequest() if any(part.options.get(name) for name in _MEMBER_OPTIONS):
                 return replace(part, selects_member=True)
             case PruneRequest() if self._run.confirmation.token == ANY_PRUNE:
@@ -175,17 +190,20 @@ class Follower:
                     hint="upgrade the operator, or prune without --confirm",
                     code="claim.release",
                 )
-            case Access() if part != self._claimed.access:
-                raise self._elsewhere("another Kubernetes cluster", "use a repository that both can reach")
+            case Access() if part != self._pvc_repository.access:
+                raise self._unreachable_from_job(
+                    "another Kubernetes cluster", "use a repository that both can reach"
+                )
             case Access():
                 return Access()
             case _:
                 return part
 
-    def _elsewhere(self, what: str, hint: str) -> HastewardError:
+    def _unreachable_from_job(self, what: str, hint: str) -> HastewardError:
+        """Return the error for something that this machine can reach, but the Job cannot."""
         return InvalidInput(
-            f"{self._claimed.name} is on a PersistentVolumeClaim, so the command runs in a Job, which cannot"
-            f" reach {what} as this machine does",
+            f"{self._pvc_repository.name} is on a PersistentVolumeClaim, so the command runs in a Job,"
+            f" which cannot reach {what} as this machine does",
             hint=hint,
             code="claim.elsewhere",
         )
@@ -195,7 +213,8 @@ class _Output:
     """The file that a request names as its `output_file`. It appears when `stack` closes without an error."""
 
     def __init__(self, run: Execution, request: Any, stack: contextlib.ExitStack) -> None:
-        self._run, self._stack = run, stack
+        self._run = run
+        self._stack = stack
         named: tuple[str, bool] = getattr(request, "output_file", ("", False))
         self._name, self._force = named
         self._file: Writer | None = None
@@ -204,6 +223,7 @@ class _Output:
             run.world.output.check(self._name, force=self._force)
 
     def write(self, data: bytes) -> None:
+        """Append data to the file and to its digest. The first call opens the file."""
         if self._file is None:
             opened = self._run.world.output.opened(self._name, self._run.run.id, force=self._force)
             self._file = self._stack.enter_context(opened)
@@ -214,7 +234,7 @@ class _Output:
         """Raise Unproven unless what has arrived is what the worker has checked and sent."""
         if not digest and self._file is None:
             return
-        self.write(b"")  # an empty file is one too
+        self.write(b"")  # creates the file if the output is empty
         if digest != self._digest.hexdigest():
             raise Unproven(
                 "the data that has arrived differs from what the Job has sent",

@@ -1,4 +1,4 @@
-"""The worker's Job. It is made like those of the operator, from its Deployment, which need not be running."""
+"""Create the worker's Job. Its settings come from the operator's Deployment, which need not be running."""
 
 from __future__ import annotations
 
@@ -6,13 +6,14 @@ import contextlib
 import itertools
 import re
 import secrets
+from collections.abc import Sequence
 from dataclasses import replace
 
 from hasteward.adapters.system import local_zone
 from hasteward.app.execution import Execution
 from hasteward.app.summary import parse as parse_summary
 from hasteward.builtin.operator.command import COMMAND, job_settings
-from hasteward.builtin.operator.job_body import JobSettings, job_body
+from hasteward.builtin.operator.job_body import JobSettings, job_body, main_container
 from hasteward.builtin.operator.jobs import JOBS
 from hasteward.builtin.operator.pending import PendingJobs, pods_of
 from hasteward.builtin.operator.policies.rules import PREFIX
@@ -33,11 +34,11 @@ from hasteward.ports.request import PasswordSecret, RepositoryRequest
 from hasteward.scheduling.tasks import TaskKind
 
 DEPLOYMENTS = Resource("apps", "v1", "deployments")
-_OPERATOR = "app.kubernetes.io/name=hasteward,app.kubernetes.io/component=operator"
+_OPERATOR_SELECTOR = "app.kubernetes.io/name=hasteward,app.kubernetes.io/component=operator"
 _LABELS = {"app.kubernetes.io/name": "hasteward", "app.kubernetes.io/component": "worker"}
 #: how long a Job stays whose follower was killed, so that its log can be read
-_KEPT_SECONDS = 24 * 3600
-_LOOK_SECONDS = 0.25
+_TTL_SECONDS = 24 * 3600
+_POLL_SECONDS = 0.25
 #: how a hint names an account that it does not know
 _ANY_ACCOUNT = re.compile(r"--serviceaccount=NAMESPACE:NAME(?: +# .*)?")
 _CLUSTER_ROLE = re.compile(r"--clusterrole=hasteward-\S+")
@@ -48,19 +49,24 @@ _SLOW_SECONDS = 15.0
 
 
 class WorkerJob:
-    """A Job that mounts the claims of `repositories`; `claimed` is one of them."""
+    """A Job that mounts the PVCs of `repositories`. The PVC of `claimed` determines the Job's namespace."""
 
     def __init__(
         self, run: Execution, claimed: RepositoryRequest, repositories: tuple[RepositoryRequest, ...]
     ) -> None:
-        self._run, self._claimed, self._repositories = run, claimed, repositories
+        self._run = run
+        self._pvc_repository = claimed
+        self._repositories = repositories
         self._api = run.kubernetes(claimed.access)
         self._name = f"worker-{secrets.token_hex(4)}"
         self._namespace = self._container = self._account = self._role_suffix = ""
 
     def start(self) -> PodRef:
-        """Create it, and wait until its pod runs. Raises InvalidInput, DependencyError, the Api* errors."""
-        operator = self._operator()
+        """Create the Job and return its running pod.
+
+        Raises InvalidInput, DependencyError, the Api* errors.
+        """
+        operator = self._find_operator()
         self._role_suffix = (operator["metadata"].get("annotations") or {}).get(ROLE_SUFFIX, "")
         settings = _settings_of(operator)
         body = self._body(settings)
@@ -68,30 +74,42 @@ class WorkerJob:
         self._container = body["spec"]["template"]["spec"]["containers"][0]["name"]
         self._account = body["spec"]["template"]["spec"]["serviceAccountName"]
         job = self._api.create(JOBS, self._namespace, body)
-        self._say(f"{self._claimed.name} is on a claim, so this runs in Job {self._namespace}/{self._name}")
+        self._report_progress(
+            f"{self._pvc_repository.name} is on a claim, so this runs in Job {self._namespace}/{self._name}"
+        )
+        return self._wait_for_pod(job)
+
+    def _wait_for_pod(self, job: Json) -> PodRef:
+        """Wait until the Job's container runs. Raise DependencyError if it has ended or cannot start."""
         clock = self._run.clock
-        pending, slow = PendingJobs(self._api, self._namespace, clock), clock.monotonic() + _SLOW_SECONDS
+        pending = PendingJobs(self._api, self._namespace, clock)
+        slow_after = clock.monotonic() + _SLOW_SECONDS
+        is_slow = False
         while True:
-            pod, state = self._state()
+            pod, state = self._container_state()
             if "running" in state:
                 return PodRef(self._namespace, pod, self._container)
             if "terminated" in state:
                 raise self.unreachable("its pod has ended")
             if stuck := pending.stuck(job):
-                raise DependencyError(f"{stuck[0]}; nothing was done", code="job.pending")
-            if slow and clock.monotonic() > slow:
-                slow = 0.0
-                self._say("waiting for its pod; the volume may be in use on another node")
-            clock.sleep(_LOOK_SECONDS if slow else 1.0)
+                reason, _ = stuck
+                raise DependencyError(f"{reason}; nothing was done", code="job.pending")
+            if not is_slow and clock.monotonic() > slow_after:
+                is_slow = True
+                self._report_progress("waiting for its pod; the volume may be in use on another node")
+            clock.sleep(1.0 if is_slow else _POLL_SECONDS)
 
     def remove(self) -> None:
-        """Delete it, if it was created. A worker that has no follower also ends by itself."""
+        """Delete the Job, if it was created.
+
+        Errors are ignored: a worker without a follower ends by itself.
+        """
         if self._namespace:
             with contextlib.suppress(HastewardError):
                 self._api.delete(JOBS, self._namespace, self._name)
 
     def with_account(self, hint: str) -> str:
-        """Fill the Job's account into a command that grants a role: the Job lacks it, and not the user.
+        """Insert the Job's service account into a hint that grants a role: the Job lacks it, not the user.
 
         The role gets the name that it has in the operator's installation.
         """
@@ -99,20 +117,19 @@ class WorkerJob:
         return _ANY_ACCOUNT.sub(f"--serviceaccount={self._namespace}:{self._account}", hint)
 
     def unreachable(self, why: str) -> HastewardError:
-        """The error for a worker that has got no order."""
+        """Return the error for a worker that failed before it received an order, so nothing was done."""
         return DependencyError(
-            f"the Job for {self._claimed.name} cannot be used, and nothing was done: {self._ended() or why}",
+            f"the Job for {self._pvc_repository.name} cannot be used, and nothing was done:"
+            f" {self._termination_reason() or why}",
             hint="it needs the right to exec in its pod, and an operator of release 0.2.0 or newer",
             code="claim.unreachable",
         )
 
     def lost(self, why: str) -> HastewardError:
-        """The error for a worker that has an order."""
-        job, log = (
-            f"Job {self._namespace}/{self._name}",
-            f"kubectl logs -n {self._namespace} job/{self._name}",
-        )
-        if ended := self._ended():
+        """Return the error for a connection that broke during an order. The worker may still be running."""
+        job = f"Job {self._namespace}/{self._name}"
+        log = f"kubectl logs -n {self._namespace} job/{self._name}"
+        if ended := self._termination_reason():
             return RunFailed(f"{job} has ended without an answer: {ended}", hint=log, code="job.killed")
         return RunFailed(
             f"the connection to {job} is lost ({why}); if it still runs, it finishes what was confirmed",
@@ -120,95 +137,126 @@ class WorkerJob:
             code="claim.lost",
         )
 
-    def _say(self, text: str) -> None:
+    def _report_progress(self, text: str) -> None:
         self._run.recorder.emit(PhaseStarted("claim", text))
 
-    def _state(self) -> tuple[str, Json]:
-        """The newest pod, and the state of the worker's container in it."""
+    def _container_state(self) -> tuple[str, Json]:
+        """Return the name of the Job's newest pod and its container's state; ``("", {})`` until it starts.
+
+        A pod that has failed without starting the container counts as terminated.
+        """
         pods = pods_of(self._api, self._namespace, self._name)
-        for pod in sorted(pods, key=lambda one: one["metadata"]["creationTimestamp"])[-1:]:
-            status = pod.get("status") or {}
-            for row in status.get("containerStatuses") or ():
-                if row["name"] == self._container and "waiting" not in row["state"]:
-                    return pod["metadata"]["name"], row["state"]
-            if status.get("phase") == "Failed":
-                return "", {"terminated": status}
+        if not pods:
+            return "", {}
+        pods.sort(key=lambda pod: pod["metadata"]["creationTimestamp"])
+        newest = pods[-1]
+        status = newest.get("status") or {}
+        for container in status.get("containerStatuses") or ():
+            if container["name"] == self._container and "waiting" not in container["state"]:
+                return newest["metadata"]["name"], container["state"]
+        if status.get("phase") == "Failed":
+            return "", {"terminated": status}
         return "", {}
 
-    def _ended(self) -> str:
-        """Why the container has ended; "" if that is not known."""
+    def _termination_reason(self) -> str:
+        """Return why the worker's container has terminated; "" if it has not, or if that is unknown."""
         with contextlib.suppress(HastewardError):
-            if end := self._state()[1].get("terminated"):
-                said = str(end.get("message") or "").strip()
-                summary = parse_summary(said)
-                last = summary.message if summary else said.rpartition("\n")[2]
-                return ": ".join(filter(None, (end.get("reason"), last)))
+            _, state = self._container_state()
+            if terminated := state.get("terminated"):
+                output = str(terminated.get("message") or "").strip()
+                summary = parse_summary(output)
+                _, _, last_line = output.rpartition("\n")
+                message = summary.message if summary else last_line
+                return ": ".join(part for part in (terminated.get("reason"), message) if part)
         return ""
 
     def _body(self, settings: JobSettings) -> Json:
-        claims = {one.location: one.claim for one in self._repositories if one.claim}
+        """Return the manifest of a Job that runs ``hasteward worker`` with the PVCs, and is never retried."""
+        claims = {
+            repository.location: repository.claim for repository in self._repositories if repository.claim
+        }
         command = ("hasteward", "worker")
         body = job_body(
             replace(settings, retries=0), TaskKind.CHECK, command, claims, _LABELS, zone=local_zone()
         )
         del body["spec"]["podFailurePolicy"]  # another pod would get no order
-        body["spec"]["ttlSecondsAfterFinished"] = _KEPT_SECONDS
+        body["spec"]["ttlSecondsAfterFinished"] = _TTL_SECONDS
         meta = {"name": self._name, "labels": _LABELS, "annotations": {f"{PREFIX}command": self._run.command}}
         return body | {"metadata": meta}
 
-    def _operator(self) -> Json:
-        """The Deployment of the operator whose Jobs have the claim. It is usually in the namespace of the
-        password, and who has rights only there cannot search further.
+    def _find_operator(self) -> Json:
+        """Return the Deployment of the operator whose Job namespace has the PVC.
+
+        The namespace of the password's Secret is searched first: the operator is usually there, and the user
+        may have no privileges elsewhere. Raise InvalidInput unless exactly one operator matches.
         """
-        password, claim = self._claimed.password, self._claimed.claim
-        likely = [password.reference.partition("/")[0]] if isinstance(password, PasswordSecret) else []
-        found: dict[str, Json] = {}
-        for namespace in (*likely, ""):
+        password = self._pvc_repository.password
+        claim = self._pvc_repository.claim
+        likely_namespaces = (
+            [password.reference.partition("/")[0]] if isinstance(password, PasswordSecret) else []
+        )
+        candidates: dict[str, Json] = {}
+        for namespace in (*likely_namespaces, ""):
             try:
-                deployments = self._api.list(DEPLOYMENTS, namespace, labels=_OPERATOR)
+                deployments = self._api.list(DEPLOYMENTS, namespace, labels=_OPERATOR_SELECTOR)
             except ApiForbidden:
                 if namespace:
                     continue
                 raise
             operators = {_settings_of(deployment).namespace: deployment for deployment in deployments}
-            if found := {place: operators[place] for place in operators if self._has_claim(place)}:
+            if candidates := {
+                job_namespace: operators[job_namespace]
+                for job_namespace in operators
+                if self._has_pvc(job_namespace)
+            }:
                 break
-        if len(found) == 1:
-            return next(iter(found.values()))
-        if found:
-            why = f"the operators of {' and '.join(sorted(found))} each have a claim {claim}"
+        if len(candidates) == 1:
+            return next(iter(candidates.values()))
+        if candidates:
+            why = f"the operators of {' and '.join(sorted(candidates))} each have a claim {claim}"
             hint = "keep the Secret with its password in the namespace of the one that is meant"
         else:
             why = f"no namespace has both hasteward's operator and the claim {claim}"
             hint = "install the operator, even with 0 replicas, and create the claim in its namespace"
-        raise InvalidInput(f"{self._claimed.name} cannot be used: {why}", hint=hint, code="claim.no_operator")
+        raise InvalidInput(
+            f"{self._pvc_repository.name} cannot be used: {why}", hint=hint, code="claim.no_operator"
+        )
 
-    def _has_claim(self, namespace: str) -> bool:
+    def _has_pvc(self, namespace: str) -> bool:
         try:
-            self._api.get(PERSISTENT_VOLUME_CLAIMS, namespace, self._claimed.claim)
+            self._api.get(PERSISTENT_VOLUME_CLAIMS, namespace, self._pvc_repository.claim)
         except ApiNotFound:
             return False
         return True
 
 
 def _settings_of(deployment: Json) -> JobSettings:
-    """The settings for Jobs that `serve` takes from the arguments and variables of its container."""
+    """Return the Job settings that ``serve`` takes from the arguments and environment of its Deployment."""
     pod = deployment["spec"]["template"]
-    containers = pod["spec"]["containers"]
-    container = next((one for one in containers if one["name"] == "hasteward"), containers[0])
-    words = [part for word in container.get("args") or () for part in _split(word)]
-    variables = {one["name"]: one["value"] for one in container.get("env") or () if "value" in one}
-    # not by the parser, which would refuse the flags of a newer operator
-    given: dict[str, str | tuple[str, ...]] = {}
-    for one in COMMAND.settings:
-        if one.metavar and (
-            typed := [value for flag, value in itertools.pairwise(words) if flag == one.flag]
-        ):
-            given[one.name] = tuple(typed) if one.kind is OptionKind.LIST else typed[-1]
-    chosen = resolve_job(COMMAND.settings, {}, variables, ConfigFile(), given=given)
-    settings = job_settings(chosen, deployment["metadata"]["namespace"])
+    container = main_container(pod)
+    given = _parse_serve_flags(container.get("args") or ())
+    variables = {entry["name"]: entry["value"] for entry in container.get("env") or () if "value" in entry}
+    resolved = resolve_job(COMMAND.settings, {}, variables, ConfigFile(), given=given)
+    settings = job_settings(resolved, deployment["metadata"]["namespace"])
     return settings.like(pod)
 
 
-def _split(word: str) -> list[str]:
-    return word.split("=", 1) if word.startswith("--") else [word]
+def _parse_serve_flags(arguments: Sequence[str]) -> dict[str, str | tuple[str, ...]]:
+    """Return the values in arguments such as ``serve --image=x --job-cpu 2``, by the name of their setting.
+
+    The real parser is not used, because it would refuse the unknown flags of a newer operator.
+    """
+    words = []
+    for argument in arguments:
+        if argument.startswith("--"):
+            words += argument.split("=", 1)
+        else:
+            words.append(argument)
+    given: dict[str, str | tuple[str, ...]] = {}
+    for setting in COMMAND.settings:
+        if not setting.metavar:
+            continue  # the flag takes no value
+        values = [value for flag, value in itertools.pairwise(words) if flag == setting.flag]
+        if values:
+            given[setting.name] = tuple(values) if setting.kind is OptionKind.LIST else values[-1]
+    return given

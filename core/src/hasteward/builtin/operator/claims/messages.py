@@ -1,8 +1,8 @@
-"""What a follower and its worker tell each other, through two FIFOs in the worker's pod.
+"""The messages between a follower and its worker, which pass through two FIFOs in the worker's pod.
 
-Each message to the worker is a line, written by an exec of its own. One exec reads what the worker says, in
-frames: messages, and the data of an export. Both also send empty ones, to show that they are alive: an exec
-does not always end with its connection.
+Each message to the worker is a line, written by a separate exec. A single exec reads the worker's frames:
+messages, and the data of an export. Both sides also send empty keepalives, because an exec does not always
+end with its connection.
 """
 
 from __future__ import annotations
@@ -16,7 +16,8 @@ from hasteward.app.execution import Execution
 from hasteward.domain.errors import HastewardError
 from hasteward.ports.request import Confirmation
 
-TO_WORKER, FROM_WORKER = "/tmp/worker.in", "/tmp/worker.out"  # noqa: S108  the pod's own
+TO_WORKER = "/tmp/worker.in"  # noqa: S108  the pod's own
+FROM_WORKER = "/tmp/worker.out"  # noqa: S108  the pod's own
 #: the kind of a frame, and the length of what follows
 HEADER = struct.Struct("!BI")
 
@@ -52,7 +53,7 @@ class Order:
         return getattr(self.request, "about", ("", "", ""))
 
     def perform(self, run: Execution) -> Any:
-        """Carry out the request here, where the claim is mounted."""
+        """Carry out the request in the worker, where the PVC is mounted."""
         run.notes = self.notes
         return self.request.perform(run)
 

@@ -1,8 +1,9 @@
-"""Prune in a Job of 4866807c, which knows one policy for all clusters, and no token for a prune."""
+"""Prune in a Job with an older image (4866807c), which has one policy for all clusters and no real token."""
 
 from __future__ import annotations
 
 from dataclasses import replace
+from itertools import chain
 
 from hasteward.app.execution import Execution
 from hasteward.builtin.backups.request import BackupsRequest
@@ -12,12 +13,16 @@ from hasteward.domain.plan import Plan
 from hasteward.domain.retention_policy import widened
 from hasteward.domain.snapshot import Snapshot, SnapshotTags
 
-#: such a Job gives every prune this token, whatever it removes; all others it refuses itself
+#: such a Job gives every prune this token, whatever it removes; it refuses any other token itself
 ANY_PRUNE = Plan("prune the repository", ()).token
 
 
 def with_one_policy(run: Execution, request: PruneRequest, by_hand: ByHand) -> PruneRequest:
-    """The request with a policy that keeps what is configured for any of its clusters."""
+    """Return the request with a single policy that keeps what is configured for any of its clusters.
+
+    An older Job cannot apply a retention per cluster, and must not remove a backup that a cluster should
+    keep.
+    """
     listed = run.perform(BackupsRequest(request.repository, "", request.namespace, request.cluster))
     backups = [
         Snapshot(
@@ -25,10 +30,12 @@ def with_one_policy(run: Execution, request: PruneRequest, by_hand: ByHand) -> P
         )
         for row in listed.backups
     ]
-    policy, retentions = request.policy, by_hand.retentions(run, request.policy, backups)
+    policy = request.policy
+    retentions = by_hand.retentions(run, request.policy, backups)
     for configured in retentions.policies.values():
         policy = widened(policy, configured, by_hand.rules, run.begun)
-    if sources := sorted({source for own in retentions.sources.values() for source in own}):
+    sources = sorted(set(chain.from_iterable(retentions.sources.values())))
+    if sources:
         text = f"every cluster of this prune gets the retention of {' and '.join(sources)}"
         run.warn("claim.release", f"the operator's image is older, so {text}")
     return replace(request, policy=policy, by_hand=None)

@@ -34,10 +34,10 @@ from hasteward.builtin.operator.claims.messages import (
 from hasteward.domain.errors import DependencyError, ExitCode, HastewardError, Interrupted, RunFailed
 
 #: how long the follower may take to connect, or be silent
-_PATIENCE_SECONDS = 90.0
+_FOLLOWER_TIMEOUT_SECONDS = 90.0
 _ALIVE_SECONDS = 1.0
 #: the frames of data that may wait in memory
-_AHEAD = 8
+_MAX_QUEUED_FRAMES = 8
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,7 +49,7 @@ class WorkerData(Result):
 
     @property
     def status(self) -> ExitCode:
-        """That of the command."""
+        """The exit status of the last command."""
         return self.exit_code
 
 
@@ -60,13 +60,20 @@ class WorkerRequest:
     command: ClassVar[str] = "worker"
 
     def perform(self, run: Execution) -> WorkerData:
-        """Ends as the last order did, so that the Job tells it if nobody has seen it."""
+        """Carry out orders until the follower leaves or interrupts, and end with the last order's outcome.
+
+        The Job's status and log then show that outcome, even if the follower has not seen it.
+        """
         done = Done()
         with contextlib.closing(_Link()) as link:
             link.wait_for_follower()
-            while not isinstance(done.error, Interrupted) and (order := link.receive()):
+            while not isinstance(done.error, Interrupted):
+                order = link.receive()
+                if not order:
+                    break
+                # `receive` returns an error for an order that it cannot decode.
                 done = _carry_out(order, link, run) if isinstance(order, Order) else Done(error=order)
-                link.say(done)
+                link.send(done)
         if done.error:
             raise done.error
         result = done.result if isinstance(done.result, Result) else None
@@ -74,13 +81,15 @@ class WorkerRequest:
 
 
 def _carry_out(order: Order, link: _Link, outer: Execution) -> Done:
+    """Run an order, and send its events, its confirmation prompt and its output file to the follower."""
+
     def ask() -> bool | None:
-        link.say(PlanQuestion())
+        link.send(PlanQuestion())
         reply = link.receive()
         return reply.confirmed if isinstance(reply, Reply) else False
 
-    def tell(message: Any) -> None:
-        link.say(message)
+    def report(message: Any) -> None:
+        link.send(message)
         replay(message, outer.recorder)  # the pod's log
 
     output = _RemoteOutput(link)
@@ -88,7 +97,7 @@ def _carry_out(order: Order, link: _Link, outer: Execution) -> Done:
         order,
         world=replace(outer.world, output=output, loaded=outer.plugins),
         confirmation=replace(order.confirmation, ask=ask),
-        reporter=Relay(tell),
+        reporter=Relay(report),
         part_of=outer.command,
         run_id=order.run,
     )
@@ -96,14 +105,18 @@ def _carry_out(order: Order, link: _Link, outer: Execution) -> Done:
 
 
 class _Link:
-    """The two FIFOs. Threads use them, so that no signal cuts a frame and no event waits for a reader."""
+    """The worker's end of the two FIFOs.
+
+    Separate threads use them, so that no signal cuts a frame and no event waits for a reader.
+    """
 
     def __init__(self) -> None:
         self._frames: queue.SimpleQueue[tuple[Frame, bytes]] = queue.SimpleQueue()
         self._received: queue.SimpleQueue[Any] = queue.SimpleQueue()
-        self._room = threading.Semaphore(_AHEAD)
-        self._connected, self._closed = threading.Event(), threading.Event()
-        self._heard = time.monotonic()
+        self._free_slots = threading.Semaphore(_MAX_QUEUED_FRAMES)
+        self._connected = threading.Event()
+        self._closed = threading.Event()
+        self._last_heard = time.monotonic()
         try:
             for name in (TO_WORKER, FROM_WORKER):
                 os.mkfifo(name, 0o600)
@@ -113,49 +126,57 @@ class _Link:
             threading.Thread(target=work, name="link", daemon=True).start()
 
     def wait_for_follower(self) -> None:
-        """Raises DependencyError if none comes."""
-        if not self._connected.wait(_PATIENCE_SECONDS):
+        """Wait until a follower connects. Raise DependencyError after a timeout."""
+        if not self._connected.wait(_FOLLOWER_TIMEOUT_SECONDS):
             raise DependencyError("no workstation has connected; nothing was done", code="claim.lost")
 
-    def _is_gone(self) -> bool:
-        if time.monotonic() - self._heard > _PATIENCE_SECONDS:
+    def _is_follower_gone(self) -> bool:
+        """Whether the follower has disconnected, or has been silent for too long. Both are final."""
+        if time.monotonic() - self._last_heard > _FOLLOWER_TIMEOUT_SECONDS:
             self._closed.set()
         return self._closed.is_set()
 
     def receive(self) -> Any:
-        """The next message, or the error why it cannot be read; None once the follower has gone."""
+        """Return the next message, or the error why it cannot be read; None once the follower has gone."""
         while True:
-            # for short times only, because a signal just before a wait is handled after it
+            # Wait in short slices, because a signal that arrives just before a wait is handled after it.
             with contextlib.suppress(queue.Empty):
                 return self._received.get(timeout=_ALIVE_SECONDS)
-            if self._is_gone():
+            if self._is_follower_gone():
                 return None
 
-    def say(self, message: object) -> None:
+    def send(self, message: object) -> None:
         """Send a message. Without a follower it is dropped, and the run goes on."""
-        if not self._is_gone():
+        if not self._is_follower_gone():
             self._frames.put((Frame.MESSAGE, encoded(message)))
 
     def write(self, data: memoryview) -> None:
         """Send data of the output file, no faster than it is read."""
-        while not self._room.acquire(timeout=_ALIVE_SECONDS):
-            if self._is_gone():
+        while not self._free_slots.acquire(timeout=_ALIVE_SECONDS):
+            if self._is_follower_gone():
                 raise RunFailed("the workstation has stopped reading", code="output.closed")
         self._frames.put((Frame.DATA, bytes(data)))
 
     def close(self) -> None:
-        """Wait until the follower has read everything: the end of this process ends its exec."""
+        """Send END, wait until the follower has disconnected, and remove the FIFOs.
+
+        If this process exited earlier, it would end the follower's exec before everything was read.
+        """
         self._frames.put((Frame.END, b""))
-        while self._connected.is_set() and not self._is_gone():
+        while self._connected.is_set() and not self._is_follower_gone():
             self._closed.wait(_ALIVE_SECONDS)
         for name in (TO_WORKER, FROM_WORKER):
             Path(name).unlink(missing_ok=True)
 
     def _read(self) -> None:
-        # also open for writing, or it would end with the first exec
+        """Queue the follower's messages, or their decoding errors.
+
+        `Stop` sends SIGTERM to the main thread.
+        """
+        # Open the FIFO for writing too, or it would reach EOF when the first exec ends.
         with open(os.open(TO_WORKER, os.O_RDWR), "rb") as lines:  # noqa: PTH123  a descriptor
             for line in lines:
-                self._heard = time.monotonic()
+                self._last_heard = time.monotonic()
                 try:
                     message = decoded(line, request=True) if line.strip() else None
                 except HastewardError as error:
@@ -166,15 +187,19 @@ class _Link:
                     self._received.put(message)
 
     def _write(self) -> None:
+        """Write queued frames to the follower, or keepalives while there are none, until it disconnects.
+
+        Opening the FIFO blocks until the follower has connected.
+        """
         with contextlib.suppress(BrokenPipeError), Path(FROM_WORKER).open("wb") as out:
-            self._heard = time.monotonic()
+            self._last_heard = time.monotonic()
             self._connected.set()
             kind, body = Frame.ALIVE, b""
             while True:
                 out.writelines((HEADER.pack(kind, len(body)), body))
                 out.flush()
                 if kind is Frame.DATA:
-                    self._room.release()
+                    self._free_slots.release()
                 kind, body = Frame.ALIVE, b""
                 with contextlib.suppress(queue.Empty):
                     kind, body = self._frames.get(timeout=_ALIVE_SECONDS)
@@ -182,17 +207,19 @@ class _Link:
 
 
 class _RemoteOutput:
-    """Implements `hasteward.app.output_file.Files`: the file is the follower's."""
+    """Implements `hasteward.app.output_file.Files` by sending the data to the follower's file."""
 
     def __init__(self, link: _Link) -> None:
-        self._link, self._digest = link, hashlib.sha256()
+        self._link = link
+        self._digest = hashlib.sha256()
         self.digest = ""
 
     def check(self, name: str, *, force: bool) -> None:
-        """The follower has checked it."""
+        """Do nothing, because the follower has already checked its output file."""
 
     @contextlib.contextmanager
     def opened(self, name: str, run: str, *, force: bool) -> Iterator[Writer]:
+        """Yield a writer to the follower. `digest` is only set if the file is written completely."""
         del name, run, force
         yield self
         self.digest = self._digest.hexdigest()
