@@ -22,7 +22,7 @@ from fault_sweep.rest_server import Backend
 from hasteward.adapters.restic.repository import ResticRepository
 from hasteward.app.front import Confirmation, Finished, InitRequest, PasswordText, RepositoryRequest, run
 from hasteward.builtin.copy.request import CopyData, CopyRequest
-from hasteward.builtin.copy.restic import _progress
+from hasteward.builtin.copy.restic import _progress_listener
 from hasteward.domain.errors import ExitCode, InvalidInput, RepositoryMissing, WrongPassword
 from hasteward.domain.snapshot import SnapshotTags, entries, manifest_path
 from hasteward.domain.verdict import subject, verdict_path
@@ -306,7 +306,7 @@ snapshot bbbbbbbb of [/db/pg/dump.sql] at 2026-12-01 00:00:00 +0000 UTC by root@
 def test_progress_is_reported_during_a_copy(printed: bytes, done: list[int]) -> None:
     told: list[int] = []
 
-    _progress({"a" * 64: 100, "b" * 64: 200}, 1000, told.append)(printed)
+    _progress_listener({"a" * 64: 100, "b" * 64: 200}, 1000, told.append)(printed)
 
     assert told == done
 
