@@ -84,7 +84,7 @@ class StandaloneDatabaseSpec(BaseModel):
     )
 
     def options(self) -> dict[str, Value]:
-        """The equivalent command-line options."""
+        """Return the equivalent command-line options."""
         secret = self.secret_ref
         return {
             "db_type": self.db_type.value,
@@ -112,12 +112,16 @@ class StandaloneDatabaseSpec(BaseModel):
 
 
 def read(body: dict[str, Any]) -> StandaloneDatabaseSpec:
-    """Parse the spec of an API object. Raises InvalidInput with every invalid field."""
+    """Parse the spec of an API object. Raise InvalidInput with every invalid field."""
     name = body.get("metadata", {}).get("name", "")
     try:
         spec = StandaloneDatabaseSpec.model_validate(body.get("spec"))
     except ValidationError as error:
-        fields = "; ".join(f"spec.{'.'.join(map(str, one['loc']))}: {one['msg']}" for one in error.errors())
+        problems = []
+        for problem in error.errors():
+            location = ".".join(map(str, problem["loc"]))
+            problems.append(f"spec.{location}: {problem['msg']}")
+        fields = "; ".join(problems)
         raise InvalidInput(
             f"StandaloneDatabase {name} cannot be used: {fields}", code="resource.invalid"
         ) from None

@@ -65,8 +65,8 @@ if TYPE_CHECKING:
         Value,
     )
 
-#: to find the pod and run client programs in it. The password's Secret is read too; a Role for that one
-#: Secret is enough, which cannot be expressed here
+#: The permissions to find the pod and run client programs in it. The password's Secret is read too, but a
+#: Role for that single Secret is enough, which cannot be expressed here.
 _RIGHTS = (
     Right("list", "", "pods"),
     Right("get", "", "pods", "exec"),
@@ -78,6 +78,7 @@ _NO_OPERATOR = (
 
 
 def _new_host_restores(settings: Mapping[str, Value], manifest: Manifest) -> list[dict[str, Value]]:
+    """Return the options of each restore that brings a cluster back on a newly installed host."""
     from hasteward_standalone.collect.new_host import restores
 
     return restores(settings, manifest)
@@ -88,7 +89,7 @@ class StandaloneEngine(EngineSpec):
 
     @hookimpl
     def info(self) -> EngineInfo:
-        """Name, capabilities and permissions of the engine."""
+        """Return the name, capabilities and permissions of the engine."""
         return EngineInfo(
             name="standalone",
             title="bare database containers, servers and directories",
@@ -122,38 +123,40 @@ class StandaloneEngine(EngineSpec):
 
     @hookimpl
     def options(self) -> tuple[OptionSpec, ...]:
-        """The kind of database, and how to log in."""
+        """Return the options that select the kind of database and the login."""
         return OPTIONS
 
     @hookimpl
     def layout(self, options: Mapping[str, Value]) -> DumpLayout:
-        """File name and format of this kind of database, and which directories are selected."""
+        """Return the backup's file name and format for this kind of database, and the selected
+        directories.
+        """
         return layout(options)
 
     @hookimpl
     def discover(self, context: EngineContext, namespace: str) -> Reading[tuple[FoundCluster, ...]]:
-        """Every database declared by a StandaloneDatabase object."""
+        """List the databases that StandaloneDatabase objects declare."""
         from hasteward_standalone.collect.clusters import discover
 
         return discover(context, namespace)
 
     @hookimpl
     def survey(self, directories: tuple[str, ...]) -> tuple[LocalCluster, ...]:
-        """The database servers of this machine, and the directories."""
+        """List the database servers of this machine, followed by one cluster for each of `directories`."""
         from hasteward_standalone.collect.survey import survey
 
         return survey(directories)
 
     @hookimpl
     def in_container(self, container: Container) -> ContainerUse | None:
-        """Its database, or else its named volumes."""
+        """Return what to back up in a container: its database, or else its named volumes."""
         from hasteward_standalone.facts.containers import use_of
 
         return use_of(container)
 
     @hookimpl
     def skip_reason(self, context: EngineContext, cluster: ClusterRef) -> str | None:
-        """With ``primary_only``, a standby leaves the jobs to its primary."""
+        """Return why jobs are skipped here, or None: with ``primary_only``, a standby runs no jobs."""
         if not context.options.get("primary_only"):
             return None
         from hasteward_standalone.collect.primary import standby_reason
@@ -169,7 +172,7 @@ class StandaloneEngine(EngineSpec):
 
     @hookimpl
     def identify(self, context: EngineContext, cluster: ClusterRef) -> Identity | None:
-        """The server's identifiers. Directories have none."""
+        """Read the server's identifiers. Return None for directories and MongoDB, which have none."""
         from hasteward_standalone.collect.identity import identify
 
         return identify(context, cluster)
@@ -196,7 +199,7 @@ class StandaloneEngine(EngineSpec):
     def recover(
         self, context: EngineContext, cluster: ClusterRef, options: RecoveryOptions
     ) -> PlannedRecovery:
-        """A past moment, from pgBackRest's archive or the binary logs."""
+        """Plan a point-in-time recovery from pgBackRest's archive or from the binary logs."""
         from hasteward_standalone.recover import recover
 
         return recover(context, cluster, options)
@@ -205,7 +208,7 @@ class StandaloneEngine(EngineSpec):
     def recovery_window(
         self, context: EngineContext, cluster: ClusterRef, options: RecoveryOptions
     ) -> RecoveryWindow | None:
-        """The moments that these logs cover."""
+        """Return the period that pgBackRest's archive or the binary logs cover."""
         from hasteward_standalone.recover import window
 
         return window(context, cluster, options)
@@ -214,14 +217,14 @@ class StandaloneEngine(EngineSpec):
     def changes(
         self, context: EngineContext, cluster: ClusterRef, since: datetime, rows: int
     ) -> tuple[LoggedChange, ...]:
-        """Drops and large changes in the binary logs."""
+        """List the drops and large changes in the binary logs."""
         from hasteward_standalone.recover import changes
 
         return changes(context, cluster, since, rows)
 
     @hookimpl
     def contents(self, source: RestoreSource, place: tuple[str, ...], recursive: bool) -> Contents | None:
-        """Databases and their tables, or directories and their files."""
+        """List a backup's databases and tables, or its directories and files; None for an unknown format."""
         if LAYOUTS[DbType.POSTGRES].reads(source.manifest.format):
             from hasteward_sql.postgresql.contents import contents
         elif LAYOUTS[DbType.MYSQL].reads(source.manifest.format):
@@ -247,7 +250,10 @@ class StandaloneEngine(EngineSpec):
     def export(
         self, context: EngineContext, source: RestoreSource, sink: DumpSink, options: ExportOptions
     ) -> bool:
-        """Directories become one tar; of a database, a part may be asked for."""
+        """Write the directories of a backup as one tar, or the selected part of a database dump.
+
+        Return False if the engine has written nothing and leaves the export to the caller.
+        """
         if LAYOUTS[DbType.MYSQL].reads(source.manifest.format):
             from hasteward_sql import mysql
 
@@ -271,7 +277,7 @@ class StandaloneEngine(EngineSpec):
     def drill(
         self, context: EngineContext, cluster: ClusterRef, manifest: Manifest, options: DrillOptions
     ) -> AbstractContextManager[ScratchServer | None]:
-        """An empty server of the same kind and version."""
+        """Provide an empty scratch server of the backup's kind and version, for a restore test."""
         from hasteward_standalone.drill import drill
 
         return drill(context, cluster, manifest, options)
@@ -285,7 +291,7 @@ class StandaloneEngine(EngineSpec):
 
     @hookimpl
     def kept(self, context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
-        """What restores have left in the server or the directories, and recovered servers."""
+        """List the data that restores have left in the server or the directories, and recovered servers."""
         from hasteward_standalone.restore.undo import all_kept
 
         return all_kept(context, cluster)
@@ -294,14 +300,14 @@ class StandaloneEngine(EngineSpec):
     def kept_in_use(
         self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]
     ) -> Mapping[str, str]:
-        """The kept data that somebody has gone on using."""
+        """Return the names of the `chosen` kept data that is still in use, each with the reason."""
         from hasteward_standalone.restore.undo import keeper_of
 
         return keeper_of(context, cluster).in_use(chosen)
 
     @hookimpl
     def discard(self, context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
-        """Remove some of it."""
+        """Delete the `chosen` data that earlier restores have kept."""
         from hasteward_standalone.restore.undo import discard_kept
 
         discard_kept(context, cluster, chosen)

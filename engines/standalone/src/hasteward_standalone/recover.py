@@ -1,4 +1,4 @@
-"""Point-in-time recovery, by ``--db-type``. Only that kind is imported."""
+"""Dispatches point-in-time recovery by ``--db-type``, and imports only that database's modules."""
 
 from __future__ import annotations
 
@@ -23,8 +23,8 @@ from hasteward_standalone.resources import DbType
 
 
 def recover(context: EngineContext, cluster: ClusterRef, options: RecoveryOptions) -> PlannedRecovery:
-    """Log in, and plan with pgBackRest or the binary logs."""
-    wanted = _supported(context, by_change=bool(options.target.before))
+    """Log in, and plan a point-in-time recovery with pgBackRest or the binary logs."""
+    wanted = _recoverable_settings(context, by_change=bool(options.target.before))
     check_superuser(wanted, as_superuser=bool(options.restore and options.restore.as_superuser))
     if wanted.db_type is DbType.POSTGRES:
         from hasteward_sql.postgresql.recovery import pgbackrest
@@ -41,10 +41,10 @@ def recover(context: EngineContext, cluster: ClusterRef, options: RecoveryOption
 
 
 def window(context: EngineContext, cluster: ClusterRef, options: RecoveryOptions) -> RecoveryWindow | None:
-    """From when to when `recover` can work."""
+    """Return the period to which the server can be recovered; None for directories and MongoDB."""
     if choice(context.options).db_type in WITHOUT_LOGS:
         return None
-    wanted = _supported(context, by_change=False)
+    wanted = _recoverable_settings(context, by_change=False)
     if wanted.db_type is DbType.POSTGRES:
         from hasteward_sql.postgresql.recovery import pgbackrest
 
@@ -58,15 +58,20 @@ def window(context: EngineContext, cluster: ClusterRef, options: RecoveryOptions
 def changes(
     context: EngineContext, cluster: ClusterRef, since: datetime, rows: int
 ) -> tuple[LoggedChange, ...]:
-    """What may have been an accident, from the binary logs."""
-    wanted = _supported(context, by_change=True)
+    """List the drops and large changes in the binary logs, which may have been accidents."""
+    wanted = _recoverable_settings(context, by_change=True)
     from hasteward_sql.mysql import recovery
 
     server = mysql_server(context, cluster, wanted, place(context, cluster, wanted))
     return recovery.changes(context, server, since, rows)
 
 
-def _supported(context: EngineContext, *, by_change: bool) -> Choice:
+def _recoverable_settings(context: EngineContext, *, by_change: bool) -> Choice:
+    """Return the engine's options, or raise if this setup has no point-in-time recovery.
+
+    `by_change` means that the caller works with logged changes instead of a time, which needs MySQL or
+    MariaDB.
+    """
     wanted = choice(context.options)
     if wanted.db_type in WITHOUT_LOGS:
         raise InvalidInput(

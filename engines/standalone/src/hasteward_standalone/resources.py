@@ -8,8 +8,9 @@ from enum import StrEnum
 
 from hasteward import DumpLayout, Feature, InvalidInput, Kind, Manifest, OptionSpec, Value
 
-#: of the custom resource that declares a database without an operator
-GROUP, PLURAL = "clinic.hasteward.prplanit.com", "standalonedatabases"
+#: the API group and the plural of the custom resource that declares a database without an operator
+GROUP = "clinic.hasteward.prplanit.com"
+PLURAL = "standalonedatabases"
 
 
 class DbType(StrEnum):
@@ -23,7 +24,7 @@ class DbType(StrEnum):
 
 
 def db_type(options: Mapping[str, Value]) -> DbType:
-    """The value of ``--db-type``. Raises InvalidInput if it is missing."""
+    """Return the value of ``--db-type``. Raise InvalidInput if it is missing."""
     given = options.get("db_type")
     if not given:
         raise InvalidInput(
@@ -57,7 +58,7 @@ LAYOUTS = {
 }
 
 
-_KINDS = {
+_DISPLAY_NAMES = {
     DbType.POSTGRES: "PostgreSQL",
     DbType.MARIADB: "MariaDB",
     DbType.MYSQL: "MySQL",
@@ -67,19 +68,22 @@ _KINDS = {
 
 
 def kind_of(options: Mapping[str, Value], stored_format: str) -> str:
-    """What people call it. A format alone does not tell MariaDB from MySQL."""
+    """Return the display name of the database, such as "PostgreSQL"; "" if it is unknown.
+
+    Without ``--db-type`` the backup's format decides, which cannot tell MariaDB from MySQL.
+    """
     if given := options.get("db_type"):
-        return next((kind for key, kind in _KINDS.items() if key == given), "")
-    return " or ".join(kind for key, kind in _KINDS.items() if LAYOUTS[key].reads(stored_format))
+        return next((kind for key, kind in _DISPLAY_NAMES.items() if key == given), "")
+    return " or ".join(kind for key, kind in _DISPLAY_NAMES.items() if LAYOUTS[key].reads(stored_format))
 
 
 def folder(path: str) -> str:
-    """The one name of a directory: without a slash at its end."""
+    """Return the canonical name of a directory: its path without a trailing slash."""
     return path.rstrip("/") or path
 
 
 def layout(options: Mapping[str, Value]) -> DumpLayout:
-    """The layout of this kind of database; directories are a selection."""
+    """Return the backup layout for ``--db-type``; for files, with the selected and excluded paths."""
     kind = db_type(options)
     if kind is DbType.FILES:
         return replace(
@@ -89,7 +93,7 @@ def layout(options: Mapping[str, Value]) -> DumpLayout:
 
 
 def options_of(stored: DumpLayout) -> dict[str, Value]:
-    """The options for a backup of this layout. `mysql` also stands for MariaDB."""
+    """Return the options that produce a backup with this layout. `mysql` also stands for MariaDB."""
     kind = next((kind for kind, known in LAYOUTS.items() if known.file == stored.file), None)
     if kind is DbType.FILES:
         return {"db_type": kind.value, "path": stored.selection, "exclude_path": stored.excluded}
@@ -97,29 +101,31 @@ def options_of(stored: DumpLayout) -> dict[str, Value]:
 
 
 def _paths(options: Mapping[str, Value], name: str) -> tuple[str, ...]:
+    """Return the paths in the list option `name`, without trailing slashes."""
     given = options.get(name)
     return tuple(map(folder, given)) if isinstance(given, tuple | list) else ()
 
 
 def is_local(options: Mapping[str, Value]) -> bool:
-    """Whether the options name a host, and nothing in Kubernetes."""
-    return bool(options.get("db_host")) and not any(
-        map(options.get, ("pod", "selector", "container", "secret_name"))
-    )
+    """Return whether the options name a host, and nothing in Kubernetes."""
+    uses_kubernetes = any(options.get(name) for name in ("pod", "selector", "container", "secret_name"))
+    return bool(options.get("db_host")) and not uses_kubernetes
 
 
 def is_remote(options: Mapping[str, Value]) -> bool:
-    """Whether the options name a server that is neither on a socket nor on loopback."""
+    """Return whether the options name a server that is neither on a socket nor on loopback."""
     host = str(options.get("db_host") or "/")
     return "," in host or not (host.startswith("/") or host in {"localhost", "127.0.0.1", "::1"})
 
 
 def saved_folders(manifest: Manifest) -> tuple[str, ...]:
-    """The directories in a backup."""
-    streamed = tuple(folder(one.name) for one in manifest.sections if one.kind == "files")
-    return tuple(manifest.catalog["folders"]) if manifest.tree else streamed
+    """Return the paths of the directories in a backup."""
+    if manifest.tree:
+        return tuple(manifest.catalog["folders"])
+    return tuple(folder(section.name) for section in manifest.sections if section.kind == "files")
 
 
+#: the default of ``--db-user``
 USERS = {
     DbType.POSTGRES: "postgres",
     DbType.MYSQL: "root",

@@ -26,13 +26,13 @@ from hasteward_standalone.resources import DbType
 
 _DEFAULT_CONTAINER = "kubectl.kubernetes.io/default-container"
 #: labels that name the application of a pod
-_LABELS = ("app.kubernetes.io/instance", "app.kubernetes.io/name", "app")
+_APP_LABELS = ("app.kubernetes.io/instance", "app.kubernetes.io/name", "app")
 #: what the common operators and charts call the container of PostgreSQL
 _POSTGRESQL_CONTAINERS = frozenset({"postgres", "postgresql", "database", "patroni"})
 
 
 def place(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> Place:
-    """Where the client programs run: the host of ``--via``, or the running pod that `cluster` names."""
+    """Return where the client programs run: the host of ``--via``, or a container of the cluster's pod."""
     if wanted.selector:
         selected = selected_pods(context, cluster, wanted.selector)
         pod = _only_running(selected, wanted.selector, "--pod, or a --selector that matches only that pod")
@@ -55,9 +55,9 @@ def place(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> Place:
     name, flag = (wanted.pod, "--pod") if wanted.pod else (cluster.name, "-c")
     pods = context.kubernetes.list(PODS, cluster.namespace)
     named = [pod for pod in pods if pod["metadata"]["name"] in {name, f"{name}-0"}]
-    labelled = [pod for pod in pods if _belongs(pod, name)]
-    found = named or labelled
-    if not found:
+    labelled = [pod for pod in pods if _has_app_label(pod, name)]
+    matching = named or labelled
+    if not matching:
         raise InvalidInput(
             f"no pod in namespace {cluster.namespace} has the name or the app label {name}",
             hint=f"kubectl get pods -n {cluster.namespace} --show-labels   ({flag} takes a pod's name)",
@@ -65,11 +65,11 @@ def place(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> Place:
         )
     if wanted.db_type is DbType.POSTGRES and not wanted.db_host:
         flag += ", or the labels of all members with --selector"
-    return container_of(cluster, _only_running(found, name, flag), wanted)
+    return container_of(cluster, _only_running(matching, name, flag), wanted)
 
 
 def selected_pods(context: EngineContext, cluster: ClusterRef, selector: str) -> list[Json]:
-    """Return the pods that match `selector`, without those of finished Jobs. Raises if there is none."""
+    """Return the pods that match `selector`, without those of finished Jobs. Raise if there is none."""
     if context.via is not None:
         raise InvalidInput(
             "--selector needs Kubernetes, which --via does not use",
@@ -88,6 +88,10 @@ def selected_pods(context: EngineContext, cluster: ClusterRef, selector: str) ->
 
 
 def _only_running(pods: list[Json], name: str, flag: str) -> Json:
+    """Return the single running pod among `pods`. Raise Refused if none or several are running.
+
+    For the message, `name` is what the pods have matched, and `flag` the option that names a single pod.
+    """
     running = [pod for pod in pods if is_running(pod)]
     if len(running) != 1:
         names = ", ".join(pod["metadata"]["name"] for pod in pods)
@@ -100,9 +104,9 @@ def _only_running(pods: list[Json], name: str, flag: str) -> Json:
     return running[0]
 
 
-def _belongs(pod: Json, name: str) -> bool:
+def _has_app_label(pod: Json, name: str) -> bool:
     labels = pod["metadata"].get("labels") or {}
-    return any(labels.get(label) == name for label in _LABELS)
+    return any(labels.get(label) == name for label in _APP_LABELS)
 
 
 def _phase(pod: Json) -> str:
@@ -110,19 +114,21 @@ def _phase(pod: Json) -> str:
 
 
 def is_running(pod: Json) -> bool:
-    """Whether the pod runs, and is not being deleted."""
+    """Return whether the pod runs, and is not being deleted."""
     return _phase(pod) == "Running" and "deletionTimestamp" not in pod["metadata"]
 
 
 def container_of(cluster: ClusterRef, pod: Json, wanted: Choice) -> PodRef:
-    """Return the pod's container with the database. Raises InvalidInput if that is not clear."""
+    """Return the pod's container with the database. Raise InvalidInput if that is not clear."""
     meta = pod["metadata"]
-    names = [str(one["name"]) for one in pod["spec"]["containers"]]
+    names = [str(container["name"]) for container in pod["spec"]["containers"]]
     default = (meta.get("annotations") or {}).get(_DEFAULT_CONTAINER, "")
     likely = names
     if len(names) > 1 and wanted.db_type is DbType.POSTGRES:
         likely = [name for name in names if name in _POSTGRESQL_CONTAINERS]
-    chosen = wanted.container or default or (likely[0] if len(likely) == 1 else "")
+    chosen = wanted.container or default or ""
+    if not chosen and len(likely) == 1:
+        chosen = likely[0]
     if chosen not in names:
         raise InvalidInput(
             f"pod {meta['name']} has the containers {', '.join(names)}"
@@ -134,7 +140,7 @@ def container_of(cluster: ClusterRef, pod: Json, wanted: Choice) -> PodRef:
 
 
 def password(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> str:
-    """The database password; "" for a local login without one."""
+    """Read the database password from its file or Secret. Return "" if neither is configured."""
     if wanted.secret_file:
         try:
             return text_of(read_small(Path(wanted.secret_file).expanduser())).rstrip("\r\n")
@@ -149,10 +155,10 @@ def password(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> str
             hint="--secret-file FILE",
             code="option.invalid",
         )
-    return _from_secret(context, cluster, wanted)
+    return _password_from_secret(context, cluster, wanted)
 
 
-def _from_secret(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> str:
+def _password_from_secret(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> str:
     try:
         secret = context.kubernetes.get(SECRETS, cluster.namespace, wanted.secret_name)
     except ApiNotFound as error:

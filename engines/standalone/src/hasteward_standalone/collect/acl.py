@@ -10,13 +10,17 @@ from hasteward_standalone.collect.owners import GROUP, USER
 
 ACL_ATTRIBUTES = ("system.posix_acl_access", "system.posix_acl_default")
 #: an ACL is a version, followed by entries of tag, permissions and id
-_HEADER_BYTES, _ENTRY = 4, struct.Struct("<HHI")
+_HEADER_BYTES = 4
+_ENTRY = struct.Struct("<HHI")
 _USER_TAG, _GROUP_TAG = 0x02, 0x08
 _KIND_OF_TAG = {_USER_TAG: USER, _GROUP_TAG: GROUP}
 
 
 def acl_owners(path: str, status: os.stat_result) -> set[tuple[int, int]]:
-    """Pairs of user and group id: each id in the file's ACLs, with the file's own group or user."""
+    """Return the users and groups that a file's ACLs name, as (uid, gid) pairs.
+
+    The other half of each pair is the file's own group or user.
+    """
     if not hasattr(os, "listxattr"):
         return set()  # not Linux
     try:
@@ -35,11 +39,13 @@ def acl_owners(path: str, status: os.stat_result) -> set[tuple[int, int]]:
 
 
 def renumbered_acl(acl: bytes, new_ids: Mapping[tuple[str, int], int]) -> bytes:
-    """The ACL with `new_ids`, which are by kind and saved id.
+    """Return the ACL with its user and group ids replaced. `new_ids` maps (kind, saved id) to the new id.
 
-    An id may occur only once. If an account has taken the id of a missing account, it keeps its own rights.
+    An id may occur only once. If an account has taken the id of a missing account, it keeps its own
+    permissions.
     """
-    unchanged, changed = {}, {}
+    unchanged = {}
+    changed = {}
     for tag, permissions, number in _ENTRY.iter_unpack(acl[_HEADER_BYTES:]):
         new_id = new_ids.get((_KIND_OF_TAG.get(tag, ""), number))
         if new_id is None:

@@ -26,7 +26,7 @@ from hasteward_standalone.collect.tar import find_tar
 from hasteward_standalone.facts import Choice, choice
 from hasteward_standalone.resources import DbType
 
-_TROUBLES = {
+_OBSTACLE_TEXTS = {
     "absent": "does not exist",
     "swapping": "is half restored: a restore is running, or was interrupted",
     "empty": "is empty",
@@ -39,24 +39,26 @@ def checks(context: EngineContext, cluster: ClusterRef) -> tuple[Check, ...]:
 
 
 def _until_failure(context: EngineContext, cluster: ClusterRef) -> Iterator[Check]:
+    """Yield the checks. An error ends them and becomes a final failed check."""
     try:
-        yield from _steps(context, cluster)
+        yield from _all_checks(context, cluster)
     except HastewardError as error:
         yield Check.failed("database", error)
 
 
-def _steps(context: EngineContext, cluster: ClusterRef) -> Iterator[Check]:
+def _all_checks(context: EngineContext, cluster: ClusterRef) -> Iterator[Check]:
+    """Yield the checks of the login, the client programs and the restore privileges for ``--db-type``."""
     wanted = choice(context.options)
     if wanted.db_type is DbType.POSTGRES:
-        yield from _postgresql(context, cluster, wanted)
+        yield from _postgresql_checks(context, cluster, wanted)
         return
     where = place(context, cluster, wanted)
     match wanted.db_type:
         case DbType.MYSQL | DbType.MARIADB:
-            found = mysql_server(context, cluster, wanted, where)
-            yield Check("database", f"{found.flavour} {found.version} answers to {found.user}")
-            yield Check("programs", f"{where} has {found.client} and {found.dumper}")
-            yield from mysql.restore_checks(context, found)
+            server = mysql_server(context, cluster, wanted, where)
+            yield Check("database", f"{server.flavour} {server.version} answers to {server.user}")
+            yield Check("programs", f"{where} has {server.client} and {server.dumper}")
+            yield from mysql.restore_checks(context, server)
         case DbType.MONGO:
             from hasteward_standalone.collect.mongo.rights import check_restore
 
@@ -64,12 +66,13 @@ def _steps(context: EngineContext, cluster: ClusterRef) -> Iterator[Check]:
             listing = client.listing(context)
             yield Check("database", f"MongoDB {listing.version} answers in {client}")
             yield check_programs(context, where, "mongodump", "mongorestore")
-            yield from filter(None, [check_restore(context, client, listing)])
+            if limitation := check_restore(context, client, listing):
+                yield limitation
         case DbType.FILES:
-            yield from _files(context, where, wanted)
+            yield from _directory_checks(context, where, wanted)
 
 
-def _postgresql(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> Iterator[Check]:
+def _postgresql_checks(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> Iterator[Check]:
     server = find_server(context, cluster, wanted)
     login = server.login
     yield Check("database", f"PostgreSQL {server.release.text} answers to {login.user}")
@@ -80,15 +83,18 @@ def _postgresql(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> 
     yield from restore_checks(context, login, usual_role_hosts(login))
 
 
-def _files(context: EngineContext, where: Place, wanted: Choice) -> Iterator[Check]:
-    troubles = {folder: measure(context, where, folder)[1] for folder in wanted.path}
-    all_empty = set(troubles.values()) == {"empty"}
-    for folder, trouble in troubles.items():
-        if trouble and not (trouble == "empty" and folder in wanted.may_be_empty and not all_empty):
-            verdict = Verdict.WARNING if trouble == "empty" and not all_empty else Verdict.PROBLEM
-            yield Check("database", f"directory {folder} in {where} {_TROUBLES[trouble]}", verdict)
-        else:
+def _directory_checks(context: EngineContext, where: Place, wanted: Choice) -> Iterator[Check]:
+    """Check that each directory can be backed up, and whether GNU tar is installed."""
+    obstacles = {folder: measure(context, where, folder).obstacle for folder in wanted.path}
+    all_empty = set(obstacles.values()) == {"empty"}
+    for folder, obstacle in obstacles.items():
+        # An empty directory can be saved as long as another directory has files.
+        is_tolerable = obstacle == "empty" and not all_empty
+        if not obstacle or (is_tolerable and folder in wanted.may_be_empty):
             yield Check("database", f"directory {folder} in {where} can be read")
+        else:
+            status = Verdict.WARNING if is_tolerable else Verdict.PROBLEM
+            yield Check("database", f"directory {folder} in {where} {_OBSTACLE_TEXTS[obstacle]}", status)
     if find_tar(context, where).gnu:
         yield Check("programs", f"{where} has GNU tar")
     else:

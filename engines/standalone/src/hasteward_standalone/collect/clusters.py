@@ -22,38 +22,46 @@ DATABASES = Resource(GROUP, "v1alpha1", PLURAL)
 
 
 def discover(context: EngineContext, namespace: str) -> Reading[tuple[FoundCluster, ...]]:
-    """The databases of `namespace`, or of all namespaces for ""."""
-    listed = list_clusters(context, DATABASES, namespace, _found)
-    return replace(listed, value=_named_apart(listed.value)) if isinstance(listed, Known) else listed
+    """List the declared databases of `namespace`, or of all namespaces if it is ""."""
+    listed = list_clusters(context, DATABASES, namespace, _declared_cluster)
+    return replace(listed, value=_with_unique_names(listed.value)) if isinstance(listed, Known) else listed
 
 
-def _named_apart(found: tuple[FoundCluster, ...]) -> tuple[FoundCluster, ...]:
-    """Several objects may have one target, for example for its database and its files. One keeps the target's
-    name: that which has this name itself, or else the oldest. The others go by their own.
+def _with_unique_names(databases: tuple[FoundCluster, ...]) -> tuple[FoundCluster, ...]:
+    """Return the databases sorted, with different cluster names for objects that have the same target.
+
+    A pod may have one object for its database and another for its files. The object that is named like the
+    target, or else the oldest, keeps the target's name. The others use their object's name.
     """
-    objects = [(one, one.declared_by) for one in found if one.declared_by]
-    objects.sort(key=lambda row: (row[1].name != row[0].cluster.name, str(row[1].created), row[1].name))
-    named: dict[ClusterRef, FoundCluster] = {}
-    apart = []
-    for one, declared in objects:
-        if one.problem or named.setdefault(one.cluster, one) is one:
-            apart.append(one)
+    ranked = []
+    for database in databases:
+        if declared := database.declared_by:
+            rank = (declared.name != database.cluster.name, str(declared.created), declared.name)
+            ranked.append((rank, database, declared.name))
+    name_holders: dict[ClusterRef, FoundCluster] = {}
+    unique = []
+    for _, database, object_name in sorted(ranked, key=lambda row: row[0]):
+        if database.problem or name_holders.setdefault(database.cluster, database) is database:
+            unique.append(database)
         else:
-            cluster = replace(one.cluster, name=declared.name)
-            apart.append(replace(one, cluster=cluster, options={**one.options, "pod": one.cluster.name}))
-    return tuple(sorted(apart, key=lambda one: (one.cluster.namespace, one.cluster.name)))
+            cluster = replace(database.cluster, name=object_name)
+            options = {**database.options, "pod": database.cluster.name}
+            unique.append(replace(database, cluster=cluster, options=options))
+    return tuple(sorted(unique, key=lambda database: (database.cluster.namespace, database.cluster.name)))
 
 
-def _found(body: Json) -> FoundCluster:
-    """The database, named after its pod, as on the command line. One on another host keeps the object's
+def _declared_cluster(body: Json) -> FoundCluster:
+    """Convert a StandaloneDatabase object into a cluster. An invalid spec becomes its `problem`.
+
+    The cluster is named after its pod, as on the command line. A database on another host keeps the object's
     name, because its pod only has the client programs.
     """
-    found = FoundCluster.of("standalone", DATABASES, body)
+    database = FoundCluster.of("standalone", DATABASES, body)
     try:
         spec = read(body)
-        cluster = replace(found.cluster, name=spec.target or found.cluster.name)
+        cluster = replace(database.cluster, name=spec.target or database.cluster.name)
     except InvalidInput as error:
-        return replace(found, problem=error.message)
+        return replace(database, problem=error.message)
     if spec.host:
-        return replace(found, options=spec.options() | {"pod": cluster.name})
-    return replace(found, cluster=cluster, options=spec.options())
+        return replace(database, options=spec.options() | {"pod": cluster.name})
+    return replace(database, cluster=cluster, options=spec.options())

@@ -1,10 +1,11 @@
-"""The names that hasteward has in a directory, what its scripts share, and the size of a directory."""
+"""Runs shell scripts on a directory, and defines the names that hasteward creates in it."""
 
 from __future__ import annotations
 
 import posixpath
 import re
 from collections.abc import Iterable, Iterator, Sequence
+from typing import NamedTuple
 
 from hasteward import EngineContext, Place, RunFailed, capture
 
@@ -12,19 +13,24 @@ from hasteward import EngineContext, Place, RunFailed, capture
 PREFIX = ".hasteward-"
 #: exists while a restore moves entries
 MARKER = f"{PREFIX}swap"
-#: The folder with the record of restores: all that a restore leaves is folders, which people's scripts skip.
-#: Its file has the run that has written it, and the record.
+#: The folder with the record of restores. A restore leaves only folders, because people's scripts skip them.
+#: The file in it holds the id of the run that wrote it, followed by the record.
 RECORD = f"{PREFIX}restores"
 RECORD_FILE = f"{RECORD}/{PREFIX}record"
-#: how the names of locks begin, and those of the folders with extracted and with replaced files
-LOCK, NEW, OLD = f"{PREFIX}lock-", f"{PREFIX}new-", f"{PREFIX}old-"
+#: the prefix of lock files
+LOCK = f"{PREFIX}lock-"
+#: the prefix of folders with extracted files
+NEW = f"{PREFIX}new-"
+#: the prefix of folders with replaced files
+OLD = f"{PREFIX}old-"
 #: for scripts: reads the next line of `path_lines` into $p
 NEXT_PATH = r"""next_path() {
   IFS= read -r p || return
   case $p in *\\*) p=$(printf '%b/' "$p") p=${p%/} ;; esac
 }
 """
-#: for scripts: rm would empty a mounted volume, and only root can delete what is in a read-only directory
+#: Defines the shell function `wipe`, which deletes a folder. It is needed because
+#: rm would empty a mounted volume, and only root can delete what is in a read-only directory
 WIPE = r"""unmounted() {
   [ -d "$1" ] && [ ! -L "$1" ] && [ -r /proc/self/mountinfo ] || return 0
   real=$(cd -P -- "$1" 2>/dev/null && pwd) || return 0
@@ -49,17 +55,17 @@ l=$(ls -A -- "$1") || exit 1
 echo 0"""
 _RESOLVE = r"""for p; do printf '%s\0' "$(readlink -f "$p" || readlink "$p")"; done 2>/dev/null"""
 #: so many paths fit into the URL of an exec
-_IN_A_URL = 30
+_PATHS_PER_EXEC = 30
 
 
 def path_lines(paths: Iterable[str]) -> bytes:
-    """A path on each line."""
+    """Encode paths for a script, one on each line, with backslashes and line breaks escaped."""
     text = "".join(path.replace("\\", "\\\\").replace("\n", "\\n") + "\n" for path in paths)
     return text.encode("utf-8", "surrogateescape")
 
 
 def paths_in(lines: str) -> tuple[str, ...]:
-    """The reverse of `path_lines`."""
+    """Decode the escaped paths that `path_lines` has written."""
     return tuple(
         re.sub(r"\\(.)", lambda escape: escape[1].replace("n", "\n"), line)
         for line in lines.split("\n")
@@ -68,12 +74,15 @@ def paths_in(lines: str) -> tuple[str, ...]:
 
 
 def shown(name: str) -> str:
-    """A name for messages and for the manifest, which have to be UTF-8."""
+    """Escape the bytes of a file name that are not UTF-8, so that messages and the manifest can hold it."""
     return name.encode("utf-8", "surrogateescape").decode("utf-8", "backslashreplace")
 
 
 def ask(context: EngineContext, where: Place, script: str, folder: str, *words: str) -> str:
-    """The output of a script that reads `folder`. Raises RunFailed."""
+    """Run a read-only script with `folder` and `words` as its arguments, and return its output.
+
+    Raise RunFailed if the script fails.
+    """
     answer = capture(context, where, ["sh", "-c", script, "sh", folder, *words])
     if answer.exit_status != 0:
         raise RunFailed(f"{folder} in {where} cannot be read: {answer.stderr.strip()}", code="files.unread")
@@ -83,24 +92,24 @@ def ask(context: EngineContext, where: Place, script: str, folder: str, *words: 
 def among(
     context: EngineContext, where: Place, test: str, folder: str, paths: Sequence[str]
 ) -> Iterator[str]:
-    """The paths for which the script `test` succeeds. It runs in `folder`, with a path in $p."""
+    """Yield the paths for which the shell code `test` succeeds. It runs in `folder`, with the path in $p."""
     script = f'cd -- "$1" && shift || exit; n=0; for p; do ( {test}\n) && echo $n; n=$((n + 1)); done'
-    for start in range(0, len(paths), _IN_A_URL):
-        some = paths[start : start + _IN_A_URL]
-        yield from (some[int(number)] for number in ask(context, where, script, folder, *some).split())
+    for start in range(0, len(paths), _PATHS_PER_EXEC):
+        batch = paths[start : start + _PATHS_PER_EXEC]
+        yield from (batch[int(number)] for number in ask(context, where, script, folder, *batch).split())
 
 
 def resolved(context: EngineContext, where: Place, paths: Sequence[str]) -> Iterator[str]:
-    """Each of these absolute paths with its links resolved, also if it leads to nothing."""
-    for start in range(0, len(paths), _IN_A_URL):
-        some = paths[start : start + _IN_A_URL]
-        targets = ask(context, where, _RESOLVE, *some).split("\0")[:-1]
-        for path, target in zip(some, targets, strict=True):
+    """Yield each absolute path with its symbolic links resolved, even if the target does not exist."""
+    for start in range(0, len(paths), _PATHS_PER_EXEC):
+        batch = paths[start : start + _PATHS_PER_EXEC]
+        targets = ask(context, where, _RESOLVE, *batch).split("\0")[:-1]
+        for path, target in zip(batch, targets, strict=True):
             yield posixpath.normpath(posixpath.join(posixpath.dirname(path), target)) if target else path
 
 
 def change(context: EngineContext, where: Place, argv: Sequence[str], failure: str, hint: str = "") -> bytes:
-    """The output of a command of a restore. Raises RunFailed with `failure` and the command's own words."""
+    """Run a command of a restore and return its output. Raise RunFailed with `failure` and its stderr."""
     answer = capture(context, where, argv)
     if answer.exit_status != 0:
         raise RunFailed(f"{failure}: {answer.stderr.strip()}", hint=hint, code="restore.files")
@@ -108,22 +117,31 @@ def change(context: EngineContext, where: Place, argv: Sequence[str], failure: s
 
 
 def require_readable(context: EngineContext, where: Place, folders: Sequence[str]) -> None:
-    """Raise RunFailed for a directory that is missing or closed: it would seem to have nothing kept."""
+    """Raise RunFailed if a directory is missing or unreadable, because it would seem to have no kept data."""
     for folder in folders:
         ask(context, where, 'cd -- "$1" && ls >/dev/null', folder)
 
 
 def wiping(folder: str) -> list[str]:
-    """The command that deletes a folder of ours."""
+    """Return the command that deletes one of hasteward's folders, unless something is mounted in it."""
     return ["sh", "-c", WIPE + 'wipe "$1"', "sh", folder]
 
 
-def measure(context: EngineContext, where: Place, folder: str, *, sized: bool = True) -> tuple[int, str]:
-    """The size in bytes if `sized`, and what prevents a backup: ``absent``, ``swapping``, ``empty`` or ""."""
-    answer = capture(context, where, ["sh", "-c", _MEASURE, "sh", folder, MARKER, PREFIX, "sized" * sized])
-    said = answer.stdout.decode().strip()
-    if said in {"absent", "swapping", "empty"}:
-        return 0, said
-    if not said.isdigit():
+class Measurement(NamedTuple):
+    """The size of a directory in bytes, and what prevents its backup."""
+
+    size: int
+    #: ``absent``, ``swapping`` or ``empty``; "" if the directory has entries and can be saved
+    obstacle: str
+
+
+def measure(context: EngineContext, where: Place, folder: str, *, sized: bool = True) -> Measurement:
+    """Find out whether a directory can be saved, and its size. Without `sized`, the size is 0."""
+    size_flag = "sized" if sized else ""
+    answer = capture(context, where, ["sh", "-c", _MEASURE, "sh", folder, MARKER, PREFIX, size_flag])
+    output = answer.stdout.decode().strip()
+    if output in {"absent", "swapping", "empty"}:
+        return Measurement(size=0, obstacle=output)
+    if not output.isdigit():
         raise RunFailed(f"{folder} in {where} cannot be read: {answer.stderr.strip()}", code="files.unread")
-    return int(said) * 1024, ""
+    return Measurement(size=int(output) * 1024, obstacle="")

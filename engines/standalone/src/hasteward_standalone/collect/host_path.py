@@ -17,9 +17,9 @@ printf '\0%s\0' "$PWD" && cat {_MOUNTS}"""
 
 
 def host_path(context: EngineContext, where: Place, path: str) -> str | None:
-    """The path here of the file `path` in `where`; None if we cannot reach it.
+    """Return the path on this machine of the file `path` in a container; None if it cannot be reached.
 
-    Kernel, device and inode prove that it is the same file, and that the same files are beside it.
+    The kernel's boot id, the device and the inodes prove that it is the same file in the same directory.
     """
     if not isinstance(where, HostRef):
         return None
@@ -37,8 +37,9 @@ def host_path(context: EngineContext, where: Place, path: str) -> str | None:
 
 
 def _candidates(file: Path, mounts: str) -> Iterator[Path]:
-    ours = list(_mounts(os.fsdecode(Path(_MOUNTS).read_bytes())))
-    for device, root, point in _mounts(mounts):
+    """Yield the paths at which this machine may see a container's `file`, given the container's mountinfo."""
+    ours = list(_parse_mountinfo(os.fsdecode(Path(_MOUNTS).read_bytes())))
+    for device, root, point in _parse_mountinfo(mounts):
         if file.is_relative_to(point):
             on_device = root / file.relative_to(point)
             for our_device, our_root, our_point in ours:
@@ -46,8 +47,11 @@ def _candidates(file: Path, mounts: str) -> Iterator[Path]:
                     yield our_point / on_device.relative_to(our_root)
 
 
-def _mounts(mountinfo: str) -> Iterator[tuple[str, Path, Path]]:
-    """Of each mount: the device, the directory on it, and where that is mounted."""
+def _parse_mountinfo(mountinfo: str) -> Iterator[tuple[str, Path, Path]]:
+    """Yield the device, the directory on that device, and the mount point of each mount.
+
+    A line of mountinfo begins like ``36 35 98:0 /volumes/app /data rw``.
+    """
     for line in filter(None, mountinfo.split("\n")):
         device, root, point = map(unescaped, line.split(" ")[2:5])
         yield device, Path(root), Path(point)

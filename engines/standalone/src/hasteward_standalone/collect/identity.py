@@ -33,20 +33,21 @@ def identify(context: EngineContext, cluster: ClusterRef) -> Identity | None:
     if wanted.db_type is DbType.POSTGRES:
         login = find_server(context, cluster, wanted).login
         where = login.place
-        found = read_postgresql(context, login)
+        identity = read_postgresql(context, login)
     else:
         from hasteward_sql.mysql.identity import read_identity as read_mysql
 
         where = place(context, cluster, wanted)
-        found = read_mysql(context, mysql_server(context, cluster, wanted, where))
+        identity = read_mysql(context, mysql_server(context, cluster, wanted, where))
     if wanted.db_host:
-        return found  # one pod with client programs may serve many servers
+        return identity  # one pod with client programs may serve many servers
     if wanted.selector:
-        return found  # some operators give each member a StatefulSet of its own
-    return replace(found, identifiers={**found.identifiers, **_owner(context, where)})
+        return identity  # some operators give each member a StatefulSet of its own
+    return replace(identity, identifiers={**identity.identifiers, **_stateful_set_identifier(context, where)})
 
 
-def _owner(context: EngineContext, where: Place) -> dict[str, str]:
+def _stateful_set_identifier(context: EngineContext, where: Place) -> dict[str, str]:
+    """Return the UID of the pod's StatefulSet as an identifier; empty if there is no such owner."""
     if not isinstance(where, PodRef):
         return {}
     pods = context.kubernetes.list(PODS, where.namespace)

@@ -15,7 +15,7 @@ from hasteward_standalone.collect.files import PREFIX
 from hasteward_standalone.collect.outline import SERVER_FILES, Outline
 from hasteward_standalone.facts.patterns import Patterns
 
-#: The directories, an empty name, then all else. Names that cannot be read are left to whoever needs them.
+#: Prints the directories, an empty name, then all other entries. Unreadable entries are not reported here.
 _FIND = f"""cd -- "$1" && find . -prune -print0 || exit
 find . -name '{PREFIX}*' -prune -o -type d -print0 2>/dev/null
 printf '\\0'
@@ -27,7 +27,7 @@ _ACL_ENTRIES = 10_000
 
 
 def is_here(where: Place) -> bool:
-    """Whether this process sees the same files, with the same rights."""
+    """Return whether this process sees the same files as commands in `where`, with the same permissions."""
     return isinstance(where, HostRef) and (where.scratch or not where.prefix)
 
 
@@ -39,29 +39,37 @@ class Finder:
     where: Place
     algorithm: Algorithm
 
-    def each(self, folder: str, take: Callable[[str, bool], object]) -> None:
-        """Call `take` with each path below `folder` that is not ours, and whether it is a directory."""
-        rest, directories = b"", True
+    def walk(self, folder: str, take: Callable[[str, bool], object]) -> None:
+        """Call ``take(path, is_directory)`` for each path below `folder`, except hasteward's own files."""
+        unfinished_name = b""
+        is_directory = True
 
         def write(data: bytes | memoryview) -> None:
-            nonlocal rest, directories
-            *names, rest = (rest + data).split(b"\0")
+            """Split the next chunk of find's output into names, and pass them to `take`."""
+            nonlocal unfinished_name, is_directory
+            *names, unfinished_name = (unfinished_name + data).split(b"\0")
             for name in names:
-                directories = directories and bool(name)
-                if name.startswith(b"./"):
-                    take(name[2:].decode("utf-8", "surrogateescape"), directories)
+                if not name:  # the separator between the directories and the other entries
+                    is_directory = False
+                elif name.startswith(b"./"):
+                    take(name[2:].decode("utf-8", "surrogateescape"), is_directory)
 
-        argv, what = ["sh", "-c", _FIND, "sh", folder], f"the list of the files in {folder}"
+        argv = ["sh", "-c", _FIND, "sh", folder]
+        what = f"the list of the files in {folder}"
         download(self.context, self.where, argv, write, what=what, algorithm=self.algorithm)
 
     def all(self, folder: str) -> dict[str, bool]:
-        """Every path below `folder`, and whether it is a directory."""
-        found: dict[str, bool] = {}
-        self.each(folder, found.__setitem__)
-        return found
+        """Return every relative path below `folder`, mapped to whether it is a directory."""
+        listing: dict[str, bool] = {}
+        self.walk(folder, listing.__setitem__)
+        return listing
 
 
 def _add_owners(outline: Outline, path: str, status: os.stat_result, entry_count: int) -> None:
+    """Record an entry's owner, and the users and groups in its ACLs.
+
+    To keep large trees fast, the ACLs of files are read only for the first entries.
+    """
     outline.owners.add((status.st_uid, status.st_gid))
     if entry_count <= _ACL_ENTRIES or stat.S_ISDIR(status.st_mode):
         outline.owners |= acl_owners(path, status)
@@ -70,12 +78,14 @@ def _add_owners(outline: Outline, path: str, status: os.stat_result, entry_count
 def local_files(
     folder: str, exclude: Patterns, excluded: list[str], nested: set[str], outline: Outline
 ) -> Iterator[tuple[str, os.stat_result]]:
-    """The regular files below a directory of this machine. What matches `exclude` is added to `excluded`,
-    and subdirectories with files of ours to `nested`. `outline` is filled in on the way.
+    """Yield the relative path and the status of each regular file below a directory of this machine.
 
-    What cannot be read is passed over: restic reports it.
+    The walk also fills three arguments: `excluded` gets the paths that match `exclude`, `nested` the
+    subdirectories that contain hasteward's own files, and `outline` the inodes, links, owners and server
+    files. Unreadable entries are skipped, because restic reports them.
     """
-    waiting, outline.time = [""], int(time.time())
+    outline.time = int(time.time())
+    waiting = [""]
     entry_count = 0
     while waiting:
         below = waiting.pop()

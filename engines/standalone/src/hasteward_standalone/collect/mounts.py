@@ -14,7 +14,7 @@ from pathlib import PurePosixPath
 from hasteward import EngineContext, Place, RunFailed, capture
 from hasteward_standalone.collect.files import PREFIX
 
-#: belongs to the file system; where it is closed to the user, it is as fixed as a mount
+#: It belongs to the file system. If the user cannot read it, it stays in place like a mount.
 LOST = "lost+found"
 _LIST = f"""cd -- "$1" && pwd -P || exit 0
 [ -d {LOST} ] && [ ! -r {LOST} ] && [ ! -O {LOST} ] && echo {LOST}
@@ -41,7 +41,10 @@ class Part:
 
 @dataclass(frozen=True, slots=True)
 class Parts:
-    """A saved directory. `left` are not replaced: mounted files, read-only volumes, a closed lost+found."""
+    """A saved directory, divided into the `parts` that are swapped separately.
+
+    The paths in `left` are not replaced: mounted files, read-only volumes, and an unreadable lost+found.
+    """
 
     folder: str
     parts: tuple[Part, ...]
@@ -49,62 +52,89 @@ class Parts:
 
     @property
     def closed(self) -> bool:
-        """Whether it has a lost+found that the user cannot read."""
+        """Whether the directory has a lost+found that the user cannot read."""
         return str(PurePosixPath(self.folder, LOST)) in self.left
 
     @property
     def volumes(self) -> tuple[str, ...]:
         """The volumes inside the directory."""
-        return tuple(one.path for one in self.parts if one.volume)
+        return tuple(part.path for part in self.parts if part.volume)
 
     @property
     def mounts(self) -> tuple[str, ...]:
-        """All that is mounted inside the directory, also for reading only."""
+        """The paths of all mounts inside the directory, including read-only mounts."""
         return (*self.volumes, *(path for path in self.left if path != f"{self.folder}/{LOST}"))
 
 
 def find_parts(context: EngineContext, where: Place, folder: str, staying: Sequence[str] = ()) -> Parts:
-    """The parts of a directory, each before the parts below it. No volume in `staying` is one."""
-    answer = capture(context, where, ["sh", "-c", _LIST, "sh", folder])
-    real, *lines = answer.stdout.decode("utf-8", "surrogateescape").splitlines() or [""]
-    live = (mount for mount in _below(real, lines) if not mount.startswith(PREFIX))
-    outermost = (next((path for path in staying if _inside(mount, path)), mount) for mount in live)
-    mounts = sorted({*outermost, *({LOST} & set(lines))})
+    """Divide a directory at its mounts into parts, each listed before the parts below it.
+
+    `staying` are relative paths that a restore leaves alone, so a volume there does not become a part.
+    """
+    mounts = _read_mounts(context, where, folder, staying)
     if not mounts:
         return Parts(folder, (Part(folder, "", volume=False),))
-    paths = [str(PurePosixPath(folder, one)) for one in mounts]
+    paths = [str(PurePosixPath(folder, mount)) for mount in mounts]
     kinds = capture(context, where, ["sh", "-c", _KINDS, "sh", *paths]).stdout.decode().split()
     if len(kinds) != len(mounts):
         raise RunFailed(f"the mounts in {folder} could not be read", code="files.unread")
-    volumes = {one for one, kind in zip(mounts, kinds, strict=True) if kind == "folder"} - set(staying)
-    # mounts below one that is not replaced are not replaced either
-    fixed = {one for one in mounts if one not in volumes}
-    volumes = {one for one in volumes if not any(_inside(one, other) for other in fixed)}
-    above = {str(parent) for one in {*volumes, *fixed} for parent in PurePosixPath(one).parents} - {"."}
-    above = {one for one in above if not any(_inside(one, other) or one == other for other in fixed)}
-    stays = [path.rpartition("/") for path in sorted(volumes | above | fixed)]
-    parts = tuple(
-        Part(
-            path=str(PurePosixPath(folder, below)) if below else folder,
-            below=below,
-            volume=below in volumes,
-            stay="/" + "".join(f"{name}/" for parent, _, name in stays if parent == below),
-        )
-        for below in ["", *sorted(volumes | above)]
-    )
-    return Parts(folder, parts, tuple(str(PurePosixPath(folder, one)) for one in sorted(fixed)))
+    writable = {mount for mount, kind in zip(mounts, kinds, strict=True) if kind == "folder"}
+    replaceable = writable - set(staying)
+    return _divide(folder, replaceable, fixed=set(mounts) - replaceable)
+
+
+def _read_mounts(context: EngineContext, where: Place, folder: str, staying: Sequence[str]) -> list[str]:
+    """Return the relative paths of the mounts in `folder`, and of an unreadable lost+found.
+
+    A mount inside a `staying` path is represented by that path. Mounts in hasteward's folders are ignored.
+    """
+    answer = capture(context, where, ["sh", "-c", _LIST, "sh", folder])
+    real, *lines = answer.stdout.decode("utf-8", "surrogateescape").splitlines() or [""]
+    mounts = set()
+    for mount in _mount_points_below(real, lines):
+        if not mount.startswith(PREFIX):
+            enclosing = [path for path in staying if _is_inside(mount, path)]
+            mounts.add(enclosing[0] if enclosing else mount)
+    if LOST in lines:
+        mounts.add(LOST)
+    return sorted(mounts)
+
+
+def _divide(folder: str, replaceable: set[str], *, fixed: set[str]) -> Parts:
+    """Build a part for `folder`, for each `replaceable` volume, and for each directory above a mount.
+
+    The `fixed` mounts are not replaced, and neither is anything below them. Both sets hold relative paths.
+    """
+
+    def is_fixed(path: str) -> bool:
+        return path in fixed or any(_is_inside(path, mount) for mount in fixed)
+
+    volumes = {mount for mount in replaceable if not is_fixed(mount)}
+    parents: set[str] = set()
+    for mount in volumes | fixed:
+        parents.update(map(str, PurePosixPath(mount).parents))
+    parents = {path for path in parents if path != "." and not is_fixed(path)}
+    unmoved = [path.rpartition("/") for path in sorted(volumes | parents | fixed)]
+    parts = []
+    for below in ["", *sorted(volumes | parents)]:
+        path = str(PurePosixPath(folder, below)) if below else folder
+        stay = "/" + "".join(f"{name}/" for parent, _, name in unmoved if parent == below)
+        parts.append(Part(path, below, volume=below in volumes, stay=stay))
+    left = tuple(str(PurePosixPath(folder, mount)) for mount in sorted(fixed))
+    return Parts(folder, tuple(parts), left)
 
 
 def unescaped(path: str) -> str:
-    """A path of mountinfo, which has spaces and the like in octal."""
-    return _OCTAL.sub(lambda found: chr(int(found[1], 8)), path)
+    """Decode a path from mountinfo, which writes spaces and similar characters in octal."""
+    return _OCTAL.sub(lambda escape: chr(int(escape[1], 8)), path)
 
 
-def _below(real: str, lines: list[str]) -> list[str]:
+def _mount_points_below(real: str, lines: list[str]) -> list[str]:
+    """Return the mount points below the directory `real`, relative to it. A line is ``PATH OPTIONS``."""
     prefix = real.rstrip("/") + "/"
     paths = [unescaped(line.split(" ")[0]) for line in lines]
     return [path.removeprefix(prefix) for path in paths if path.startswith(prefix) and path != prefix]
 
 
-def _inside(path: str, other: str) -> bool:
+def _is_inside(path: str, other: str) -> bool:
     return path.startswith(f"{other}/")

@@ -30,7 +30,11 @@ _SHARED = ("/home", "/usr/share", "/var/cache", *_CONTAINER_STORAGE)
 
 
 def restores(settings: Mapping[str, Value], manifest: Manifest) -> list[dict[str, Value]]:
-    """The options of the restores of one cluster: its data in place, system directories beside."""
+    """Return the options of each restore that brings one cluster back on a new host.
+
+    Data is restored in place. System directories go to a separate folder, because they would break the newly
+    installed system.
+    """
     prefix = shlex.split(str(settings.get("via") or ""))
     if settings.get("db_type") != DbType.FILES or "exec" in prefix:  # a container's /etc is a volume
         return [{}]
@@ -42,6 +46,7 @@ def restores(settings: Mapping[str, Value], manifest: Manifest) -> list[dict[str
     data = [path for path in paths if path not in system and path not in volumes]
 
     def options_for(selected: Sequence[str]) -> dict[str, Value]:
+        """Return the options that restore the `selected` directories. Container storage keeps its ids."""
         options: dict[str, Value] = {}
         if len(selected) < len(paths):
             options["path"] = tuple(selected)
@@ -58,7 +63,7 @@ def restores(settings: Mapping[str, Value], manifest: Manifest) -> list[dict[str
 
 
 def is_system_directory(path: str) -> bool:
-    """Whether replacing the directory could cost this machine its disks, programs or logins."""
+    """Return whether replacing the directory could cost this machine its disks, programs or logins."""
     keys = (Path(account.pw_dir, ".ssh/authorized_keys") for account in pwd.getpwall())
     needed = [*map(Path, _SYSTEM + _SHARED), *filter(os.path.exists, keys)]
     for directory in (Path(path), Path(os.path.realpath(path))):
@@ -70,5 +75,5 @@ def is_system_directory(path: str) -> bool:
 
 
 def is_container_storage(path: str) -> bool:
-    """Whether the ids of the files in the directory are those of containers."""
+    """Return whether the ids of the files in the directory are those of containers."""
     return any(Path(path).is_relative_to(storage) for storage in _CONTAINER_STORAGE)

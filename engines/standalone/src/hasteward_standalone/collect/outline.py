@@ -33,9 +33,11 @@ _LINE = re.compile(r"^(?:(\S+) )?\./(.+)$", re.MULTILINE)
 
 @dataclass(slots=True)
 class Outline:
-    """A directory at `time`, in seconds of its own machine. Paths are absolute, and not excluded.
+    """The structure of a directory at `time`, which is in seconds on the directory's machine.
 
-    `inodes` are those of its subdirectories. `links` are relative to it, and only known for a tree.
+    `inodes` maps the absolute path of each subdirectory to ``device:inode``. `server_files` are the absolute
+    paths of files that mark a database's data directory. `links` are relative, and only known for a directory
+    of this machine. Excluded paths are left out.
     """
 
     time: int = 0
@@ -49,37 +51,46 @@ class Outline:
 def read_outline(
     context: EngineContext, where: Place, folder: str, exclude: Patterns, algorithm: Algorithm
 ) -> Outline:
-    """For a stream. That of a tree comes with `local_files`."""
-    output, argv = bytearray(), ["sh", "-c", _LIST, "sh", folder]
+    """Read the subdirectories and database server files of a directory that is saved as a tar.
+
+    For a directory that restic reads itself, `local_files` fills the outline instead.
+    """
+
+    def inodes_by_path(lines: str) -> dict[str, str]:
+        """Parse lines such as ``2049:131 ./uploads``, whose inode is optional. Skip excluded paths."""
+        return {
+            f"{folder}/{path}": inode for inode, path in _LINE.findall(lines) if not exclude.matches(path)
+        }
+
+    output = bytearray()
+    argv = ["sh", "-c", _LIST, "sh", folder]
     download(context, where, argv, output.extend, what=f"the folders of {folder}", algorithm=algorithm)
-    time, *lists = output.decode("utf-8", "surrogateescape").split("\0")
-    inodes, server_files = (
-        {f"{folder}/{path}": inode for inode, path in _LINE.findall(lines) if not exclude.matches(path)}
-        for lines in lists
-    )
-    return Outline(int(time or 0), inodes, set(server_files))
+    time, directories, server_files = output.decode("utf-8", "surrogateescape").split("\0")
+    return Outline(int(time or 0), inodes_by_path(directories), set(inodes_by_path(server_files)))
 
 
 def moved_folders(
     context: EngineContext, where: Place, before: Sequence[Outline], after: Sequence[Outline]
 ) -> list[str]:
-    """The new paths of the folders that were renamed in between, and so may have been read under no name.
+    """Return the new paths of the folders that were renamed during a backup, which may have missed them.
 
-    Only one with a file from before counts: a temporary folder often gets the inode of a deleted one.
+    A folder counts only if it has a file from before the backup, because a temporary folder often gets the
+    inode of a deleted folder.
     """
-    earlier = {path: inode for outline in before for path, inode in outline.inodes.items()}
-    known = set(earlier.values())
-    renamed = {
-        path
-        for outline in after
-        for path, inode in outline.inodes.items()
-        if inode in known and earlier.get(path) != inode
-    }
+    earlier: dict[str, str] = {}
+    for outline in before:
+        earlier |= outline.inodes
+    known_inodes = set(earlier.values())
+    renamed = set()
+    for outline in after:
+        for path, inode in outline.inodes.items():
+            if inode in known_inodes and earlier.get(path) != inode:
+                renamed.add(path)
     outermost = sorted(path for path in renamed if path.rpartition("/")[0] not in renamed)
     return list(among(context, where, _HAS_OLDER_FILE.format(time=before[0].time), "/", outermost))
 
 
 def live_servers(context: EngineContext, where: Place, outline: Outline) -> Iterator[tuple[str, str]]:
-    """The data directories of servers that were not shut down, each with its ``--db-type``."""
+    """Yield the data directory and the ``--db-type`` of each server that was not shut down."""
     for file in map(PurePosixPath, among(context, where, _IN_USE, "/", sorted(outline.server_files))):
         yield str(file.parent), SERVER_FILES[file.name]

@@ -7,7 +7,7 @@ import pwd
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 
-#: the key of the catalog for `named`
+#: the key of the catalog for the names and ids of the owners
 OWNERS = "owners"
 #: the kinds of owners
 USER, GROUP = "user", "group"
@@ -24,15 +24,19 @@ class ChangedOwner:
 
 
 def named(owners: Collection[tuple[int, int]]) -> dict[str, dict[str, int]]:
-    """The users and groups of these pairs of numbers, as far as they have names on this machine."""
-    return {
-        USER: {name: uid for uid, _ in owners if (name := name_of(USER, uid))},
-        GROUP: {name: gid for _, gid in owners if (name := name_of(GROUP, gid))},
-    }
+    """Return the ids in these (uid, gid) pairs by kind and name. Ids without a name here are left out."""
+    users = {}
+    groups = {}
+    for uid, gid in owners:
+        if user := name_of(USER, uid):
+            users[user] = uid
+        if group := name_of(GROUP, gid):
+            groups[group] = gid
+    return {USER: users, GROUP: groups}
 
 
 def changed_owners(saved: Mapping[str, Mapping[str, int]]) -> list[ChangedOwner]:
-    """The `named` owners of a backup that have another id on this machine, or do not exist here."""
+    """Return the owners in a backup that have another id on this machine, or do not exist here."""
     owners = []
     for kind, ids in saved.items():
         for name, saved_id in sorted(ids.items()):
@@ -43,7 +47,7 @@ def changed_owners(saved: Mapping[str, Mapping[str, int]]) -> list[ChangedOwner]
 
 
 def name_of(kind: str, number: int) -> str:
-    """The name of a user or group on this machine; "" if the id is unused."""
+    """Return the name of a user or group on this machine; "" if the id is unused."""
     try:
         return pwd.getpwuid(number).pw_name if kind == USER else grp.getgrgid(number).gr_name
     except KeyError:

@@ -54,7 +54,7 @@ _Answers = Mapping[str, _Answer | HastewardError]
 
 
 def find_server(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> Server:
-    """Log in to the server of this run. Raises Refused unless several members have exactly one primary.
+    """Log in to the server of this run. Raise Refused unless several members have exactly one primary.
 
     The primary is chosen once, so that a run never checks one server and then changes another.
     """
@@ -84,7 +84,7 @@ def find_server(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> 
 
 def standby_reason(context: EngineContext, cluster: ClusterRef) -> str | None:
     """Return a sentence that says whose standby the server is, or None for a primary."""
-    context = _impatient(context)
+    context = _with_short_stall_timeout(context)
     server = find_server(context, cluster, choice(context.options))
     if not server.in_recovery:
         return None
@@ -92,6 +92,7 @@ def standby_reason(context: EngineContext, cluster: ClusterRef) -> str | None:
 
 
 def _members(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> dict[str, _Connect]:
+    """Return a login function for each pod of ``--selector`` or each host of ``--db-host``, by name."""
     if wanted.selector:
         pods = selected_pods(context, cluster, wanted.selector)
         return {pod["metadata"]["name"]: partial(_connect_in_pod, cluster, wanted, pod) for pod in pods}
@@ -100,6 +101,7 @@ def _members(context: EngineContext, cluster: ClusterRef, wanted: Choice) -> dic
 
 
 def _connect(cluster: ClusterRef, wanted: Choice, where: Place, context: EngineContext) -> Server:
+    """Log in to PostgreSQL. `context` comes last, so that the other arguments can be bound first."""
     return postgresql_server(context, cluster, wanted, where)
 
 
@@ -109,7 +111,7 @@ def _connect_in_pod(cluster: ClusterRef, wanted: Choice, pod: Json, context: Eng
     return postgresql_server(context, cluster, wanted, container_of(cluster, pod, wanted))
 
 
-def _impatient(context: EngineContext) -> EngineContext:
+def _with_short_stall_timeout(context: EngineContext) -> EngineContext:
     stall_seconds = min(_STALL_SECONDS, context.tuning.stall_seconds)
     return replace(context, tuning=replace(context.tuning, stall_seconds=stall_seconds))
 
@@ -117,11 +119,12 @@ def _impatient(context: EngineContext) -> EngineContext:
 def _ask_all(context: EngineContext, members: Mapping[str, _Connect]) -> _Answers:
     """Ask the members at the same time, so that several members that hang cost only one timeout."""
     with ThreadPoolExecutor(_AT_ONCE) as pool:
-        answers = pool.map(partial(_ask, _impatient(context)), members.values())
+        answers = pool.map(partial(_ask, _with_short_stall_timeout(context)), members.values())
         return dict(zip(members, answers, strict=True))
 
 
 def _ask(context: EngineContext, connect: _Connect) -> _Answer | HastewardError:
+    """Log in to a member and read its role. An error is returned, so that the other members still count."""
     try:
         server = connect(context)
         return _Answer(server, read_role(context, server))
@@ -160,7 +163,8 @@ def _primary_sibling(
 
     The pods may also be unrelated servers, or all be standbys. Then the name stands for the first pod.
     """
-    name, where = wanted.pod or cluster.name, first.login.place
+    name = wanted.pod or cluster.name
+    where = first.login.place
     if not first.in_recovery or wanted.db_host or not isinstance(where, PodRef) or where.name != f"{name}-0":
         return None
     siblings: dict[str, _Connect] = {}
@@ -176,6 +180,7 @@ def _primary_sibling(
 
 
 def _require_still_primary(context: EngineContext, primary: Server) -> None:
+    """Raise Refused if the chosen primary has become a standby, or another server answers in its place."""
     in_recovery, system_id = state_of(context, primary.login)
     if in_recovery or system_id != primary.system_id:
         raise Refused(

@@ -16,7 +16,7 @@ from hasteward_standalone.collect.files import LOCK, MARKER, NEW, PREFIX, RECORD
 from hasteward_standalone.facts.patterns import escaped
 
 BOOT = "/proc/sys/kernel/random/boot_id"
-_OF_RESTIC = ("config", "data", "index", "keys", "locks", "snapshots")
+_RESTIC_ENTRIES = ("config", "data", "index", "keys", "locks", "snapshots")
 #: prints what each path is, and the path
 _LOOK = rf"""for p; do
   d=${{p%/*}}
@@ -52,7 +52,7 @@ _ABOVE = rf"""cd -P -- "$1" 2>/dev/null || exit 0
 d=$PWD
 while [ -n "$d" ]; do
   name=${{d##*/}} d=${{d%/*}}
-  case $name in {"|".join(_OF_RESTIC)}) ;; *) continue ;; esac
+  case $name in {"|".join(_RESTIC_ENTRIES)}) ;; *) continue ;; esac
   [ -f "$d/config" ] && [ -d "$d/keys" ] && [ -d "$d/snapshots" ] && printf %s "${{d:-/}}" && break
 done
 exit 0"""
@@ -60,60 +60,86 @@ exit 0"""
 
 @dataclass(frozen=True, slots=True)
 class Found:
-    """Relative to the directory: what is `needed`, and the `nested` directories that were restored."""
+    """The result of a search, as paths relative to the searched directory.
+
+    `needed` are repositories and other files that hasteward needs. `nested` are subdirectories that have
+    restores of their own.
+    """
 
     needed: tuple[str, ...]
     nested: tuple[str, ...]
 
     @property
     def staying(self) -> list[str]:
-        """What is needed among the live files. A kept folder of a subdirectory counts as one entry."""
+        """The outermost live paths that a restore must leave in place, because hasteward needs them.
+
+        A path in a ``.hasteward-*`` folder of a subdirectory is represented by that folder. Such folders at
+        the top are not live, and are left out.
+        """
         paths = set()
         for path in self.needed:
-            above, ours, rest = f"/{path}".partition(f"/{PREFIX}")
-            if above:
-                paths.add(above[1:] + ours + rest.partition("/")[0])
+            parent, own_prefix, rest = f"/{path}".partition(f"/{PREFIX}")
+            if parent:
+                paths.add(parent[1:] + own_prefix + rest.partition("/")[0])
         return sorted(path for path in paths if not any(path.startswith(f"{other}/") for other in paths))
 
 
 def search(context: EngineContext, where: Place, folder: str) -> Found:
-    """Walk `folder`, which may be missing. Links are not followed."""
-    own = dict(_identified(context.own_paths())) if isinstance(where, HostRef) else {}
-    names = sorted({"keys", RECORD, MARKER, *filter(None, own.values())})
-    tests = ["-name", f"{LOCK}*", *(word for name in names for word in ("-o", "-name", escaped(name)))]
-    tests += [word for identity in own for word in ("-o", "-inum", identity.partition(":")[2])]
-    boot, *fields, _ = ask(context, where, _SEARCH, folder, _LOOK, f"/{'/'.join(names)}/", *tests).split("\0")
+    """Search `folder` for repositories, hasteward's own files, and subdirectories that were restored.
+
+    The directory may be missing. Symbolic links are not followed.
+    """
+    own_files = dict(_inodes_and_names(context.own_paths())) if isinstance(where, HostRef) else {}
+    names = sorted({"keys", RECORD, MARKER, *own_files.values()} - {""})
+    tests = _find_tests(names, own_files)
+    output = ask(context, where, _SEARCH, folder, _LOOK, f"/{'/'.join(names)}/", *tests)
+    boot_id, *fields, _ = output.split("\0")
     with contextlib.suppress(OSError):
-        if boot and boot != Path(BOOT).read_text(encoding="ascii").strip():
-            own = {}
+        if boot_id and boot_id != Path(BOOT).read_text(encoding="ascii").strip():
+            own_files = {}  # our inodes mean nothing on another machine
     needed: set[str] = set()
     nested = set()
     for kind, path in zip(fields[::2], fields[1::2], strict=True):
+        relative = path[len("./") :]
         if path == ".":
-            needed.update(_OF_RESTIC if kind == "repository" else ())
-        elif kind == "repository" or kind in own:
-            needed.add(path[2:])
+            if kind == "repository":
+                needed.update(_RESTIC_ENTRIES)
+        elif kind == "repository" or kind in own_files:
+            needed.add(relative)
         elif kind == "restored" and f"/{PREFIX}" not in path:
-            nested.add(path[2:])
+            nested.add(relative)
     return Found(tuple(sorted(needed)), tuple(sorted(nested)))
 
 
+def _find_tests(names: Iterable[str], identities: Iterable[str]) -> list[str]:
+    """Return the arguments of find that match lock files, these names, or these ``device:inode`` values."""
+    tests = ["-name", f"{LOCK}*"]
+    for name in names:
+        tests += ["-o", "-name", escaped(name)]
+    for identity in identities:
+        tests += ["-o", "-inum", identity.partition(":")[2]]
+    return tests
+
+
 def repository_above(context: EngineContext, where: Place, folder: str) -> str:
-    """The repository whose own files are in `folder`; "" if there is none."""
+    """Return the path of the restic repository that `folder` is a part of; "" if there is none."""
     return ask(context, where, _ABOVE, folder)
 
 
-def _identified(paths: Iterable[str]) -> Iterator[tuple[str, str]]:
-    """Device and inode, and the name, of each path and of every link on the way to it."""
-    waiting, seen = list(map(Path, paths)), set()
+def _inodes_and_names(paths: Iterable[str]) -> Iterator[tuple[str, str]]:
+    """Yield ``device:inode`` and the name of each path, and of every symbolic link on the way to it."""
+    waiting = list(map(Path, paths))
+    seen = set()
     while waiting:
         path = waiting.pop()
-        for step in (path, *path.parents):
+        for component in (path, *path.parents):
             with contextlib.suppress(OSError):
-                status, link = step.lstat(), step.is_symlink()
-                identity, rest = f"{status.st_dev}:{status.st_ino}", path.relative_to(step)
-                if link or step == path:
-                    yield identity, step.name
-                if link and (identity, rest) not in seen and step.exists():
+                status = component.lstat()
+                is_link = component.is_symlink()
+                identity = f"{status.st_dev}:{status.st_ino}"
+                rest = path.relative_to(component)
+                if is_link or component == path:
+                    yield identity, component.name
+                if is_link and (identity, rest) not in seen and component.exists():
                     seen.add((identity, rest))
-                    waiting.append(step.parent / step.readlink() / rest)
+                    waiting.append(component.parent / component.readlink() / rest)

@@ -32,25 +32,33 @@ for n; do
 done"""
 
 
-def _login(context: EngineContext, cluster: ClusterRef, wanted: Choice, where: Place) -> tuple[Choice, str]:
-    """`wanted` with its user, and the password."""
+def _credentials(
+    context: EngineContext, cluster: ClusterRef, wanted: Choice, where: Place
+) -> tuple[Choice, str]:
+    """Return the options with the user to log in as, and the password.
+
+    With ``--container-login`` both come from the container's variables, but ``--secret-file`` takes
+    precedence.
+    """
     require_certificate(context, where, wanted.address)
     if not wanted.container_login:
         return wanted, password(context, cluster, wanted)
-    names, given = login_variables(wanted.db_type), "given" if wanted.secret_file else "-"
+    names = login_variables(wanted.db_type)
+    given = "given" if wanted.secret_file else "-"
     done = capture(context, where, ["sh", "-c", _VARIABLES, "sh", given, *names])
     if done.exit_status:
         raise InvalidInput(f"the login of {where} cannot be read: {done.stderr.strip()}", code="secret.file")
     variables = dict(zip(names, done.stdout.decode(errors="surrogateescape").split("\0"), strict=False))
     user, secret = login_of(wanted.db_type, wanted.db_user, variables)
-    secret = password(context, cluster, wanted) if wanted.secret_file else secret
+    if wanted.secret_file:
+        secret = password(context, cluster, wanted)
     return wanted.model_copy(update={"db_user": user}), secret
 
 
 def postgresql_server(context: EngineContext, cluster: ClusterRef, wanted: Choice, where: Place) -> Server:
-    """The PostgreSQL server."""
+    """Log in to the PostgreSQL server that the options and variables such as PGHOST name."""
     wanted, variables = inherit(context, wanted, where)
-    wanted, secret = _login(context, cluster, wanted, where)
+    wanted, secret = _credentials(context, cluster, wanted, where)
     secret = variables.pop("PGPASSWORD", "") or secret
     login = Login(where, wanted.user, password=secret, address=wanted.address)
     home = variables.pop("PGDATABASE", login.home)
@@ -63,15 +71,15 @@ def postgresql_server(context: EngineContext, cluster: ClusterRef, wanted: Choic
 
 
 def mysql_server(context: EngineContext, cluster: ClusterRef, wanted: Choice, where: Place) -> mysql.Server:
-    """The MySQL or MariaDB server. Its modules are imported late, like MongoDB's."""
+    """Log in to the MySQL or MariaDB server. The import is local, so that other databases start faster."""
     from hasteward_sql import mysql
 
     wanted, variables = inherit(context, wanted, where)
-    wanted, secret = _login(context, cluster, wanted, where)
+    wanted, secret = _credentials(context, cluster, wanted, where)
     secret = variables.get("MYSQL_PWD") or secret
 
-    def log_in(address: Address, word: str = secret) -> mysql.Server:
-        server = mysql.connect(context, where, user=wanted.user, password=word, address=address)
+    def log_in(address: Address, login_password: str = secret) -> mysql.Server:
+        server = mysql.connect(context, where, user=wanted.user, password=login_password, address=address)
         if address.tls is Tls.VERIFY and not address.ca and server.client == "mysql":
             server.plain(context, "DO 1")  # the first query may have used MariaDB's client, which needs no CA
         return server
@@ -83,16 +91,17 @@ def mysql_server(context: EngineContext, cluster: ClusterRef, wanted: Choice, wh
             # In linuxserver's image the password is that of root@'%', and root@localhost has none. Elsewhere
             # this may log in as the anonymous user.
             with contextlib.suppress(RunFailed):
-                if (server := log_in(wanted.address, "")).privileges.unlimited:
+                server = log_in(wanted.address, "")
+                if server.privileges.unlimited:
                     return server
         raise
 
 
 def mongo_client(context: EngineContext, cluster: ClusterRef, wanted: Choice, where: Place) -> Client:
-    """MongoDB's tools. Their modules are imported late, so that other databases do not wait for them."""
+    """Return MongoDB's tools with their login. The import is local, so that other databases start faster."""
     from hasteward_standalone.collect.mongo.client import EXTERNAL, Client, find_tools
 
-    wanted, secret = _login(context, cluster, wanted, where)
+    wanted, secret = _credentials(context, cluster, wanted, where)
     by_certificate = wanted.db_cert and wanted.auth_database == EXTERNAL
     if not (secret or by_certificate) and (wanted.db_user or wanted.auth_database):
         raise InvalidInput(

@@ -129,29 +129,37 @@ exec <"$d/copy" && rm -rf -- "$d" && cat
 
 
 def may_be_database(size: int) -> bool:
-    """By the size of a file, so that most need not be opened."""
+    """Return whether a file of this size can be a SQLite database. This saves opening most files."""
     return size > 0 and size % _PAGE == 0
 
 
 def databases_among(context: EngineContext, where: Place, folder: str, paths: Sequence[str]) -> Iterator[str]:
-    """The databases among files of this machine. Another process opens them: closing a file drops all locks
-    of a process on it, and ours may be an application that uses the database.
+    """Yield the `paths` in a directory of this machine that are SQLite databases.
+
+    A child process opens the files. Closing a file drops all of a process's locks on it, and hasteward may
+    run inside an application that uses the database.
     """
     for start in range(0, len(paths), _AT_ONCE):
-        some = paths[start : start + _AT_ONCE]
-        answer = capture(context, where, [sys.executable, "-I", "-S", "-c", _AMONG, folder, *some])
+        batch = paths[start : start + _AT_ONCE]
+        answer = capture(context, where, [sys.executable, "-I", "-S", "-c", _AMONG, folder, *batch])
         if answer.exit_status != 0:
             raise RunFailed(f"{folder} cannot be read: {answer.stderr.strip()}", code="files.unread")
-        yield from (some[int(number)] for number in answer.stdout.split())
+        yield from (batch[int(number)] for number in answer.stdout.split())
 
 
 def recognized(context: EngineContext, where: Place, folder: str, paths: Sequence[str]) -> Iterator[str]:
-    """The databases among files that seem to have sidecars. An encrypted one is known by these."""
+    """Yield the `paths` that are SQLite databases, by the first bytes of the file, its WAL or its journal.
+
+    An encrypted database can be recognised only by these sidecars. An unreadable file counts as a database.
+    """
     return among(context, where, _MAGIC, folder, paths)
 
 
 def find_databases(context: EngineContext, where: Place, folder: str) -> list[str]:
-    """The databases below `folder`, relative to it. Raises RunFailed if `where` lacks the programs."""
+    """Return the relative paths of the SQLite databases below `folder`.
+
+    Raise RunFailed if `where` lacks the programs for the search.
+    """
     answer = capture(context, where, ["sh", "-c", _FIND, "sh", folder])
     if answer.exit_status != 0:
         raise RunFailed(answer.stderr.strip(), code="files.unread")
@@ -159,6 +167,6 @@ def find_databases(context: EngineContext, where: Place, folder: str) -> list[st
 
 
 def copying(where: Place, path: str) -> list[str]:
-    """The command that prints a consistent copy of a database."""
+    """Return the command that prints a consistent copy of the SQLite database at `path`."""
     python = sys.executable if is_here(where) else "python3"
     return ["sh", "-c", _COPY, "sh", path, python, _PYTHON, Path(path).as_uri()]

@@ -29,21 +29,21 @@ _POSTGRESQL = re.compile(r"\.s\.PGSQL\.(\d+)")
 #: mysqlx.sock is the same server with another protocol
 _MYSQL = re.compile(r"(?:mysql(?!x)d?|mariadbd?)(.*)\.sock")
 _MONGO = re.compile(r"mongodb-(\d+)\.sock")
-_FIRST_PERSON = 1000
+_FIRST_REGULAR_UID = 1000
 _LOOPBACK = re.compile(r"|localhost|0\.0\.0\.0|127\.[\d.]+|::1")
 _USUAL_MYSQL = re.compile(r"((/var)?/run/(mysqld?|mariadb)|/var/lib/mysql|/tmp)/(mysqld?|mariadbd?)\.sock")
 _USUAL_PORTS = {DbType.POSTGRES: 5432, DbType.MYSQL: 3306, DbType.MARIADB: 3306, DbType.MONGO: 27017}
 
 
 def survey(directories: tuple[str, ...]) -> tuple[LocalCluster, ...]:
-    """The running servers, then one cluster for each directory."""
+    """Return the database servers that run on this machine, followed by one cluster for each directory."""
     servers: dict[str | Path, LocalCluster] = {}
     sockets: dict[str | Path, list[Path]] = {}
     for socket, owner in _sockets():
-        if found := _server(socket, owner):
+        if listener := _server_at(socket, owner):
             # PostgreSQL may listen in several directories; its lock files name the one process
-            process = _postmaster(socket) or socket
-            servers.setdefault(process, replace(found, socket=str(socket)))
+            process = _postmaster_pid(socket) or socket
+            servers.setdefault(process, replace(listener, socket=str(socket)))
             sockets.setdefault(process, []).append(socket)
     kinds = [server.options["db_type"] for server in servers.values()]
     for process, server in servers.items():
@@ -52,14 +52,14 @@ def survey(directories: tuple[str, ...]) -> tuple[LocalCluster, ...]:
             server, is_reached=partial(_is_reached, server, sockets[process], alone=alone)
         )
     files = (
-        LocalCluster(one, f"The directory {one}", {"db_type": DbType.FILES.value, "path": (one,)})
-        for one in directories
+        LocalCluster(path, f"The directory {path}", {"db_type": DbType.FILES.value, "path": (path,)})
+        for path in directories
     )
     return (*servers.values(), *files)
 
 
 def _is_this_machine(host: str) -> bool:
-    """Asks no name server."""
+    """Return whether `host` is a name or an address of this machine, without asking a name server."""
     if _LOOPBACK.fullmatch(host) or host.partition(".")[0] == platform.node().partition(".")[0]:
         return True
     with suppress(OSError, ValueError):
@@ -80,13 +80,18 @@ def _is_reached(
     *,
     alone: bool,
 ) -> bool:
-    """See `LocalCluster`. A server that is `alone` of its kind is the one that clients find by default."""
+    """Return whether a cluster with these `options` and this command `prefix` connects to the local `server`.
+
+    Variables such as PGHOST count too. `alone` means that no other server of its kind runs here, so clients
+    find it by default.
+    """
     kind = DbType(str(server.options["db_type"]))
     if options.get("db_type") not in [alike for alike in DbType if LAYOUTS[alike] is LAYOUTS[kind]]:
         return False
     variables = dict(word.split("=", 1) for word in prefix if "=" in word) if prefix else os.environ
     given = options_in(variables, kind) | {name: str(value) for name, value in options.items() if value}
-    host, port = given.get("db_host", ""), given.get("db_port", "")
+    host = given.get("db_host", "")
+    port = given.get("db_port", "")
     if kind is not DbType.POSTGRES or "," not in host:
         return _listens_at(server, sockets, host, port, alone=alone)
     try:
@@ -99,26 +104,33 @@ def _is_reached(
 
 
 def _listens_at(server: LocalCluster, sockets: Sequence[Path], host: str, port: str, *, alone: bool) -> bool:
+    """Return whether `host` and `port` lead to the local `server`. Either is "" if it was not given.
+
+    `alone` means that no other server of its kind runs on this machine.
+    """
     kind = DbType(str(server.options["db_type"]))
     if host.startswith("/"):
         paths = {os.path.realpath(path) for socket in sockets for path in (socket, socket.parent)}
-        here = os.path.realpath(host) in paths
-        if not here or kind is not DbType.POSTGRES:
-            return here
+        is_own_socket = os.path.realpath(host) in paths
+        if not is_own_socket or kind is not DbType.POSTGRES:
+            return is_own_socket
     elif {",", "/"} & set(host):
         return True  # a replica set, whose members need not all be named
     elif not _is_this_machine(host):
         return False
-    usual = str(_USUAL_PORTS[kind])
-    if own := server.options.get("db_port"):
-        return str(own) == (port or usual) or (alone and not port)
+    default_port = str(_USUAL_PORTS[kind])
+    if server_port := server.options.get("db_port"):
+        return str(server_port) == (port or default_port) or (alone and not port)
     # MySQL's socket does not tell its port
-    return alone or bool(_USUAL_MYSQL.fullmatch(server.socket)) == (port in {"", usual})
+    has_default_socket = bool(_USUAL_MYSQL.fullmatch(server.socket))
+    wants_default_port = port in {"", default_port}
+    return alone or has_default_socket == wants_default_port
 
 
 def _sockets() -> Iterator[tuple[Path, str]]:
-    """The sockets of system accounts and our own, each with its owner. Anybody can listen in /tmp, so those
-    of other people are left out.
+    """Yield the listening Unix sockets of system accounts and of our own user, each with its owner's name.
+
+    Anybody can listen in /tmp, so the sockets of other people are left out.
     """
     listed = Path("/proc/net/unix").read_text(encoding="utf-8", errors="replace")
     for socket in map(Path, sorted(set(_LISTENING.findall(listed)))):
@@ -127,23 +139,25 @@ def _sockets() -> Iterator[tuple[Path, str]]:
             owner = pwd.getpwuid(uid).pw_name
         except (OSError, KeyError):
             continue  # of a container that shares our network
-        if uid < _FIRST_PERSON or uid == os.geteuid():
+        if uid < _FIRST_REGULAR_UID or uid == os.geteuid():
             yield socket, owner
 
 
-def _postmaster(socket: Path) -> str:
-    """The process id in PostgreSQL's lock file; "" if there is none, or we may not read it."""
+def _postmaster_pid(socket: Path) -> str:
+    """Return the process id in the lock file of a PostgreSQL socket; "" if it is missing or unreadable."""
     try:
         return Path(f"{socket}.lock").read_text(encoding="utf-8", errors="replace").partition("\n")[0]
     except OSError:
         return ""
 
 
-def _server(socket: Path, owner: str) -> LocalCluster | None:
+def _server_at(socket: Path, owner: str) -> LocalCluster | None:
+    """Describe the database server behind a socket, judging by its name. Return None for other sockets."""
     options: dict[str, Value]
     # PgBouncer names its socket alike, but has no lock file
-    if (found := _POSTGRESQL.fullmatch(socket.name)) and Path(f"{socket}.lock").exists():
-        port = int(found[1])
+    match = _POSTGRESQL.fullmatch(socket.name)
+    if match and Path(f"{socket}.lock").exists():
+        port = int(match[1])
         options = {"db_type": DbType.POSTGRES.value, "db_host": str(socket.parent), "db_port": port}
         if owner != "postgres":
             options["db_user"] = owner
@@ -151,12 +165,12 @@ def _server(socket: Path, owner: str) -> LocalCluster | None:
         prefix = ("runuser", "-u", owner, "--") if os.geteuid() == 0 else ()
         name = f"postgresql-{port}".removesuffix("-5432")
         return as_patroni_member(LocalCluster(name, f"PostgreSQL on port {port}", options, prefix), socket)
-    if found := _MYSQL.fullmatch(socket.name):
+    if match := _MYSQL.fullmatch(socket.name):
         kind, title = (DbType.MARIADB, "MariaDB") if shutil.which("mariadb") else (DbType.MYSQL, "MySQL")
         options = {"db_type": kind.value, "db_host": str(socket)}
-        return LocalCluster(f"{kind}{found[1]}", f"{title} at {socket}", options)
-    if found := _MONGO.fullmatch(socket.name):
-        port = int(found[1])
+        return LocalCluster(f"{kind}{match[1]}", f"{title} at {socket}", options)
+    if match := _MONGO.fullmatch(socket.name):
+        port = int(match[1])
         options = {"db_type": DbType.MONGO.value, "db_host": "127.0.0.1", "db_port": port}
         return LocalCluster(f"mongodb-{port}".removesuffix("-27017"), f"MongoDB on port {port}", options)
     return None

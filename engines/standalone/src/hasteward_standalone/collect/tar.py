@@ -90,27 +90,34 @@ class Tar:
     algorithm: Algorithm
 
     def create(self, *, special: bool) -> Sequence[str]:
-        """The options to create an archive; `special` is the result of `has_special`."""
-        return (*_CREATE, *(["--sparse"] if special else [])) if self.gnu else ()
+        """Return the options to create an archive. A `special` directory may have sparse files."""
+        if not self.gnu:
+            return ()
+        return (*_CREATE, "--sparse") if special else _CREATE
 
     def excluding(
         self, patterns: Patterns, paths: Sequence[str], spared: Sequence[str] = ()
     ) -> tuple[list[str], str]:
-        """The options, and the input, that leave out the `paths` which match `patterns`, except `spared`.
+        """Return tar's options and standard input that leave out `paths`, except the `spared` paths.
 
-        Every tar understands a pattern for one name, if it does not match the directory itself, which is
-        called ".". The other paths are listed, a line each, where a space at the end would be dropped.
+        `paths` are the entries that match `patterns`. A pattern for a single name becomes an option, which
+        every tar understands, unless it matches a spared path or the directory itself ("."). The remaining
+        paths are listed on standard input.
         """
-        simple = [one for one in patterns.relative if re.fullmatch(r"\*\*/[^/]+", one)]
-        names = Patterns(
-            tuple(one for one in simple if not any(map(Patterns((one,)).matches, (".", *spared))))
-        )
-        paths = sorted({*paths} - {*spared})
-        listed = (re.sub(r" \Z", "[ ]", f"./{escaped(path)}") for path in paths if not names.matches(path))
-        feed = "\n".join(re.sub(r"[^\S ]", "?", line) for line in listed)
+        name_patterns = []
+        for pattern in patterns.relative:
+            is_single_name = re.fullmatch(r"\*\*/[^/]+", pattern)
+            matches = Patterns((pattern,)).matches
+            if is_single_name and not any(matches(path) for path in (".", *spared)):
+                name_patterns.append(pattern)
+        by_name = Patterns(tuple(name_patterns))
+        excluded = sorted(set(paths) - set(spared))
+        feed = "\n".join(_exclusion_line(path) for path in excluded if not by_name.matches(path))
         flags = ["--no-wildcards-match-slash"] if self.gnu else []
-        flags += [f"--exclude={one.removeprefix('**/')}" for one in names.relative]
-        return [*flags, *(["-X", "/dev/stdin"] if feed else [])], feed
+        flags += [f"--exclude={pattern.removeprefix('**/')}" for pattern in name_patterns]
+        if feed:
+            flags += ["-X", "/dev/stdin"]
+        return flags, feed
 
     @property
     def extract(self) -> Sequence[str]:
@@ -118,20 +125,32 @@ class Tar:
         return _ATTRIBUTES if self.gnu else ()
 
 
+def _exclusion_line(path: str) -> str:
+    """Return the line of a ``tar -X`` file that excludes `path`.
+
+    tar would drop a trailing space, so that becomes ``[ ]``. Line breaks and tabs become ``?``.
+    """
+    line = re.sub(r" \Z", "[ ]", f"./{escaped(path)}")
+    return re.sub(r"[^\S ]", "?", line)
+
+
 def find_tar(context: EngineContext, where: Place) -> Tar:
-    """Detect the implementation."""
+    """Detect whether the tar in `where` is GNU tar."""
     answer = capture(context, where, ["sh", "-c", _KIND])
     return Tar(answer.stdout.strip() == b"gnu", answer.algorithm)
 
 
 def has_special(context: EngineContext, where: Place, folder: str) -> bool:
-    """Whether only GNU tar could extract an archive of this directory. True if unknown."""
+    """Return whether only GNU tar could extract an archive of this directory. True if unknown."""
     answer = capture(context, where, ["sh", "-c", _SPECIAL, "sh", folder])
     return answer.stdout.strip() != b"0"
 
 
 def check_readable(tar: Tar, where: Place, *, special: bool) -> list[str]:
-    """What this tar cannot restore. Raises Refused if it would extract damaged files."""
+    """Return notes on what this tar cannot restore from an archive of GNU tar.
+
+    Raise Refused if the archive is `special` (sparse files, long names), because the files would be damaged.
+    """
     if tar.gnu:
         return []
     if special:

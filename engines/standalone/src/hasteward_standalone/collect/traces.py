@@ -16,7 +16,7 @@ HELD = r"""held() {
   [ "$({ flock -sn 0; echo $?; } 2>&1 <"$1")" = 1 ] || grep -qs "holds[:]${1##*/}" /proc/[0-9]*/cmdline
 }
 """
-#: Everybody can write to a sticky directory, such as /tmp, so it has no say in what is below it.
+#: Everybody can write to a sticky directory, such as /tmp, so its traces are ignored for paths below it.
 _READ = rf"""{HELD}
 show() {{
   printf '\0%s\0' "$2"
@@ -46,7 +46,10 @@ exit 0"""
 
 @dataclass(frozen=True, slots=True)
 class Overlap:
-    """The traces of some directories, `at` their names; `around` has those above them too, by real path."""
+    """The traces of restores in some directories and in their parents.
+
+    `at` has the requested directories by the given names. `around` has them and their parents by real path.
+    """
 
     where: Place
     at: Mapping[str, Traces]
@@ -54,29 +57,40 @@ class Overlap:
 
     @property
     def all(self) -> dict[str, Traces]:
-        """Both."""
+        """The traces of the requested directories and of their parents, by path."""
         return {**self.around, **self.at}
 
     @property
     def last(self) -> str:
-        """For `Plan.after`."""
+        """The ids of the last runs in all these directories, as one string.
+
+        It goes into `Plan.after`, so that a later restore or undo makes the plan outdated.
+        """
         return " ".join(sorted({traces.restores.last for traces in self.all.values()} - {""}))
 
     @property
     def writers(self) -> set[str]:
-        """Every restore and undo adds itself before it moves anything."""
+        """The runs that last wrote the records of restores in these directories.
+
+        Every restore and undo writes the record before it moves anything, so a new writer reveals such a run.
+        """
         return {traces.writer for traces in self.all.values()} - {""}
 
     def require_free(self, ours: Iterable[str] = ()) -> None:
-        """Raise Refused if a lock is held. In the directories that are `ours`, others are giving way."""
-        passed = {name for path in ours for name in self.at[path].running}
+        """Raise Refused if another run holds a lock on one of the directories.
+
+        `ours` are directories that this run has locked. Locks there are ignored: other runs are backing off.
+        """
+        ignored: set[str] = set()
+        for path in ours:
+            ignored.update(self.at[path].running)
         for path, traces in self.all.items():
-            if names := set(traces.running) - passed:
+            if names := set(traces.running) - ignored:
                 raise lock_held(self.where, path, min(names))
 
 
 def lock_held(where: Place, path: str, name: str) -> Refused:
-    """The refusal for the lock file `name`."""
+    """Return the error that says which run holds the lock file `name` in `path`."""
     return Refused(
         f"run {name.removeprefix(LOCK).rpartition('-')[0]} is working on {path} in {where}",
         hint=f"wait until it has ended; if it has lost its connection, delete {path}/{name}",
@@ -85,8 +99,12 @@ def lock_held(where: Place, path: str, name: str) -> Refused:
 
 
 def read_traces(context: EngineContext, where: Place, paths: Sequence[str]) -> Overlap:
-    """A directory that is missing has none."""
+    """Read the records, locks and folders of restores in `paths` and in their parents.
+
+    A missing directory has no traces. The script prints `paths` first, in order and without their names.
+    """
     _, *fields = ask(context, where, _READ, *paths).split("\0")
-    names, traces = fields[::2], [Traces.parse(text.splitlines()) for text in fields[1::2]]
-    around = {name: found for name, found in zip(names, traces, strict=True) if name}
+    names = fields[::2]
+    traces = [Traces.parse(text.splitlines()) for text in fields[1::2]]
+    around = {name: directory_traces for name, directory_traces in zip(names, traces, strict=True) if name}
     return Overlap(where, dict(zip(paths, traces, strict=False)), around)

@@ -34,7 +34,7 @@ class Usage:
         self.links: list[str] = []
 
     def add(self, path: str, size: int) -> None:
-        """Count a file, which is relative to the directory."""
+        """Add a file's size to its top-level entry and its volumes. `path` is relative to the directory."""
         self._top[path.partition("/")[0]] += size
         for volume in self._volumes:
             if path.startswith(volume):
@@ -47,32 +47,35 @@ class Usage:
 
     @property
     def entries(self) -> dict[str, int]:
-        """The top-level files and folders, by their full path."""
+        """The bytes in each top-level file and folder, by full path."""
         return {f"{self._folder}/{shown(name)}": size for name, size in self._top.items()}
 
     def in_volume(self, volume: str) -> int:
-        """The bytes below one of the `volumes`."""
+        """Return the bytes in a volume inside the directory, given its full path."""
         return self._volumes[f"{volume.removeprefix(f'{self._folder}/')}/"]
 
 
 def measure_stream(
     context: EngineContext, where: Place, folder: str, *, volumes: Iterable[str], exclude: Patterns, tar: Tar
 ) -> Usage | None:
-    """Count each file with the room that it takes in a tar. None if the directory cannot be listed there."""
+    """Measure a directory by the space that its entries take in a tar; None if it cannot be listed."""
     usage = Usage(folder, volumes)
     header = _GNU_HEADER if tar.gnu else tarfile.BLOCKSIZE
     rest = b""
 
     def count(line: str) -> None:
+        """Add a line such as ``81a4 1024 ./a.pdf`` (hexadecimal mode, size, name) to the usage."""
         figures, _, path = line.partition(" ./")
         mode_text, _, size_text = figures.partition(" ")
         try:
-            mode, size = int(mode_text, 16) & 0xFFFF, int(size_text)
+            mode = int(mode_text, 16) & 0xFFFF
+            size = int(size_text)
         except ValueError:
             return  # the directory itself, or the rest of a name with a line break
         if not path or exclude.matches(path):
             return
-        content = size + -size % tarfile.BLOCKSIZE if stat.S_ISREG(mode) else 0
+        padding = -size % tarfile.BLOCKSIZE
+        content = size + padding if stat.S_ISREG(mode) else 0
         usage.add(path, header + content)
         if stat.S_ISLNK(mode):
             usage.links.append(path)

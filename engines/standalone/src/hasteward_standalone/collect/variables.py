@@ -1,6 +1,7 @@
-"""The variables of the client programs in our own environment, such as PGHOST. No process inherits them, so
-each is honoured here, or named in a warning. One that names another server or user than the run would get is
-refused.
+"""Handles the client programs' variables in hasteward's own environment, such as PGHOST.
+
+No child process inherits them, so each variable is either applied here or named in a warning. An unused
+variable that names another server or user than the run would get is refused.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ _MYSQL = {
     "MYSQL_TCP_PORT": "db_port",
     "MYSQL_PWD": "secret_file",
 }
-#: the beginnings of those that libpq gets as they are
+#: the prefixes of the variables that are passed to libpq unchanged
 _PASSED = (
     "PGSSL",
     "PGGSS",
@@ -54,87 +55,106 @@ _CONNECTION = re.compile(rb"^\s*(?:!include|(?:loose[-_])?(?:host|port|socket|us
 
 
 def inherit(context: EngineContext, wanted: Choice, where: Place) -> tuple[Choice, dict[str, str]]:
-    """`wanted` with the variables in the place of missing options, and the other variables for the client.
+    """Fill missing options from variables such as PGHOST.
 
-    They count only for the client programs of this machine.
+    Return the completed options, and the other variables to pass to the client. The variables apply only to
+    client programs of this machine; elsewhere they cause a warning or InvalidInput.
     """
-    postgres = wanted.db_type is DbType.POSTGRES
-    options, dropped = (_POSTGRESQL, _DROPPED_POSTGRESQL) if postgres else (_MYSQL, _DROPPED_MYSQL)
+    is_postgres = wanted.db_type is DbType.POSTGRES
+    options, dropped = (_POSTGRESQL, _DROPPED_POSTGRESQL) if is_postgres else (_MYSQL, _DROPPED_MYSQL)
     names = [name for name, option in options.items() if not getattr(wanted, option)]
-    names += [*dropped, *(name for name in sorted(os.environ) if postgres and name.startswith(_PASSED))]
-    found = {name: os.environ[name] for name in names if os.environ.get(name)}
-    if not found:
+    names += dropped
+    if is_postgres:
+        names += [name for name in sorted(os.environ) if name.startswith(_PASSED)]
+    variables = {name: os.environ[name] for name in names if os.environ.get(name)}
+    if not variables:
         return wanted, {}
     if isinstance(where, PodRef) or (where.prefix and wanted.container_login):
-        _warn(context, f"{where}, which has its own environment", found)
+        _warn_of_unused(context, f"{where}, which has its own environment", variables)
         return wanted, {}
     if where.prefix:
-        _check_unused(context, wanted, where, found)
+        _check_unused(context, wanted, where, variables)
         return wanted, {}
-    if found.get("PGTARGETSESSIONATTRS") == "read-write":
+    if variables.get("PGTARGETSESSIONATTRS") == "read-write":
         # Our reading sessions are read-only, so libpq would reject even the primary.
-        found["PGTARGETSESSIONATTRS"] = "primary"
-    given = {options[name]: found.pop(name) for name in names if name in found and _is_option(options, name)}
-    unused = {name: found.pop(name) for name in dropped if name in found}
+        variables["PGTARGETSESSIONATTRS"] = "primary"
+    given = {
+        options[name]: variables.pop(name)
+        for name in names
+        if name in variables and _is_connection_variable(options, name)
+    }
+    unused = {name: variables.pop(name) for name in dropped if name in variables}
     _check_unused(context, wanted.model_copy(update=given), where, unused)
-    if postgres and "," in given.get("db_host", ""):
+    if is_postgres and "," in given.get("db_host", ""):
         raise InvalidInput(
             "PGHOST lists several hosts", hint="give the list with --db-host", code="option.variable"
         )
     try:
-        return choice({**wanted.model_dump(), **given}), found
+        return choice({**wanted.model_dump(), **given}), variables
     except InvalidInput as error:
         used = ", ".join(name for name in options if options[name] in given and os.environ.get(name))
         raise InvalidInput(f"{error.message} (taken from {used})", code="option.variable") from None
 
 
 def options_in(variables: Mapping[str, str], kind: DbType) -> dict[str, str]:
-    """Host, port and user, as far as the variables give them."""
+    """Return the host, port and user options that these environment variables stand for."""
     options = {DbType.POSTGRES: _POSTGRESQL, DbType.MONGO: {}}.get(kind, _MYSQL)
     return {
-        options[name]: variables[name] for name in options if name in variables and _is_option(options, name)
+        options[name]: variables[name]
+        for name in options
+        if name in variables and _is_connection_variable(options, name)
     }
 
 
-def _is_option(options: dict[str, str], name: str) -> bool:
+def _is_connection_variable(options: dict[str, str], name: str) -> bool:
+    """Return whether the variable `name` stands for the host, the port or the user."""
     return options.get(name, "").startswith("db_")
 
 
-def _check_unused(context: EngineContext, wanted: Choice, where: HostRef, ours: dict[str, str]) -> None:
-    """Refuse, or warn of, the variables that do not reach the client programs."""
-    theirs = {name: _value_in(context, where, name) for name in ours}
-    lost = [name for name in ours if theirs[name] != ours[name]]
-    if other := [name for name in lost if _names_another(wanted, name, ours[name], theirs[name])]:
+def _check_unused(context: EngineContext, wanted: Choice, where: HostRef, our_values: dict[str, str]) -> None:
+    """Warn of variables that are set here but do not reach the client programs.
+
+    Raise InvalidInput instead if the client might then use another server or user than the variables name.
+    """
+    client_values = {name: _value_in(context, where, name) for name in our_values}
+    lost = [name for name in our_values if client_values[name] != our_values[name]]
+    if conflicting := [
+        name for name in lost if _names_another(wanted, name, our_values[name], client_values[name])
+    ]:
         options = _POSTGRESQL | _MYSQL
-        flags = [f"--{options[name].replace('_', '-')}" for name in other if name in options]
+        flags = [f"--{options[name].replace('_', '-')}" for name in conflicting if name in options]
         raise InvalidInput(
-            f"{', '.join(other)}: set here, but not passed on to the client programs in {where}, which may"
-            " then use another server or user",
-            hint=f"unset {' '.join(other)}   # and give {', '.join(flags) or 'options'} if needed",
+            f"{', '.join(conflicting)}: set here, but not passed on to the client programs in {where},"
+            " which may then use another server or user",
+            hint=f"unset {' '.join(conflicting)}   # and give {', '.join(flags) or 'options'} if needed",
             code="option.variable",
         )
-    _warn(context, str(where), [name for name in lost if name != "PGUSER"])
+    _warn_of_unused(context, str(where), [name for name in lost if name != "PGUSER"])
 
 
 def _value_in(context: EngineContext, where: HostRef, name: str) -> str:
+    """Return a variable's value behind the command prefix; "" without a prefix, where none is inherited."""
     return os.fsdecode(capture(context, where, ["printenv", name]).stdout)[:-1] if where.prefix else ""
 
 
-def _names_another(wanted: Choice, name: str, ours: str, theirs: str) -> bool:
-    """Whether our value may name another server or user than the client gets with `theirs`."""
+def _names_another(wanted: Choice, name: str, our_value: str, client_value: str) -> bool:
+    """Return whether our value of a variable may name another server or user than the client's value does."""
     if name == "PGUSER":
-        return ours != wanted.user
+        return our_value != wanted.user
     if name.endswith("_HOME"):
         try:
-            return bool(_CONNECTION.search(Path(ours, "my.cnf").read_bytes()))
+            return bool(_CONNECTION.search(Path(our_value, "my.cnf").read_bytes()))
         except OSError:
             return False  # often it only says where the programs are installed
     if name == "PGHOSTADDR":
-        theirs = theirs or wanted.db_host
-    return name in _DEFAULTS and ours != theirs and not {ours, theirs} <= {"", *_DEFAULTS[name]}
+        client_value = client_value or wanted.db_host
+    if name not in _DEFAULTS or our_value == client_value:
+        return False
+    both_are_default = {our_value, client_value} <= {"", *_DEFAULTS[name]}
+    return not both_are_default
 
 
-def _warn(context: EngineContext, where: str, names: Collection[str]) -> None:
+def _warn_of_unused(context: EngineContext, where: str, names: Collection[str]) -> None:
     if names:
         text = f"set here, but not used in {where}: {', '.join(names)}"
         context.reporter.emit(Warned("variable.unused", text))

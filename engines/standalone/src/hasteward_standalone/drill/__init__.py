@@ -37,7 +37,11 @@ _KINDS: Final = {
 def drill(
     context: EngineContext, cluster: ClusterRef, manifest: Manifest, options: DrillOptions
 ) -> AbstractContextManager[ScratchServer | None]:
-    """Start the server on this machine with ``--via`` or ``--programs``, otherwise in a pod."""
+    """Provide the scratch server of a restore test.
+
+    It runs on this machine with ``--via`` or ``--programs`` and for a restic tree, and otherwise in a pod
+    that is modelled on the database's pod.
+    """
     wanted = choice(context.options)
     if wanted.db_type is DbType.MONGO:
         from hasteward_standalone.drill.mongo import MONGO

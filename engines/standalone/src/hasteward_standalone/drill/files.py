@@ -1,6 +1,4 @@
-"""Verify a backup of directories: restore them under a scratch folder, each with its original path below
-it.
-"""
+"""Tests a backup of directories by restoring each under a scratch folder, with its original path."""
 
 from __future__ import annotations
 
@@ -45,21 +43,23 @@ class FilesScratch:
     databases: Collection[str]
 
     def restore(self, source: RestoreSource) -> RestoreOutcome:
-        """Restore every directory."""
-        place, options = self.quarters.place, RestoreOptions(keep_old=False)
+        """Restore every directory of the backup into the scratch folder."""
+        place = self.quarters.place
+        options = RestoreOptions(keep_old=False)
         return restoring.restore(
             self.context, self.cluster, place, source, options, into=self.into, exclude=None
         )
 
     def dump(self, sink: DumpSink) -> DumpProof:
-        """Write a tar of each directory."""
-        place, folders = self.quarters.place, list(self.into.values())
+        """Write a tar of each restored directory, for the comparison with the backup."""
+        place = self.quarters.place
+        folders = list(self.into.values())
         return dumping.dump(
             self.context, self.cluster, place, sink, folders, databases=False, may_be_empty=folders
         )
 
     def inventory(self) -> Inventory:
-        """Reads the tars, with original or moved paths."""
+        """Return an inventory for the tars of the backup or of the scratch folder."""
         return TarInventory(self.quarters.folder, owned=self.owned, databases=self.databases)
 
 
@@ -70,13 +70,12 @@ def start(
     _options: DrillOptions,
     quarters: ScratchLocation,
 ) -> FilesScratch:
-    """Find out what the folder allows."""
-    quiet = replace(context, approve=lambda _: True)
+    """Prepare a restore test in the scratch folder, and probe whether file owners can be set there."""
+    approving = replace(context, approve=lambda _: True)
     into = {name: quarters.folder + name for name in saved_folders(manifest)}
-    tested = capture(quiet, quarters.place, ["sh", "-c", _CAN_CHOWN, "sh", quarters.folder])
-    return FilesScratch(
-        quiet, cluster, quarters, into, tested.exit_status == 0, manifest.catalog.get(SQLITE) or ()
-    )
+    chown = capture(approving, quarters.place, ["sh", "-c", _CAN_CHOWN, "sh", quarters.folder])
+    databases = manifest.catalog.get(SQLITE) or ()
+    return FilesScratch(approving, cluster, quarters, into, owned=chown.exit_status == 0, databases=databases)
 
 
 FILES: Final = ServerKind(

@@ -15,9 +15,9 @@ from typing import IO
 
 from hasteward import DumpObject
 from hasteward_standalone.collect.saved import SQLITE
-from hasteward_standalone.plan import SIDECARS
+from hasteward_standalone.plan import sidecars_of
 
-_PIECE = 1024 * 1024
+_CHUNK_BYTES = 1024 * 1024
 #: pax headers that repeat what other fields say, or describe the tar itself
 _KNOWN = ("path", "linkpath", "size", "mtime", "atime", "ctime", "uid", "gid", "uname", "gname", "GNU.sparse")
 
@@ -30,7 +30,7 @@ class TarInventory:
     """
 
     def __init__(self, moved: str, *, owned: bool, databases: Collection[str] = ()) -> None:
-        self._moved = moved
+        self._scratch_prefix = moved
         self._reader = _Reader(owned, databases)
         self._pipe: int | None = None
         self._thread: Thread | None = None
@@ -46,21 +46,24 @@ class TarInventory:
         output, self._pipe = os.pipe()
         # a thread that still waits must not keep the process from ending
         read = self._reader.read_copy if kind == SQLITE else self._reader.read
-        self._thread = Thread(target=read, args=(output, name.removeprefix(self._moved)), daemon=True)
+        self._thread = Thread(
+            target=read, args=(output, name.removeprefix(self._scratch_prefix)), daemon=True
+        )
         self._thread.start()
 
     def write(self, data: bytes | memoryview) -> None:
-        """Write the bytes to the pipe."""
+        """Pass the next bytes of the current section to the reading thread."""
         rest = memoryview(data)
         while rest and self._pipe is not None:
             rest = rest[os.write(self._pipe, rest) :]
 
     def things(self) -> Mapping[str, DumpObject]:
-        """Each entry by its path."""
+        """Finish reading, and return the digest of each entry by its path."""
         self._finish()
         return self._reader.things
 
     def _finish(self) -> None:
+        """Close the pipe of the current section, and wait until the thread has read all of it."""
         if self._pipe is not None and self._thread is not None:
             os.close(self._pipe)
             self._thread.join()
@@ -71,57 +74,72 @@ class _Reader:
     """Reads the tars. It holds no reference to the inventory, so that can be freed while the thread waits."""
 
     def __init__(self, owned: bool, databases: Collection[str]) -> None:
-        self._owned = owned
+        self._compares_owners = owned
         self._databases = databases
-        self._sidecars = {name + end for name in databases for end in SIDECARS}
+        self._sidecars = sidecars_of(databases)
         self.things: dict[str, DumpObject] = {}
 
-    def read_copy(self, output: int, name: str) -> None:
-        """Read a copy from a pipe. One whose database was deleted before tar came to it is not restored."""
-        with open(output, "rb") as file:
+    def read_copy(self, pipe: int, name: str) -> None:
+        """Read the consistent copy of a SQLite database from a pipe, and use its digest for the database.
+
+        If the database was deleted before tar reached it, the copy is not restored, so it is ignored here
+        too.
+        """
+        with open(pipe, "rb") as file:
             copy = _with_content(0, file)
         if name in self.things:
             self.things[name] = copy
 
-    def read(self, output: int, folder: str) -> None:
-        """Read one from a pipe, to the end."""
-        found: dict[str, DumpObject] = {}
-        with open(output, "rb") as file:
+    def read(self, pipe: int, folder: str) -> None:
+        """Read the tar of `folder` from a pipe to its end, and record a digest for each entry.
+
+        SQLite databases count only by content, and their sidecars are skipped. A damaged tar adds an entry
+        for the error, so that it shows in the comparison.
+        """
+        entries: dict[str, DumpObject] = {}
+        with open(pipe, "rb") as file:
             try:
                 with tarfile.open(fileobj=file, mode="r|") as tar:
                     for member in tar:
                         name = member.name.removeprefix("./")
                         if f"{folder}/{name}" in self._databases and member.isreg():
-                            found[name] = _with_content(0, tar.extractfile(member))
+                            entries[name] = _with_content(0, tar.extractfile(member))
                         elif f"{folder}/{name}" not in self._sidecars:
-                            found[name] = self._thing(tar, member, found)
+                            entries[name] = self._entry_digest(tar, member, entries)
             except tarfile.TarError as error:
-                found[""] = DumpObject(hash(str(error)))
-            while file.read(_PIECE):  # padding at the end
+                entries[""] = DumpObject(hash(str(error)))
+            while file.read(_CHUNK_BYTES):  # padding at the end
                 pass
-        self.things |= {f"{folder}/{name}" if name != "." else folder: one for name, one in found.items()}
+        for name, entry in entries.items():
+            path = folder if name == "." else f"{folder}/{name}"
+            self.things[path] = entry
 
-    def _thing(
-        self, tar: tarfile.TarFile, member: tarfile.TarInfo, found: Mapping[str, DumpObject]
+    def _entry_digest(
+        self, tar: tarfile.TarFile, member: tarfile.TarInfo, earlier_entries: Mapping[str, DumpObject]
     ) -> DumpObject:
+        """Return the digest of a tar entry's metadata and content. A hard link gets its target's digest."""
         if member.islnk():
-            return found.get(member.linkname.removeprefix("./"), DumpObject(hash(member.linkname)))
-        kept = {name: value for name, value in member.pax_headers.items() if not name.startswith(_KNOWN)}
-        about: tuple[object, ...] = (
+            return earlier_entries.get(member.linkname.removeprefix("./"), DumpObject(hash(member.linkname)))
+        attributes = {
+            name: value for name, value in member.pax_headers.items() if not name.startswith(_KNOWN)
+        }
+        metadata: tuple[object, ...] = (
             member.type,
             member.size,
             member.linkname,
             member.devmajor,
             member.devminor,
         )
-        if self._owned:
-            about += (member.mode, member.uid, member.gid, tuple(sorted(kept.items())))
+        if self._compares_owners:
+            metadata += (member.mode, member.uid, member.gid, tuple(sorted(attributes.items())))
         if member.name != ".":
-            about += (member.mtime,)
-        return _with_content(hash(about), tar.extractfile(member) if member.isreg() else None)
+            metadata += (member.mtime,)
+        return _with_content(hash(metadata), tar.extractfile(member) if member.isreg() else None)
 
 
 def _with_content(digest: int, content: IO[bytes] | None) -> DumpObject:
-    while content is not None and (piece := content.read(_PIECE)):
-        digest = hash((digest, piece))
+    """Return an object whose digest combines `digest` with the file's content, if there is any."""
+    if content is not None:
+        while piece := content.read(_CHUNK_BYTES):
+            digest = hash((digest, piece))
     return DumpObject(digest)

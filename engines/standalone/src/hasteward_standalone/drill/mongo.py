@@ -58,7 +58,7 @@ class MongoScratch:
     changes: Changes = field(default_factory=Changes)
 
     def restore(self, source: RestoreSource) -> RestoreOutcome:
-        """Restore every database."""
+        """Restore every database into the scratch server. Raise Unproven for a duplicate key."""
         try:
             return restore(self.context, self.cluster, self.client, source, RestoreOptions(), with_admin=True)
         except RunFailed as error:
@@ -72,14 +72,17 @@ class MongoScratch:
         return write(self.context, self.client, sink, self.client.listing(self.context), Selection())
 
     def inventory(self) -> ArchiveInventory:
-        """Reads archives of the source and of the scratch server."""
+        """Return an inventory for the archive of the backup or of the scratch server."""
         return ArchiveInventory(self.changes)
 
 
 def _release(manifest: Manifest) -> str:
-    """``8.0.``; "" for old backups, which recorded the version of mongodump."""
-    found = re.match(r"\d+\.\d+\.", manifest.server_version)
-    return found[0] if found else ""
+    """Return the release of the backup's server, such as ``8.0.``.
+
+    Return "" for old backups, which recorded the version of mongodump instead.
+    """
+    match = re.match(r"\d+\.\d+\.", manifest.server_version)
+    return match[0] if match else ""
 
 
 def start(
@@ -89,18 +92,19 @@ def start(
     _options: DrillOptions,
     quarters: ScratchLocation,
 ) -> MongoScratch:
-    """Start an empty server. Raises DependencyError if its programs are missing or of another release."""
-    place, folder = quarters.place, quarters.folder
+    """Start an empty server. Raise DependencyError if its programs are missing or of another release."""
+    place = quarters.place
+    folder = quarters.folder
     answer = capture(context, place, ["sh", "-c", _START, "sh", folder, _release(manifest)])
-    said = " ".join(answer.stderr.split())
+    stderr = " ".join(answer.stderr.split())
     if answer.exit_status == _NO_PROGRAMS:
         raise DependencyError(
-            f"the scratch server needs the programs of {MONGO.title(manifest)} and its tools: {said}",
+            f"the scratch server needs the programs of {MONGO.title(manifest)} and its tools: {stderr}",
             hint="--programs DIR   # or --scratch-image IMAGE for a pod",
             code="scratch.programs",
         )
     if answer.exit_status != 0:
-        raise RunFailed(f"the scratch server did not start: {said}", code="scratch.start")
+        raise RunFailed(f"the scratch server did not start: {stderr}", code="scratch.start")
     client = Client(place, answer.algorithm, Address(f"{folder}/data/mongo.sock"), scratch=True)
     return MongoScratch(replace(context, approve=lambda _: True, check_lease=lambda: None), cluster, client)
 

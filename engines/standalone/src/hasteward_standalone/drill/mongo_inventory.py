@@ -14,7 +14,7 @@ from hasteward_standalone.collect.mongo.archive import ACCOUNTS, OPLOG, Document
 from hasteward_standalone.collect.mongo.journal import is_live
 from hasteward_standalone.collect.mongo.oplog import Operation, entries_of, key_of, operations
 
-#: the number of a document's collection, the hash of its key, and its own
+#: the number of a document's collection, the hash of its key, and the hash of the document
 _ROW = struct.Struct("Iqq")
 _ROWS_AT_ONCE = 65536
 #: fields of an index that say nothing about it
@@ -23,8 +23,10 @@ _INCIDENTAL = {"v", "ns", "background"}
 
 @dataclass(slots=True)
 class Changes:
-    """What was written during the dump. The replay of the oplog changes it, so it cannot be compared with
-    the documents that were dumped.
+    """The documents and collections that were written during the dump.
+
+    Replaying the oplog changes them, so they cannot be compared with the dump. `expected` says whether the
+    backup has an oplog.
     """
 
     expected: bool = False
@@ -32,7 +34,7 @@ class Changes:
     collections: set[Name] = field(default_factory=set)
 
     def note(self, operation: Operation) -> None:
-        """Add a write."""
+        """Record the collection, view or document that an oplog write changes, so that it is not compared."""
         if operation.key is None:
             self.collections.add(operation.name.owner)
         elif operation.name.collection == "system.views":
@@ -55,50 +57,58 @@ class ArchiveInventory:
         weakref.finalize(self, self._rows.close)
 
     def begin(self, kind: str, name: str) -> None:
-        """An archive is one section."""
+        """Do nothing at the start of a section, because an archive has only one."""
 
     def write(self, data: bytes | memoryview) -> None:
-        """Read the next bytes."""
+        """Parse the next bytes of the archive, and record definitions, oplog writes and document hashes."""
         for piece in self._reader.feed(data):
             if isinstance(piece, Prelude):
                 self._changes.expected |= piece.has_oplog
-                self._define(piece)
+                self._record_definitions(piece)
             elif isinstance(piece, Documents) and piece.name == OPLOG:
                 for operation in operations(entries_of(piece)):
                     self._changes.note(operation)
             elif isinstance(piece, Documents) and (is_live(piece.name) or piece.name in ACCOUNTS):
                 number = self._numbers.setdefault(piece.name.owner, len(self._numbers))
-                keys = map(key_of, entries_of(piece)) if self._changes.expected else piece.each
-                rows = zip(keys, piece.each, strict=True)
-                self._rows.writelines(_ROW.pack(number, hash(key), hash(one)) for key, one in rows)
+                keys = map(key_of, entries_of(piece)) if self._changes.expected else piece.documents
+                rows = zip(keys, piece.documents, strict=True)
+                self._rows.writelines(_ROW.pack(number, hash(key), hash(document)) for key, document in rows)
 
     def things(self) -> Mapping[str, DumpObject]:
-        """Definitions, indexes and documents, without those that the oplog changes."""
-        changes, names = self._changes, list(self._numbers)
-        found = {
-            label: thing
-            for name, things in self._definitions.items()
-            if name not in changes.collections
-            for label, thing in things.items()
-        }
+        """Return the digests of definitions, indexes and documents by label, except what the oplog changes.
+
+        The hashes of a collection's documents are summed, so their order does not matter.
+        """
+        changes = self._changes
+        names = list(self._numbers)
+        objects: dict[str, DumpObject] = {}
+        for name, definitions in self._definitions.items():
+            if name not in changes.collections:
+                objects |= definitions
         self._rows.seek(0)
         while data := self._rows.read(_ROW.size * _ROWS_AT_ONCE):
             for number, key, digest in _ROW.iter_unpack(data):
                 name = names[number]
                 if name not in changes.collections and (name, key) not in changes.documents:
-                    thing = found.setdefault(f"documents of {name}", DumpObject(rows=0))
-                    thing.digest, thing.rows = thing.digest + digest, (thing.rows or 0) + 1
-        return found
+                    documents = objects.setdefault(f"documents of {name}", DumpObject(rows=0))
+                    documents.digest += digest
+                    documents.rows = (documents.rows or 0) + 1
+        return objects
 
-    def _define(self, prelude: Prelude) -> None:
-        for one in prelude.collections:
-            if is_live(one.name):
-                things = {f"{one.kind} {one.name}": _thing(one.options)}
-                for index in one.metadata.get("indexes", ()):
-                    things[f"index {index['name']} of {one.name}"] = _thing(index)
-                self._definitions[one.name] = things
+    def _record_definitions(self, prelude: Prelude) -> None:
+        """Record a digest for the options and for each index of every user collection."""
+        for collection in prelude.collections:
+            if is_live(collection.name):
+                definitions = {f"{collection.kind} {collection.name}": _definition_digest(collection.options)}
+                for index in collection.metadata.get("indexes", ()):
+                    definitions[f"index {index['name']} of {collection.name}"] = _definition_digest(index)
+                self._definitions[collection.name] = definitions
 
 
-def _thing(definition: Mapping[str, object]) -> DumpObject:
-    """The order of a definition's own fields does not matter; that of an index's keys does."""
-    return DumpObject(sum(hash(json.dumps(one)) for one in definition.items() if one[0] not in _INCIDENTAL))
+def _definition_digest(definition: Mapping[str, object]) -> DumpObject:
+    """Return the digest of a collection's options or of an index.
+
+    The order of the top-level fields does not matter, but the order of an index's keys does.
+    """
+    fields = [(name, value) for name, value in definition.items() if name not in _INCIDENTAL]
+    return DumpObject(sum(hash(json.dumps(pair)) for pair in fields))

@@ -20,10 +20,10 @@ def dump(context: EngineContext, cluster: ClusterRef, sink: DumpSink, options: D
     if wanted.db_type is DbType.POSTGRES:
         from hasteward_standalone.dump import postgres
 
-        found = find_server(context, cluster, wanted)
+        postgres_server = find_server(context, cluster, wanted)
         if wanted.primary_only:
-            postgres.refuse_standby(context, found)
-        return postgres.dump(context, cluster, found, sink, options)
+            postgres.refuse_standby(context, postgres_server)
+        return postgres.dump(context, cluster, postgres_server, sink, options)
     where = place(context, cluster, wanted)
     match wanted.db_type:
         case DbType.MYSQL | DbType.MARIADB:

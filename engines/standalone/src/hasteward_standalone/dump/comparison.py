@@ -9,7 +9,10 @@ from hasteward_standalone.resources import LAYOUTS, DbType
 def compare_rows(
     context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: CompareOptions
 ) -> RowComparison:
-    """Implements the hook. Raises InvalidInput for directories and MongoDB."""
+    """Compare a snapshot's rows with the live database or a second snapshot.
+
+    Raise InvalidInput for directories and MongoDB.
+    """
     stored_format = source.manifest.format
     if LAYOUTS[DbType.POSTGRES].reads(stored_format):
         from hasteward_standalone.dump import postgres_comparison

@@ -59,17 +59,18 @@ from hasteward_standalone.dump.files_gaps import (
     last_backup,
 )
 from hasteward_standalone.facts.patterns import Patterns, escaped
+from hasteward_standalone.plan.undo import all_leftovers
 
 #: a tar ends with at least two zeroed blocks
 END_MARKER = bytes(512)
 _MOVED = re.compile("removed before we read it|No such file or directory|changed as we read it")
 _CHANGED = re.compile(r"^changed: \./(.*)$", re.MULTILINE)
-#: the manifest names no more changed files, because it is read into memory
-_RECORDED = 100
+#: the most changed files that the manifest names, because it is read into memory
+_MAX_CHANGED_FILES = 100
 _BLOCK = 512
 _PLAIN_TAR = "does not save ACLs, extended attributes, capabilities or sparse files; GNU tar does"
 #: left out at every depth, because a subdirectory may have been restored by itself
-_OURS = (f"{RECORD}*", f"{LOCK}*", *(f"{start}*[0-9]T[0-9]*Z*" for start in (OLD, NEW)))
+_OWN_NAMES = (f"{RECORD}*", f"{LOCK}*", *(f"{start}*[0-9]T[0-9]*Z*" for start in (OLD, NEW)))
 #: saves a copy of a database, given its name, a place and its path there; returns the length
 _Copy = Callable[[str, Place, str], int]
 
@@ -90,25 +91,30 @@ class _Folder:
     outline: Outline = field(default_factory=Outline)
     #: why its SQLite databases could not be looked for
     unsearched: str = ""
-    #: user and group of its files and of itself, if it is on this machine
 
     @property
     def is_empty(self) -> bool:
-        """Whether it has nothing to save."""
+        """Whether the directory has nothing to save: it has no entries, or all its files are excluded."""
         return not self.has_entries or bool(self.excluded and not self.has_files)
 
     def excluded_logs(self, copied: Collection[str] = ()) -> list[str]:
-        """The excluded WALs and journals that are saved all the same: a database needs them or a copy."""
-        paths = (path for path in self.databases if f"{self.name}/{path}" not in copied)
-        return list(
-            filter(self.exclude.matches, (path + end for path in paths for end in ("-wal", "-journal")))
-        )
+        """Return the SQLite WALs and journals that must be saved although they match an exclusion.
+
+        A database needs these files unless it has a consistent copy, that is, unless it is in `copied`.
+        """
+        logs = []
+        for path in self.databases:
+            if f"{self.name}/{path}" not in copied:
+                logs += [path + suffix for suffix in ("-wal", "-journal")]
+        return [log for log in logs if self.exclude.matches(log)]
 
     @property
-    def own(self) -> list[str]:
-        """Patterns, relative to it, for hasteward's own files and a closed lost+found."""
-        found = [f"{escaped(part.below)}/{PREFIX}*".lstrip("/") for part in self.parts.parts]
-        return found + [LOST] * self.parts.closed
+    def builtin_exclusions(self) -> list[str]:
+        """The relative patterns that leave out hasteward's own files and an unreadable lost+found."""
+        patterns = [f"{escaped(part.below)}/{PREFIX}*".lstrip("/") for part in self.parts.parts]
+        if self.parts.closed:
+            patterns.append(LOST)
+        return patterns
 
 
 def dump(
@@ -125,62 +131,80 @@ def dump(
     earlier: Earlier | None = None,
     previous: Callable[[], RestoreSource | None] | None = None,
 ) -> DumpProof:
-    """Save each directory. Without `databases`, it is taken to be at rest: databases are ordinary files.
-    Without `previous`, nothing is measured or compared.
+    """Back up directories: as a restic tree if they are local and `trees` is given, otherwise as tars.
 
-    It takes no lock, which would write to the directory, and fails instead if a restore has come between.
+    If folders are moved meanwhile, the backup is repeated once. Without `databases`, the directories are
+    assumed to be idle, and SQLite databases are saved as ordinary files. Without `previous`, nothing is
+    compared with the last backup.
+
+    No lock is taken, because that would write to the directory. Instead, the backup fails if a restore has
+    run in the meantime.
     """
     tar = find_tar(context, where)
     trees = trees if is_here(where) else None
     mounted = [find_parts(context, where, name) for name in folders]
     paths = [part.path for parts in mounted for part in parts.parts]
-    before = _settled(context, where, paths)
+    earlier_runs = _finished_runs(context, where, paths)
 
     def survey() -> list[_Folder]:
-        found = [_look(context, where, parts, exclude, measured=trees is None) for parts in mounted]
-        for folder in found:
+        """Inspect each directory: its size, its excluded paths and its SQLite databases."""
+        surveyed = [
+            _inspect_folder(context, where, parts, exclude, measured=trees is None) for parts in mounted
+        ]
+        for folder in surveyed:
             if trees:
-                _survey_here(context, where, folder)
+                _survey_for_tree(context, where, folder)
             else:
-                _survey(Finder(context, where, tar.algorithm), folder, databases=databases)
-        return found
+                _survey_for_tar(Finder(context, where, tar.algorithm), folder, databases=databases)
+        return surveyed
 
-    found = survey()
-    if nested := _nested(context, where, found, walked=bool(trees)):
-        before |= _settled(context, where, nested)
-    _check_empty(context, where, found, may_be_empty, earlier)
-    _check_patterns(context, found, exclude)
+    surveyed = survey()
+    if nested := _restored_subdirectories(context, where, surveyed, walked=bool(trees)):
+        earlier_runs |= _finished_runs(context, where, nested)
+    _check_empty(context, where, surveyed, may_be_empty, earlier)
+    _warn_of_unmatched_patterns(context, surveyed, exclude)
     if not tar.gnu and not trees:
         context.reporter.emit(Warned("files.plain_tar", f"the tar in {where} {_PLAIN_TAR}"))
-    if not context.approve(_plan(cluster, where, found, exclude)):
+    if not context.approve(_plan(cluster, where, surveyed, exclude)):
         return DumpProof(str(where), "", (), planned_only=True)
     end_orphans(context, where)
-    context.reporter.emit(Progress("dump", 0, about=sum(folder.size for folder in found)))
-    for folder in found:
+    context.reporter.emit(Progress("dump", 0, about=sum(folder.size for folder in surveyed)))
+    for folder in surveyed:
         _check_gaps(context, where, folder)
     comparison = Comparison(context, where, previous, earlier, may_be_empty) if previous else None
     writer = SectionWriter(context, sink, tar.algorithm)
-    for is_last in (False, True):
-        saving = _Saving(context, where, found, comparison)
+    for is_last_attempt in (False, True):
+        saving = _BackupPass(context, where, surveyed, comparison)
         proof = saving.as_tree(trees, tar.algorithm) if trees else saving.as_stream(writer, tar)
-        _require_no_restore(
-            context, where, paths + _nested(context, where, found, walked=bool(trees)), before
-        )
+        nested = _restored_subdirectories(context, where, surveyed, walked=bool(trees))
+        _require_no_restore(context, where, paths + nested, earlier_runs)
         moved = saving.moved()
-        if is_last or not moved or not (trees or writer.restart()):
+        if is_last_attempt or not moved or not (trees or writer.restart()):
             break
         text = f"moved during the backup, which begins again: {some_of([*map(shown, moved)])}"
         context.reporter.emit(Warned("files.moved", text))
-        found = survey()
-        _check_empty(context, where, found, may_be_empty, earlier)
+        surveyed = survey()
+        _check_empty(context, where, surveyed, may_be_empty, earlier)
     saving.report(moved)
-    owners = {OWNERS: named({pair for folder in found for pair in folder.outline.owners})} if trees else {}
+    owners = {OWNERS: _owner_names(surveyed)} if trees else {}
     proof = replace(proof, catalog={**proof.catalog, **owners})
     return comparison.conclude(proof) if comparison else proof
 
 
+def _owner_names(folders: Sequence[_Folder]) -> dict[str, dict[str, int]]:
+    """Return the ids of the users and groups that own files in the directories, by kind and name."""
+    owners: set[tuple[int, int]] = set()
+    for folder in folders:
+        owners |= folder.outline.owners
+    return named(owners)
+
+
 def _require_no_restore(context: EngineContext, where: Place, paths: Sequence[str], before: set[str]) -> None:
-    if runs := _settled(context, where, paths) - before:
+    """Raise Refused if a restore or undo ran during the backup, which could then mix old and new files.
+
+    `before` are the runs that had last worked on `paths` when the backup began.
+    """
+    if runs := _finished_runs(context, where, paths) - before:
         raise Refused(
             f"run {min(runs)} has worked on these files while they were read, so there is no backup",
             hint="run the same command again",
@@ -188,25 +212,31 @@ def _require_no_restore(context: EngineContext, where: Place, paths: Sequence[st
         )
 
 
-def _look(
+def _inspect_folder(
     context: EngineContext, where: Place, parts: Parts, exclude: Sequence[str], *, measured: bool
 ) -> _Folder:
-    """Raises InvalidInput if there is no such directory."""
+    """Return the initial state of a directory to back up, with its size if `measured`.
+
+    Raise InvalidInput if the directory does not exist.
+    """
     name = parts.folder
-    size, trouble = measure(context, where, name, sized=measured)
-    if trouble == "absent":
+    size, obstacle = measure(context, where, name, sized=measured)
+    if obstacle == "absent":
         raise InvalidInput(f"there is no directory {name} in {where}", code="files.absent")
-    return _Folder(name, parts, Patterns.of(exclude, name), size, has_entries=trouble != "empty")
+    return _Folder(name, parts, Patterns.of(exclude, name), size, has_entries=obstacle != "empty")
 
 
-def _settled(context: EngineContext, where: Place, paths: Sequence[str]) -> set[str]:
-    """The runs that last worked on these directories. Raises Refused if one has not ended."""
+def _finished_runs(context: EngineContext, where: Place, paths: Sequence[str]) -> set[str]:
+    """Return the restores and undos that last worked on these directories.
+
+    Raise Refused if a run holds a lock or has left its swap half done, because the files are then a mixture.
+    """
     overlap = read_traces(context, where, paths)
     overlap.require_free()
-    waiting = [folder.run for traces in overlap.at.values() for folder in traces.leftovers]
+    staging_runs = [folder.run for folder in all_leftovers(overlap.at.values())]
     for path, traces in overlap.all.items():
-        # or it has swapped this directory, and not yet the next
-        if traces.half or any(map(traces.of, waiting)):
+        # A run that has kept files here and still has staged files has stopped between two directories.
+        if traces.half or any(traces.of(run) for run in staging_runs):
             state = "was interrupted" if context.via else "is running, or was interrupted"
             raise Refused(
                 f"a restore of {path} in {where} {state} while it moved entries",
@@ -216,50 +246,63 @@ def _settled(context: EngineContext, where: Place, paths: Sequence[str]) -> set[
     return overlap.writers
 
 
-def _nested(context: EngineContext, where: Place, folders: Sequence[_Folder], *, walked: bool) -> list[str]:
-    """The saved subdirectories that have restores of their own."""
-    context = replace(context, own_paths=tuple)
-    return [
-        f"{folder.name}/{below}"
-        for folder in folders
-        for below in (folder.nested if walked else search(context, where, folder.name).nested)
-        if not folder.exclude.matches(below)
-    ]
+def _restored_subdirectories(
+    context: EngineContext, where: Place, folders: Sequence[_Folder], *, walked: bool
+) -> list[str]:
+    """Return the full paths of the saved subdirectories that have restores of their own.
+
+    If the directories were `walked` locally, these are known already. Otherwise they are searched for.
+    """
+    context = replace(context, own_paths=tuple)  # hasteward's own files need not be found
+    paths = []
+    for folder in folders:
+        nested = folder.nested if walked else search(context, where, folder.name).nested
+        paths += [f"{folder.name}/{below}" for below in nested if not folder.exclude.matches(below)]
+    return paths
 
 
-def _survey_here(context: EngineContext, where: Place, folder: _Folder) -> None:
-    candidates, top = [], Path(folder.name).stat()
+def _survey_for_tree(context: EngineContext, where: Place, folder: _Folder) -> None:
+    """Walk a directory of this machine, and fill in its size, owners, exclusions and SQLite databases."""
+    candidates = []
+    top = Path(folder.name).stat()
     folder.outline.owners.add((top.st_uid, top.st_gid))
     folder.outline.owners |= acl_owners(f"{folder.name}/", top)
     for path, status in local_files(
         folder.name, folder.exclude, folder.excluded, folder.nested, folder.outline
     ):
         folder.has_files = True
+        # A sparse file counts by its blocks, and hard links share their file's size.
         folder.size += min(status.st_size, status.st_blocks * _BLOCK) // max(status.st_nlink, 1)
         if sqlite.may_be_database(status.st_size):
             candidates.append(path)
     folder.databases = sorted(sqlite.databases_among(context, where, folder.name, candidates))
 
 
-def _survey(finder: Finder, folder: _Folder, *, databases: bool) -> None:
-    def take(path: str, directory: bool) -> None:
+def _survey_for_tar(finder: Finder, folder: _Folder, *, databases: bool) -> None:
+    """Fill in the excluded paths of a directory that is saved as a tar.
+
+    With `databases`, also read its outline and find its SQLite databases. A failed search is only recorded.
+    """
+
+    def take(path: str, is_directory: bool) -> None:
+        """Record whether an exclusion begins at this path, and whether it is a file that will be saved."""
         if folder.exclude.begins_at(path):
             folder.excluded.append(path)
-        folder.has_files = folder.has_files or not (directory or folder.exclude.matches(path))
+        folder.has_files = folder.has_files or not (is_directory or folder.exclude.matches(path))
 
     if folder.exclude:
-        finder.each(folder.name, take)
+        finder.walk(folder.name, take)
     if not databases:
         return
     folder.outline = read_outline(finder.context, finder.where, folder.name, folder.exclude, finder.algorithm)
     try:
-        found = sqlite.find_databases(finder.context, finder.where, folder.name)
+        paths = sqlite.find_databases(finder.context, finder.where, folder.name)
     except RunFailed as error:
         if error.code != "files.unread":
             raise
         folder.unsearched = error.message or "the search has failed"
     else:
-        folder.databases = [path for path in found if not folder.exclude.matches(path)]
+        folder.databases = [path for path in paths if not folder.exclude.matches(path)]
 
 
 def _check_empty(
@@ -269,22 +312,27 @@ def _check_empty(
     allowed: Collection[str],
     earlier: Earlier | None,
 ) -> None:
-    """Raises Refused if all directories are empty, or one that had files before. Warns of the others: their
-    files may be in backups of another path, name or repository, or their volume was never mounted.
+    """Raise Refused if all directories are empty, or if an empty directory had files in its last backup.
+
+    Such a backup would hide a data loss. Other empty directories get a warning: their files may be in backups
+    of another path, name or repository, or their volume was never mounted. The `allowed` directories may be
+    empty as long as another directory has files.
     """
     empty = [folder for folder in folders if folder.is_empty]
     all_empty = len(empty) == len(folders)
     for folder in empty:
         name = folder.name
         if folder.has_entries:
-            text, hint = f"--exclude-path leaves out every file of {name}", "give narrower patterns"
+            text = f"--exclude-path leaves out every file of {name}"
+            hint = "give narrower patterns"
         else:
             text = f"{name} in {where} is empty: its data may be lost, and a backup would hide that"
             hint = "check whether the volume is mounted"
         if name in allowed and not all_empty:
             continue
         if all_empty or earlier is None:
-            hint += "; --may-be-empty needs another --path that has files" if name in allowed else ""
+            if name in allowed:
+                hint += "; --may-be-empty needs another --path that has files"
             raise Refused(text, hint=hint, code="dump.empty")
         hint += f"; if all is well, add --may-be-empty {shlex.quote(name)}"
         last = last_backup(earlier, name)
@@ -306,51 +354,65 @@ def _check_gaps(context: EngineContext, where: Place, folder: _Folder) -> None:
     check_servers(context, where, name, folder.outline)
 
 
-def _check_patterns(context: EngineContext, folders: Sequence[_Folder], exclude: Sequence[str]) -> None:
+def _warn_of_unmatched_patterns(
+    context: EngineContext, folders: Sequence[_Folder], exclude: Sequence[str]
+) -> None:
     for pattern in exclude:
-        if not any(any(map(Patterns.of([pattern], one.name).matches, one.excluded)) for one in folders):
+        if not any(_excludes_anything(pattern, folder) for folder in folders):
             context.reporter.emit(Warned("files.pattern", f"--exclude-path {pattern} leaves nothing out"))
 
 
+def _excludes_anything(pattern: str, folder: _Folder) -> bool:
+    patterns = Patterns.of([pattern], folder.name)
+    return any(patterns.matches(path) for path in folder.excluded)
+
+
 def _plan(cluster: ClusterRef, where: Place, folders: Sequence[_Folder], exclude: Sequence[str]) -> Plan:
-    steps = [
-        Step(f"save {folder.name} ({'empty' if folder.is_empty else human(folder.size)})")
-        for folder in folders
-    ]
-    if databases := [shown(f"{one.name}/{path}") for one in folders for path in one.databases]:
+    """Return the plan that is shown before the directories are backed up."""
+    steps = []
+    databases = []
+    for folder in folders:
+        size = "empty" if folder.is_empty else human(folder.size)
+        steps.append(Step(f"save {folder.name} ({size})"))
+        databases += [shown(f"{folder.name}/{path}") for path in folder.databases]
+    if databases:
         steps.append(Step(f"copy through SQLite: {some_of(databases)}"))
     notes = ["files are read one after the other; one that changes meanwhile is saved as it was read"]
-    notes += [f"left out: {', '.join(exclude)}"] if exclude else []
-    notes += [
-        f"{one} is a separate volume and is saved too" for each in folders for one in each.parts.volumes
-    ]
-    notes += [f"{one.name}/{LOST} cannot be read and is not saved" for one in folders if one.parts.closed]
+    if exclude:
+        notes.append(f"left out: {', '.join(exclude)}")
+    for folder in folders:
+        notes += [f"{volume} is a separate volume and is saved too" for volume in folder.parts.volumes]
+    for folder in folders:
+        if folder.parts.closed:
+            notes.append(f"{folder.name}/{LOST} cannot be read and is not saved")
     return Plan(f"save files of {cluster} in {where}", tuple(steps), (), tuple(notes))
 
 
-class _Saving:
+class _BackupPass:
     """One pass over the directories."""
 
     def __init__(
         self, context: EngineContext, where: Place, folders: Sequence[_Folder], comparison: Comparison | None
     ) -> None:
-        self._context, self._where, self._folders = context, where, folders
+        self._context = context
+        self._where = where
+        self._folders = folders
         self._comparison = comparison
         #: the length of each copy of a database
         self._copies: dict[str, int] = {}
         #: why each of the other databases has no copy
-        self._as_files: dict[str, str] = {}
-        self._after = {folder.name: Outline() for folder in folders}
+        self._copy_failures: dict[str, str] = {}
+        self._outlines_after = {folder.name: Outline() for folder in folders}
 
     def moved(self) -> list[str]:
-        """The folders that this pass may have missed."""
+        """Return the folders that were renamed during this pass, so that the backup may lack them."""
         before = [folder.outline for folder in self._folders]
-        return moved_folders(self._context, self._where, before, list(self._after.values()))
+        return moved_folders(self._context, self._where, before, list(self._outlines_after.values()))
 
     def report(self, moved: Sequence[str]) -> None:
         """Report the gaps of this pass, once it is known to be the last."""
         emit = self._context.reporter.emit
-        for name, reason in self._as_files.items():
+        for name, reason in self._copy_failures.items():
             text = f"{shown(name)} is not saved through SQLite, so it may be inconsistent: {reason}"
             hint = f"remove that cause, or leave the database out with {excluding(name)}"
             emit(Gap("files.sqlite", text, subject=shown(name), hint=hint))
@@ -361,13 +423,17 @@ class _Saving:
                 emit(Gap("files.moving", text, subject=folder.name, hint=hint))
 
     def as_tree(self, trees: TreeSink, algorithm: Algorithm) -> DumpProof:
-        """Restic cannot save a file under another name, so the copies are saved where they were made."""
+        """Let restic read the local directories itself, along with consistent copies of SQLite databases.
+
+        Restic cannot save a file under another name, so the copies are saved under their scratch path. The
+        catalog maps the original names to the stored paths.
+        """
         real = {folder.name: os.path.realpath(folder.name) for folder in self._folders}
-        exclude = [
-            f"{escaped(real[one.name])}/{pattern}"
-            for one in self._folders
-            for pattern in (*one.own, *(f"**/{name}" for name in _OURS), *one.exclude.relative)
-        ]
+        at_any_depth = [f"**/{name}" for name in _OWN_NAMES]
+        exclude = []
+        for folder in self._folders:
+            patterns = (*folder.builtin_exclusions, *at_any_depth, *folder.exclude.relative)
+            exclude += [f"{escaped(real[folder.name])}/{pattern}" for pattern in patterns]
         with contextlib.ExitStack() as stack:
             scratch = ""
             if any(folder.databases for folder in self._folders):
@@ -380,21 +446,26 @@ class _Saving:
                 logs = (f"{real[folder.name]}/{path}" for path in folder.excluded_logs(self._copies))
                 exclude += [f"!{escaped(log)}" for log in logs]
             copies = {name: scratch + name for name in self._copies}
+            paths = list(real.values())
+            if copies:
+                paths.append(scratch)
             begun = time.time_ns()
-            trees.save([*real.values(), *([scratch] if copies else [])], exclude)
-        changed = [path for folder in self._folders for path in self._walk_again(folder, begun)]
+            trees.save(paths, exclude)
+        changed = []
+        for folder in self._folders:
+            changed += self._walk_again(folder, begun)
         return DumpProof(
             str(self._where), "", (), {**self._catalog(changed), "directories": real, "copies": copies}
         )
 
     def _walk_again(self, folder: _Folder, begun: int) -> list[str]:
-        """Measure a directory that restic has read. Returns the files that have changed since `begun`."""
+        """Measure a directory that restic has read. Return the files that have changed since `begun`."""
         usage = (
             self._comparison.begin_tree(folder.parts, folder.exclude)
             if self._comparison
             else Usage(folder.name, ())
         )
-        outline = self._after[folder.name]
+        outline = self._outlines_after[folder.name]
         changed = []
         for path, status in local_files(folder.name, folder.exclude, [], folder.nested, outline):
             usage.add(path, status.st_size)
@@ -404,6 +475,9 @@ class _Saving:
         return changed
 
     def _copy_to(self, file: Path, name: str, algorithm: Algorithm) -> int:
+        """Write a consistent copy of the SQLite database `name` to the local `file`, and return its
+        length.
+        """
         try:
             file.parent.mkdir(parents=True, exist_ok=True)
             with file.open("wb") as opened:
@@ -417,32 +491,36 @@ class _Saving:
             raise RunFailed(f"{error.strerror} (TMPDIR)", code="dump.failed") from error
 
     def as_stream(self, writer: SectionWriter, tar: Tar) -> DumpProof:
-        """Each tar is followed by the copies of its databases."""
-        context, where = self._context, self._where
-        special = [one.name for one in self._folders if tar.gnu and has_special(context, where, one.name)]
+        """Write a tar of each directory, followed by consistent copies of its SQLite databases."""
+        context = self._context
+        where = self._where
+        special = [
+            folder.name for folder in self._folders if tar.gnu and has_special(context, where, folder.name)
+        ]
         changed: list[str] = []
 
         def copy(name: str, place: Place, path: str) -> int:
+            """Write a consistent copy of a SQLite database as the section `name`, and return its length."""
             writer.stream(SQLITE, name, place, sqlite.copying(place, path), end_marker=b"")
             return writer.sections[-1].length
 
         for folder in self._folders:
             argv = ["sh", "-c", READ, "sh", folder.name, *tar.create(special=folder.name in special)]
-            argv += ["--numeric-owner", *(f"--exclude=./{pattern}" for pattern in folder.own)]
-            # whether a copy fails is known only after the tar
+            argv += ["--numeric-owner", *(f"--exclude=./{pattern}" for pattern in folder.builtin_exclusions)]
+            # All SQLite logs are saved, because it shows only after the tar whether a copy fails.
             flags, feed = tar.excluding(folder.exclude, folder.excluded, folder.excluded_logs())
-            argv += [*flags, *(f"--exclude={name}" for name in _OURS), "-cf", "-", "."]
-            said = writer.stream(FILES, folder.name, where, argv, end_marker=END_MARKER, feed=feed)
-            paths = dict.fromkeys(_CHANGED.findall(said))
+            argv += [*flags, *(f"--exclude={name}" for name in _OWN_NAMES), "-cf", "-", "."]
+            stderr = writer.stream(FILES, folder.name, where, argv, end_marker=END_MARKER, feed=feed)
+            paths = dict.fromkeys(_CHANGED.findall(stderr))
             changed += [f"{folder.name}/{path}" for path in paths if not folder.exclude.matches(path)]
-            if _MOVED.search(said):
+            if _MOVED.search(stderr):
                 text = f"entries of {folder.name} changed during the backup; moved files may be missing"
                 context.reporter.emit(Warned("files.moved", text))
             self._copy_databases(folder, copy, torn=lambda: writer.torn)
             if self._comparison:
                 self._comparison.measure_stream(folder.parts, folder.exclude, tar)
         if any(folder.outline.inodes for folder in self._folders):
-            self._after = {
+            self._outlines_after = {
                 folder.name: read_outline(context, where, folder.name, folder.exclude, tar.algorithm)
                 for folder in self._folders
             }
@@ -450,32 +528,46 @@ class _Saving:
         return DumpProof(str(where), "", writer.sections, catalog)
 
     def _copy_databases(self, folder: _Folder, copy: _Copy, torn: Callable[[], bool] = lambda: False) -> None:
+        """Save a consistent copy of each SQLite database in `folder`, or record why that has failed.
+
+        A database without a copy is still saved as a plain file. The failure is raised only if it has another
+        cause than the copy, or if `torn` says that a partial copy is already in the stream.
+        """
         for name in (f"{folder.name}/{path}" for path in folder.databases):
             try:
                 if name != shown(name):
                     raise RunFailed("its name is not UTF-8", code="dump.failed")
-                self._copies[name] = self._copy(name, copy, torn)
+                self._copies[name] = self._copy_with_fallback(name, copy, torn)
             except RunFailed as error:
                 if error.code != "dump.failed" or torn():
                     raise
                 # a temporary database may have been deleted since it was found
                 if any(among(self._context, self._where, '[ -e "$p" ]', "/", [name])):
-                    self._as_files[name] = re.sub(r"^.*? exited with \d+: ", "", error.message)
+                    self._copy_failures[name] = re.sub(r"^.*? exited with \d+: ", "", error.message)
             else:
                 self._context.reporter.emit(StepDone("dump", f"{name} is copied through SQLite"))
 
-    def _copy(self, name: str, copy: _Copy, torn: Callable[[], bool]) -> int:
-        """A container may lack SQLite or a temporary directory, while this machine reaches its volume."""
+    def _copy_with_fallback(self, name: str, copy: _Copy, torn: Callable[[], bool]) -> int:
+        """Copy a SQLite database and return the length. If that fails in a container, retry from its host.
+
+        A container may lack SQLite or a temporary directory, while this machine reaches its volume. There is
+        no retry if `torn` says that a partial copy is already in the stream.
+        """
         try:
             return copy(name, self._where, name)
         except RunFailed as error:
-            again = error.code == "dump.failed" and not torn() and not is_here(self._where)
-            if again and (path := host_path(self._context, self._where, name)):
+            can_retry = error.code == "dump.failed" and not torn() and not is_here(self._where)
+            if not can_retry:
+                raise
+            if path := host_path(self._context, self._where, name):
                 return copy(name, HostRef(), path)
             raise
 
     def _catalog(self, changed: Sequence[str]) -> dict[str, Any]:
-        """The part that both kinds have. Warns of changed files."""
+        """Return the catalog entries that trees and tars have in common, and warn of `changed` files.
+
+        Changes to a SQLite database with a consistent copy, or to its sidecars, do not count.
+        """
         changed = sorted(
             shown(name) for name in changed if re.sub("-(wal|shm|journal)$", "", name) not in self._copies
         )
@@ -485,7 +577,7 @@ class _Saving:
         return {
             "folders": {folder.name: folder.size for folder in self._folders},
             EMPTY: [folder.name for folder in self._folders if folder.is_empty],
-            "changed": changed[:_RECORDED],
+            "changed": changed[:_MAX_CHANGED_FILES],
             SQLITE: self._copies,
-            "sqlite_as_files": [*map(shown, self._as_files)],
+            "sqlite_as_files": [*map(shown, self._copy_failures)],
         }

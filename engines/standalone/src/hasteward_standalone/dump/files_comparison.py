@@ -36,12 +36,14 @@ class _Directory:
 
     @property
     def volumes(self) -> list[str]:
+        """The volumes that are mounted now, and the volumes that the last backup recorded."""
         return [*self.mounts, *self.recorded]
 
 
 class Comparison:
-    """Each directory is measured after it was read, so that data which vanished meanwhile counts as lost.
+    """Compares the directories of a new backup with the last backup, to notice lost data.
 
+    Each directory is measured after it was read, so that data which vanished meanwhile counts as lost.
     `previous` and `earlier` are as in `DumpOptions`.
     """
 
@@ -53,20 +55,22 @@ class Comparison:
         earlier: Earlier | None,
         may_be_empty: Collection[str],
     ) -> None:
-        self._context, self._where = context, where
-        self._previous, self._earlier = previous, earlier
+        self._context = context
+        self._where = where
+        self._previous = previous
+        self._earlier = earlier
         self._may_be_empty = may_be_empty
         self._directories: dict[str, _Directory] = {}
 
     def begin_tree(self, parts: Parts, exclude: Patterns) -> Usage:
         """Return the usage of a local directory, for the caller to fill while it walks the files."""
-        directory = self._add(parts, exclude)
+        directory = self._register(parts, exclude)
         directory.usage = Usage(parts.folder, directory.volumes)
         return directory.usage
 
     def measure_stream(self, parts: Parts, exclude: Patterns, tar: Tar) -> None:
         """Measure a directory that was saved as a tar."""
-        directory = self._add(parts, exclude)
+        directory = self._register(parts, exclude)
         directory.usage = measure_stream(
             self._context, self._where, parts.folder, volumes=directory.volumes, exclude=exclude, tar=tar
         )
@@ -95,6 +99,7 @@ class Comparison:
         return replace(proof, catalog=catalog, file_sizes=sizes, may_shrink=may_shrink)
 
     def _file_sizes(self, proof: DumpProof) -> dict[str, int]:
+        """Return the size of each directory and of its top-level entries; empty if any was not measured."""
         streamed = {section.name: section.length for section in proof.sections if section.kind == FILES}
         sizes: dict[str, int] = {}
         for name, directory in self._directories.items():
@@ -104,20 +109,28 @@ class Comparison:
             sizes |= directory.usage.entries
         return sizes
 
-    def _add(self, parts: Parts, exclude: Patterns) -> _Directory:
+    def _register(self, parts: Parts, exclude: Patterns) -> _Directory:
+        """Register a directory with the volumes to watch: mounted now, or recorded by the last backup.
+
+        Volumes that are excluded or may be empty are not watched.
+        """
+
         def is_watched(path: str) -> bool:
             return path not in self._may_be_empty and not exclude.matches(
                 path.removeprefix(f"{parts.folder}/")
             )
 
-        recorded = recorded_volumes(self._last_with(parts.folder), parts.folder)
+        recorded = recorded_volumes(self._last_backup_with(parts.folder), parts.folder)
         watched = {path: state for path, state in recorded.items() if is_watched(path)}
         directory = _Directory(exclude, list(filter(is_watched, parts.mounts)), watched)
         self._directories[parts.folder] = directory
         return directory
 
-    def _last_with(self, folder: str) -> Manifest | None:
-        """The last backup of the series, or of another selection if the directory is new in this one."""
+    def _last_backup_with(self, folder: str) -> Manifest | None:
+        """Return the manifest of the last backup that contains `folder`; None if there is none to be read.
+
+        If the directory is new in this series, backups with another selection are searched.
+        """
         previous = self._previous()
         if previous and folder in saved_folders(previous.manifest):
             return previous.manifest

@@ -22,18 +22,18 @@ Earlier = Callable[[Sequence[str]], Iterable[Manifest]]
 
 
 def last_backup(earlier: Earlier, folder: str) -> Manifest | None:
-    """The newest that has the directory."""
+    """Return the manifest of the newest backup that contains the directory, or None."""
     return next((manifest for manifest in earlier([folder]) if folder in saved_folders(manifest)), None)
 
 
 def excluding(path: str) -> str:
-    """The option that leaves out this path. A pattern has only printable characters."""
+    """Return the ``--exclude-path`` option for a hint. Unprintable characters become the wildcard ``?``."""
     pattern = "".join(character if character.isprintable() else "?" for character in escaped(path))
     return f"--exclude-path {shlex.quote(pattern)}"
 
 
 def check_servers(context: EngineContext, where: Place, folder: str, outline: Outline) -> None:
-    """Report each data directory that is in use."""
+    """Report a gap for each database server in `folder` that was not shut down."""
     for path, kind in live_servers(context, where, outline):
         text = (
             f"{shown(path)} is the data directory of a {kind} server that was not shut down, so the copy of"
@@ -55,7 +55,10 @@ class VolumeState(TypedDict):
 
 
 def recorded_volumes(last: Manifest | None, folder: str) -> dict[str, VolumeState]:
-    """The volumes that the last backup knew inside `folder`. Backups of 0.2.0 have only their names."""
+    """Return the volumes that the last backup recorded inside `folder`, with their states.
+
+    Backups of 0.2.0 have only the names, so their volumes count as not measured.
+    """
     if last is None:
         return {}
     states = last.catalog.get(VOLUME_STATES, {})
@@ -71,13 +74,13 @@ def check_volumes(
     recorded: Mapping[str, VolumeState],
     usage: Usage | None,
 ) -> dict[str, VolumeState]:
-    """Report the `recorded` volumes whose files are away. Returns the volumes to record now."""
+    """Report the `recorded` volumes whose files are away. Return the volumes to record now."""
     states = {}
     for path in dict.fromkeys((*mounts, *recorded)):
-        _, trouble = measure(context, where, path, sized=False)
+        _, obstacle = measure(context, where, path, sized=False)
         size = usage.in_volume(path) if usage else None
         is_mounted = path in mounts
-        if path in recorded and _is_missed(recorded[path], size, trouble, is_mounted=is_mounted):
+        if path in recorded and _is_missed(recorded[path], size, obstacle, is_mounted=is_mounted):
             state = "empty or nearly empty" if is_mounted else "not mounted"
             text = f"the volume {path} had files, and is {state} now"
             hint = (
@@ -85,21 +88,26 @@ def check_volumes(
             )
             context.reporter.emit(Gap("files.volume", text, subject=path, missing=not is_mounted, hint=hint))
             states[path] = VolumeState(bytes=recorded[path]["bytes"], missed=True)
-        elif is_mounted and not trouble:
+        elif is_mounted and not obstacle:
             states[shown(path)] = VolumeState(bytes=size, missed=False)
     return states
 
 
-def _is_missed(before: VolumeState, size: int | None, trouble: str, *, is_mounted: bool) -> bool:
-    """An application goes on writing into a bare mount point, so new files there prove nothing."""
-    if trouble == "absent":
+def _is_missed(before: VolumeState, size: int | None, obstacle: str, *, is_mounted: bool) -> bool:
+    """Return whether the files that a volume had at the last backup are missing now.
+
+    Sizes are compared, because an application goes on writing into a bare mount point, so new files there
+    prove nothing. A removed mount point keeps its earlier state. A volume that was missed stays missed until
+    it is mounted and has at least half its former size.
+    """
+    if obstacle == "absent":
         return before["missed"]
-    if trouble == "empty":
+    if obstacle == "empty":
         return True
     if size is None or before["bytes"] is None:
         return not is_mounted
     has_halved = 2 * size < before["bytes"]
     if before["missed"]:
         return has_halved or not is_mounted
-    # With its size, an unmounted volume was copied to the file system around it.
+    # An unmounted volume that has kept its size was copied to the file system around it.
     return has_halved and not is_mounted

@@ -48,18 +48,21 @@ def check_links(
     *,
     present: Collection[str],
 ) -> dict[str, Any]:
-    """Report a gap for each of the `links` that hides data. Returns the entry for `LINKS`.
+    """Report a gap for each symbolic link that has replaced saved data and points outside the backup.
 
-    `folders` are the saved directories with their exclusions, and `present` the names in the new backup's
-    `file_sizes`. All paths are absolute.
+    Return the catalog entry that the next backup compares with. `folders` are the saved directories with
+    their exclusions, and `present` the names in the new backup's `file_sizes`. All paths are absolute.
     """
     digests = {link: _digest(link) for link in links}
     hiding: dict[str, str] = {}
     gone: dict[str, str] = {}
     if previous is not None:
         recorded = previous.manifest.catalog.get(LINKS, {})
-        ordinary, replaced = (set(recorded.get(kind, "").split()) for kind in ("ordinary", "replaced"))
-        outward = _outward(context, where, [link for link in links if digests[link] not in ordinary], folders)
+        ordinary = set(recorded.get("ordinary", "").split())
+        replaced = set(recorded.get("replaced", "").split())
+        outward = _outward_links(
+            context, where, [link for link in links if digests[link] not in ordinary], folders
+        )
         had_data = replaced | set(recorded.get("gone", ()))
         new = {link for link in outward if digests[link] not in had_data}
         harmless = new - _saved_before(context, previous, new)
@@ -83,7 +86,10 @@ def check_links(
 def _lately_gone(
     context: EngineContext, last: Manifest, present: Collection[str], *, ordinary_links: Collection[str]
 ) -> dict[str, str]:
-    """Return ``gone`` of `LINKS`: what has disappeared since the `last` backup, or shortly before it."""
+    """Return the digests of the top-level paths that have disappeared lately, each with the day.
+
+    They are remembered because moving a folder may span several backups before a link takes its place.
+    """
     today = context.clock.now().date()
     missing = (_digest(name) for name in last.file_sizes if name not in present)
     gone = {digest: today.isoformat() for digest in missing if digest not in ordinary_links}
@@ -95,13 +101,17 @@ def _lately_gone(
 
 
 def _digest(path: str) -> str:
+    """Return a short hash of a path, which the catalog stores instead of the path."""
     return hashlib.blake2b(path.encode("utf-8", "surrogateescape"), digest_size=5).hexdigest()
 
 
-def _outward(
+def _outward_links(
     context: EngineContext, where: Place, links: Sequence[str], folders: Mapping[str, Patterns]
 ) -> dict[str, str]:
-    """The links whose target is not saved, with that target. It need not exist: its disk may be unmounted."""
+    """Return the links that point to data outside the backup, each with its target.
+
+    The target need not exist, because its disk may be unmounted.
+    """
     if not links:
         return {}
     paths = [*folders, *links]
@@ -121,26 +131,30 @@ def _outward(
 
 
 def _may_be_data(link: str, target: str) -> bool:
+    """Return False for a link into /dev, /proc or the like, or from /etc to a package's file."""
     if "/etc/" in link and _PACKAGED.match(target):
         return False
     return not _NO_DATA.match(target)
 
 
 def _saved_before(context: EngineContext, previous: RestoreSource, paths: Collection[str]) -> set[str]:
-    """Those of `paths` that are files or folders in the last backup. In doubt they are."""
+    """Return the `paths` that were files or folders in the last backup.
+
+    If that backup cannot be read, they all count, so that a possible loss is reported.
+    """
     saved = Saved(previous)
-    found: set[str] = set()
+    saved_paths: set[str] = set()
     for folder in saved.sizes:
         wanted = {path for path in paths if path.startswith(f"{folder}/")}
         if not wanted:
             continue
         try:
             nodes = saved_nodes(saved, folder, posixpath.commonpath(list(wanted)), recursive=len(wanted) > 1)
-            found.update(
+            saved_paths.update(
                 node.path for node in nodes if node.path in wanted and node.kind not in {"link", "special"}
             )
         except HastewardError as error:
             text = f"the links in {folder} could not be compared with the last backup: {error.message}"
             context.reporter.emit(Warned("files.not_compared", text))
-            found |= wanted
-    return found
+            saved_paths |= wanted
+    return saved_paths

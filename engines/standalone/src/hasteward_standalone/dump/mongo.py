@@ -58,11 +58,14 @@ _NO_MOMENT = "writes during the dump are in it only in part"
 def dump(
     context: EngineContext, cluster: ClusterRef, client: Client, sink: DumpSink, options: DumpOptions
 ) -> DumpProof:
-    """Save the server or a selection; a replica set as it is at the end of the dump."""
+    """Check the server, show the plan, and back up all or the selected databases.
+
+    A replica set is saved as it is at the end of the dump. The backup is refused if a restore runs meanwhile.
+    """
     listing, note = _listing(context, client)
     state = read_state(context, client, listing)
     selection = options.selection
-    databases = _selected(context, listing, selection)
+    databases = _selected_databases(context, listing, selection)
     _require_settled(context, client, state, selection)
     require_none(state.foreign_swaps, databases)
     if not databases:
@@ -74,7 +77,7 @@ def dump(
     steps = tuple(Step(f"dump database {name}") for name in databases)
     title = f"dump {cluster} from MongoDB {listing.version} in {client}"
     notes = [note]
-    if selection.exclude_table_data or (selection and not _only(listing, selection)):
+    if selection.exclude_table_data or (selection and not _database_option(listing, selection)):
         notes.append("mongodump also reads what the selection leaves out; it is not stored")
     if limit := check_restore(context, client, listing, selection):
         context.reporter.emit(Warned("dump.restore_rights", f"{limit.what}; {limit.remedy}"))
@@ -87,7 +90,7 @@ def dump(
     proof = write(context, client, sink, listing, selection)
     if gone := sorted(set(selection.databases) - proof.catalog["databases"].keys()):
         raise RunFailed(f"database {', '.join(gone)} was dropped before it was dumped", code="dump.failed")
-    if _traces(read_state(context, client)) != _traces(state):
+    if _restore_fingerprint(read_state(context, client)) != _restore_fingerprint(state):
         raise Refused(
             f"another run has worked on {client} during the dump, which may mix old and restored collections",
             hint="wait until it has ended, and run the same command again",
@@ -103,7 +106,10 @@ def dump(
 
 
 def _is_hidden(context: EngineContext, client: Client, database: str) -> bool:
-    """A server lists only what the login may read. Asked by name, it denies that, but not a dropped one."""
+    """Return whether an unlisted database is hidden from this login, as opposed to dropped.
+
+    A server lists only what the login may read. Asked by name, it denies access to a hidden database.
+    """
     try:
         client.listing(context, f"--db={database}")
     except RunFailed as error:
@@ -114,49 +120,59 @@ def _is_hidden(context: EngineContext, client: Client, database: str) -> bool:
 
 
 def _require_settled(context: EngineContext, client: Client, state: State, selection: Selection) -> None:
-    """Raises Refused if a restore is at work in the selection, or has left half a swap."""
-    for record in state.open:
+    """Raise Refused if a restore is at work in the selection, or has left half a swap."""
+    for record in state.open_runs:
         if any(map(selection.holds, record.databases)):
             require_free(context, client, state.listing)
             if record.phase is Phase.SWAPPING:
                 raise refuse_unfinished(record, client)
 
 
-def _selected(context: EngineContext, listing: Prelude, selection: Selection) -> list[str]:
-    """The selected databases. Raises InvalidInput if one is missing, and warns of idle exclusions."""
+def _selected_databases(context: EngineContext, listing: Prelude, selection: Selection) -> list[str]:
+    """Return the selected databases, and warn of exclusions that match nothing.
+
+    Raise InvalidInput if a named database is missing, or if every database is excluded.
+    """
     names = databases_of(listing)
     chosen = list(filter(selection.holds, names))
-    if (unknown := sorted(set(selection.databases) - set(names))) or (names and not chosen):
+    unknown = sorted(set(selection.databases) - set(names))
+    if unknown or (names and not chosen):
         raise InvalidInput(
             f"this login sees no database {', '.join(unknown)}" if unknown else "every database is excluded",
             hint=f"select some of those that it sees: {some_of(names)}" if names else "",
             code="dump.no_such_database",
         )
-    plain = [
-        one.name for one in listing.collections if one.name.database in chosen and one.kind is not Kind.VIEW
+    with_documents = [
+        collection.name
+        for collection in listing.collections
+        if collection.name.database in chosen and collection.kind is not Kind.VIEW
     ]
-    known = {one.name.database for one in listing.collections}
+    known = {collection.name.database for collection in listing.collections}
     unmatched = [f"--exclude-database {name}" for name in selection.exclude_databases if name not in known]
-    idle = (text for text in selection.exclude_table_data if not any(matches(name, text) for name in plain))
-    unmatched += [f"--exclude-table-data {pattern}" for pattern in idle]
+    for pattern in selection.exclude_table_data:
+        if not any(matches(name, pattern) for name in with_documents):
+            unmatched.append(f"--exclude-table-data {pattern}")
     for option in unmatched:
         context.reporter.emit(Warned("dump.unmatched", f"{option} matches nothing"))
     return chosen
 
 
-def _only(listing: Prelude, selection: Selection) -> list[str]:
-    """The option that lets mongodump select. It takes one database, and then no oplog."""
+def _database_option(listing: Prelude, selection: Selection) -> list[str]:
+    """Return ``--db`` if mongodump can make the selection itself: a single database, without an oplog."""
     single = len(selection.databases) == 1 and not listing.has_oplog
     return [f"--db={selection.databases[0]}"] if single else []
 
 
-def _traces(state: State) -> tuple[int, set[Name]]:
-    """What every restore and undo changes. A user who cannot read the journal still sees the names."""
+def _restore_fingerprint(state: State) -> tuple[int, set[Name]]:
+    """Return a value that every restore and undo changes: the journal's length and hasteward's collections.
+
+    A login that cannot read the journal still sees the names of the collections.
+    """
     return len(state.journal), set(filter(is_ours, state.listing.names))
 
 
 def _listing(context: EngineContext, client: Client) -> tuple[Prelude, str]:
-    """What can be dumped, and how consistent that is."""
+    """List the collections, with the oplog if it is available. Also return the plan's note on consistency."""
     try:
         return client.listing(context, "--oplog"), "with the oplog: all databases are of one moment"
     except RunFailed as error:
@@ -173,25 +189,33 @@ def _listing(context: EngineContext, client: Client) -> tuple[Prelude, str]:
 def write(
     context: EngineContext, client: Client, sink: DumpSink, listing: Prelude, selection: Selection
 ) -> DumpProof:
-    """Write the archive as the only section."""
-    writer, digest, contents = Writer(), hashlib.sha256(), _Contents()
-    selector = Selector(lambda name: selection.holds(name.database), selection.exclude_table_data)
-    filtered = selection or any(map(is_ours, listing.names))
+    """Run mongodump and write the selected part of its archive to `sink`, as the backup's only section.
 
-    def take(found: Piece) -> None:
-        if isinstance(found, Documents) and found.name == OPLOG:
-            contents.note_writes(found)
-        for piece in selector.select(found) if filtered else (found,):
+    Report a gap if the oplog shows that this member lags behind.
+    """
+    writer = Writer()
+    digest = hashlib.sha256()
+    contents = _CatalogBuilder()
+    selector = Selector(lambda name: selection.holds(name.database), selection.exclude_table_data)
+    needs_filter = selection or any(map(is_ours, listing.names))
+
+    def take(dumped: Piece) -> None:
+        """Filter a piece from mongodump, count it for the catalog, and write it to the sink."""
+        if isinstance(dumped, Documents) and dumped.name == OPLOG:
+            contents.note_writes(dumped)
+        for piece in selector.select(dumped) if needs_filter else (dumped,):
             contents.note(piece)
             data = writer.encode(piece)
             digest.update(data)
             sink.write(data)
 
     # collections that are not interleaved give the same bytes each time, which the repository stores once
-    options = ["--numParallelCollections=1", *(["--oplog"] if listing.has_oplog else [])]
+    options = ["--numParallelCollections=1"]
+    if listing.has_oplog:
+        options.append("--oplog")
     begun = context.clock.now()
     with contextlib.closing(selector):
-        client.dump(context, take, *options, *_only(listing, selection))
+        client.dump(context, take, *options, *_database_option(listing, selection))
     # even an idle primary writes to the oplog every ten seconds
     if contents.reached and (begun - contents.reached).total_seconds() > LAG_SECONDS:
         why = f"the oplog of this member ends at {contents.reached:%Y-%m-%d %H:%M} UTC"
@@ -201,30 +225,40 @@ def write(
     return DumpProof(str(client), listing.version, (section,), contents.catalog(selector))
 
 
-class _Contents:
-    """The bytes of each collection, with those that were created during the dump."""
+class _CatalogBuilder:
+    """Collects the catalog of a dump: the size of each collection, and the databases written meanwhile."""
 
     def __init__(self) -> None:
         self._sizes: Counter[Name] = Counter()
         self._views: set[Name] = set()
         self._written: set[str] = set()
-        self._first = True
+        self._is_first_entry = True
         #: the time of the last entry of the oplog
         self.reached: datetime | None = None
 
     def note_writes(self, oplog: Documents) -> None:
-        """The oplog begins with the last write before the dump, or with a transaction that was open then."""
+        """Record which databases were written during the dump, and the time that the oplog has reached.
+
+        The first entry is the last write before the dump. It counts only if its transaction was still open.
+        """
         for entry in entries_of(oplog):
-            if not self._first or {"partialTxn", "prepare"} & entry.get("o", {}).keys():
+            if not self._is_first_entry or {"partialTxn", "prepare"} & entry.get("o", {}).keys():
                 self._written.update(operation.name.database for operation in operations([entry]))
-            self._first, self.reached = False, entry["ts"].as_datetime()
+            self._is_first_entry = False
+            self.reached = entry["ts"].as_datetime()
 
     def note(self, piece: Piece) -> None:
+        """Count a piece towards the sizes of the collections, including collections that the oplog creates.
+
+        Raise RunFailed if the oplog shows that a collection was renamed during the dump.
+        """
         if isinstance(piece, Prelude):
-            self._sizes.update({one.name: 0 for one in piece.collections})
-            self._views = {one.name for one in piece.collections if one.kind is Kind.VIEW}
+            self._sizes.update({collection.name: 0 for collection in piece.collections})
+            self._views = {
+                collection.name for collection in piece.collections if collection.kind is Kind.VIEW
+            }
         elif isinstance(piece, Documents) and piece.name != OPLOG:
-            self._sizes[piece.name] += sum(map(len, piece.each))
+            self._sizes[piece.name] += sum(map(len, piece.documents))
         elif isinstance(piece, Documents):
             for operation in operations(entries_of(piece)):
                 if operation.verb == "create":
@@ -237,7 +271,11 @@ class _Contents:
                     )
 
     def catalog(self, selector: Selector) -> dict[str, Any]:
-        """``written`` are the databases that need the oplog to be of one moment."""
+        """Return the manifest's catalog, with the sizes of the databases and of the largest collections.
+
+        ``written`` lists the databases that need the oplog to be consistent, and ``without_rows`` the
+        collections that were saved without documents.
+        """
         databases: dict[str, Any] = {}
         for rank, (name, size) in enumerate(self._sizes.most_common()):
             if is_live(name):

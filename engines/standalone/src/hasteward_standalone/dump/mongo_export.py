@@ -10,10 +10,14 @@ from hasteward_standalone.collect.mongo.selection import Selector, saved_databas
 
 
 def export(source: RestoreSource, sink: DumpSink, options: ExportOptions) -> bool:
-    """False if all is asked for: that is the stored file."""
+    """Write an archive with only the selected databases or collection, and return True.
+
+    Without a selection, write nothing and return False: the stored file is the export.
+    """
     if not options:
         return False
-    reader, writer = Reader(), Writer()
+    reader = Reader()
+    writer = Writer()
     selector = Selector(
         lambda name: name.database in options.databases and options.table in {"", name.collection}
     )
@@ -29,9 +33,10 @@ def export(source: RestoreSource, sink: DumpSink, options: ExportOptions) -> boo
 
 
 def _require_saved(source: RestoreSource, stored: Prelude, options: ExportOptions) -> None:
+    """Raise InvalidInput if the snapshot lacks a database or the collection to export."""
     saved_databases(source.manifest, stored, options.databases)
     database = options.databases[0]
-    names = {one.name.collection for one in stored.collections if one.name.database == database}
+    names = {name.collection for name in stored.names if name.database == database}
     # the catalog also has those that were created during the dump
     names.update(source.manifest.catalog.get("databases", {}).get(database, {}).get("sizes", ()))
     if options.table and options.table not in names:

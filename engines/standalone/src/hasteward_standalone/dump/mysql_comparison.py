@@ -15,7 +15,7 @@ from hasteward_standalone.facts import choice
 def compare_rows(
     context: EngineContext, cluster: ClusterRef, source: RestoreSource, options: CompareOptions
 ) -> RowComparison:
-    """Implements the hook."""
+    """Compare a snapshot's rows with the second snapshot if one is given, and otherwise with the server."""
     if options.against is not None:
         return compare_backups(context, source, options)
     wanted = choice(context.options)

@@ -34,11 +34,11 @@ def dump(
 ) -> DumpProof:
     """Show the plan and write every section to `sink`."""
     login = server.login
-    found = read_globals(context, login)
+    server_globals = read_globals(context, login)
     databases = select(
-        context, login, server.release.major, found, options.selection, expected=options.expected
+        context, login, server.release.major, server_globals, options.selection, expected=options.expected
     )
-    _refuse_empty(context, server, choose_databases(found))
+    _refuse_empty(context, server, choose_databases(server_globals))
     unlogged = []
     if server.in_recovery:
         unlogged = unlogged_tables(context, login, databases.names, databases.excludes)
@@ -49,13 +49,13 @@ def dump(
     if databases.incomplete:
         options.flag_incomplete(databases.incomplete)
     source = source_of(context, server)
-    writer, catalog = write(context, source, sink, found, databases, unlogged=unlogged)
-    require_not_swapped(context, login, found, databases)
+    writer, catalog = write(context, source, sink, server_globals, databases, unlogged=unlogged)
+    require_not_swapped(context, login, server_globals, databases)
     return DumpProof(str(login), server.release.text, writer.sections, catalog)
 
 
 def source_of(context: EngineContext, server: Server) -> Source:
-    """The server as the source of a dump, with the memory that pg_dump may use there."""
+    """Return the server as the source of a dump, with the memory that pg_dump may use there."""
     free = free_memory(context, server.login.place, str(server.login.place))
     return Source(
         server.login,
@@ -77,6 +77,7 @@ def refuse_standby(context: EngineContext, server: Server) -> None:
 
 
 def _report_staleness(context: EngineContext, server: Server) -> None:
+    """Report a gap if the standby's data is stale, or warn if its lag cannot be read."""
     try:
         for gap in staleness(read_replay(context, server.login)):
             context.reporter.emit(gap)
@@ -85,7 +86,7 @@ def _report_staleness(context: EngineContext, server: Server) -> None:
 
 
 def _refuse_empty(context: EngineContext, server: Server, databases: Choice) -> None:
-    """Raises Refused for a server without any user data, as initdb creates it."""
+    """Raise Refused for a server without any user data, as initdb creates it."""
     if set(databases.names) - set(BUILTIN_DATABASES):
         return
     if any(read_counts(context, server.login, name)["tables"] for name in databases.names):

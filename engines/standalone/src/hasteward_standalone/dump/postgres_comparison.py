@@ -21,7 +21,7 @@ def compare_rows(
 
 
 def _configured_login(context: EngineContext) -> Login | None:
-    """The login as far as the options give it, or None if a server would have to be asked."""
+    """Return the login as far as the options give it, or None if a server would have to be asked."""
     if context.via is None or not context.options.get("db_type"):
         return None
     wanted = choice(context.options)

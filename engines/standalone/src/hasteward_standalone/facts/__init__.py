@@ -18,13 +18,13 @@ from hasteward_standalone.resources import USERS, DbType, db_type, folder
 #: the members of a MongoDB replica set, as its tools take them: [SET/]HOST[:PORT],...
 _MEMBER = r"(?:\w[\w.-]*|\[[0-9a-fA-F:.]+\])(?::\d{1,5})?"
 _MEMBERS = re.compile(rf"(?:\w[\w.-]*/|(?=.*,)){_MEMBER}(?:,{_MEMBER})*", re.ASCII)
-_OF_FILES = ("path", "exclude_path", "may_be_empty", "include_path", "into", "ownership_by_name")
+_FILE_OPTIONS = ("path", "exclude_path", "may_be_empty", "include_path", "into", "ownership_by_name")
 #: these have no point-in-time recovery
 WITHOUT_LOGS = frozenset({DbType.FILES, DbType.MONGO})
 
 
 class Choice(BaseModel):
-    """What to save and how to log in. Never holds the password itself."""
+    """The engine's validated options: what to save and how to log in. They never hold the password itself."""
 
     model_config = ConfigDict(frozen=True, extra="ignore")
 
@@ -55,11 +55,12 @@ class Choice(BaseModel):
 
     @field_validator("path", "exclude_path", "may_be_empty", "include_path")
     @classmethod
-    def _one_name_each(cls, paths: tuple[str, ...]) -> tuple[str, ...]:
+    def _strip_trailing_slashes(cls, paths: tuple[str, ...]) -> tuple[str, ...]:
         return tuple(map(folder, paths))
 
     @model_validator(mode="after")
-    def _fits(self) -> Self:
+    def _check_combination(self) -> Self:
+        """Raise ValueError if options contradict each other, or do not apply to this ``--db-type``."""
         if self.secret_name and self.secret_file:
             raise ValueError("--secret-name and --secret-file exclude each other")
         if self.container_login and (self.db_host or self.secret_name):
@@ -74,11 +75,12 @@ class Choice(BaseModel):
             member._check_tls()  # noqa: SLF001  of the same class
         if self.db_type is DbType.FILES:
             self._check_paths()
-        elif given := [name for name in _OF_FILES if getattr(self, name)]:
+        elif given := [name for name in _FILE_OPTIONS if getattr(self, name)]:
             raise ValueError(f"--{given[0].replace('_', '-')} is for --db-type files")
         return self
 
     def _check_address(self) -> None:
+        """Raise ValueError unless ``--db-host`` and ``--db-port`` have a form that this database accepts."""
         address = self.address
         if self.db_type is DbType.FILES and address != Address():
             raise ValueError("--db-host, --db-port and the options of TLS are not for --db-type files")
@@ -99,6 +101,9 @@ class Choice(BaseModel):
             raise ValueError("--db-port does not apply to a socket")
 
     def _check_members(self) -> None:
+        """Raise ValueError if ``--selector`` is invalid, or it or ``--primary-only`` conflicts with an
+        option.
+        """
         if self.selector:
             check_selector(self.selector)
             if self.pod or self.db_host:
@@ -109,6 +114,7 @@ class Choice(BaseModel):
             raise ValueError("--primary-only is for --db-type postgres")
 
     def _check_tls(self) -> None:
+        """Raise ValueError if the TLS options contradict each other, or there is no network host."""
         address = self.address
         if self.db_key and not self.db_cert:
             raise ValueError("--db-key needs --db-cert")
@@ -120,16 +126,17 @@ class Choice(BaseModel):
             raise ValueError("--db-tls, --db-ca and --db-cert need a --db-host that is not a socket")
 
     def _check_paths(self) -> None:
+        """Raise unless the directories are absolute and not nested, and ``--include-path`` is valid."""
         if not self.path:
             raise ValueError("--db-type files needs at least one --path")
-        places = [("--path", one) for one in self.path] + [("--into", self.into or "")] * (
-            self.into is not None
-        )
-        for flag, one in places:
-            parts = one.rstrip("/").split("/")
-            if not one.startswith("/") or not parts[1:] or {".", "..", ""} & set(parts[1:]):
-                raise ValueError(f"{flag} {one!r} is not an absolute path without . and ..")
-        folders = sorted(one.rstrip("/") + "/" for one in self.path)
+        places = [("--path", path) for path in self.path]
+        if self.into is not None:
+            places.append(("--into", self.into))
+        for flag, path in places:
+            names = path.rstrip("/").split("/")[1:]
+            if not path.startswith("/") or not names or {".", "..", ""} & set(names):
+                raise ValueError(f"{flag} {path!r} is not an absolute path without . and ..")
+        folders = sorted(path.rstrip("/") + "/" for path in self.path)
         for outer, inner in itertools.pairwise(folders):
             if inner.startswith(outer):
                 raise ValueError(f"--path {inner!r} is inside {outer!r}")
@@ -141,7 +148,7 @@ class Choice(BaseModel):
         return self.db_type is DbType.POSTGRES and "," in self.db_host
 
     def each_host(self) -> list[Self]:
-        """Return the options for each host of such a list; without a list, these options alone."""
+        """Return a copy of the options for each host in ``--db-host``; without a list, only these options."""
         if not self.has_host_list:
             return [self]
         endpoints = parse_hosts(self.db_host, self.db_port)
@@ -149,9 +156,13 @@ class Choice(BaseModel):
 
     @property
     def targets(self) -> dict[str, str]:
-        """Where each directory is restored. Several go below ``--into`` with their paths."""
+        """The destination of each saved directory in a restore.
+
+        A single directory goes to ``--into`` itself. Several go below it, each with its full path.
+        """
         into = folder(self.into or "")
-        return {one: into if into and len(self.path) == 1 else into + one for one in self.path}
+        is_single = bool(into) and len(self.path) == 1
+        return {path: into if is_single else into + path for path in self.path}
 
     @property
     def address(self) -> Address:
@@ -166,7 +177,7 @@ class Choice(BaseModel):
 
 
 def check_superuser(wanted: Choice, *, as_superuser: bool) -> None:
-    """Raises InvalidInput for --as-superuser with a database that does not support it."""
+    """Raise InvalidInput for --as-superuser with a database that does not support it."""
     if as_superuser and wanted.db_type is not DbType.POSTGRES:
         raise InvalidInput(
             f"--as-superuser does not apply to {wanted.db_type}", hint="omit it", code="option.ignored"
@@ -174,7 +185,7 @@ def check_superuser(wanted: Choice, *, as_superuser: bool) -> None:
 
 
 def choice(options: Mapping[str, Value], *, some_paths: bool = False) -> Choice:
-    """Parse the options. Raises InvalidInput with every error.
+    """Parse the options. Raise InvalidInput with every error.
 
     With `some_paths`, ``--path`` may name a part of the cluster, so exclusions are not checked against it.
     """
@@ -183,7 +194,7 @@ def choice(options: Mapping[str, Value], *, some_paths: bool = False) -> Choice:
     try:
         wanted = Choice.model_validate(given)
     except ValidationError as error:
-        reasons = "; ".join(str(one["msg"]).removeprefix("Value error, ") for one in error.errors())
+        reasons = "; ".join(str(problem["msg"]).removeprefix("Value error, ") for problem in error.errors())
         raise InvalidInput(reasons, code="option.invalid") from None
     if not some_paths:
         check_patterns("--exclude-path", wanted.exclude_path, wanted.path)

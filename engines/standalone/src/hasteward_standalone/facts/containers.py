@@ -9,9 +9,9 @@ from hasteward import Container, ContainerUse, InvalidInput, Value
 from hasteward_standalone.facts import choice
 from hasteward_standalone.resources import USERS, DbType
 
-#: Variables that the official images set themselves, so images that are built on them have them too. Those of
-#: a login say nothing: an application has them as well.
-_MARKS = {
+#: Variables that the official images set themselves, so images that are built on them have them too. Login
+#: variables prove nothing: an application has them as well.
+_MARKER_VARIABLES = {
     "PG_MAJOR": DbType.POSTGRES,
     "MARIADB_VERSION": DbType.MARIADB,
     "MYSQL_MAJOR": DbType.MYSQL,
@@ -52,13 +52,16 @@ _BITNAMI = {
     DbType.MYSQL: (("MYSQL_ROOT_USER", "MYSQL_ROOT_PASSWORD"),),
     DbType.MONGO: (("MONGODB_ROOT_USER", "MONGODB_ROOT_PASSWORD"),),
 }
-#: all of them set it; in other images, the same names may be those of a user with fewer rights
-_OF_BITNAMI = "BITNAMI_APP_NAME"
+#: Every Bitnami image sets it. In other images, the same variables may name a user with fewer privileges.
+_BITNAMI_MARKER = "BITNAMI_APP_NAME"
 
 
 def use_of(container: Container) -> ContainerUse | None:
-    """Its database, or else its named volumes. Raises InvalidInput for a label that is wrong."""
-    kind = _kind(container)
+    """Return how to back up a container: its database, or else its named volumes; None if it has neither.
+
+    Raise InvalidInput for an invalid label.
+    """
+    kind = _detect_db_type(container)
     excluded = container.items("exclude-paths")
     volumes = tuple(path for path in _outermost(container.volumes) if path not in excluded)
     paths = container.items("paths") or (volumes if kind is DbType.FILES else ())
@@ -80,7 +83,7 @@ def use_of(container: Container) -> ContainerUse | None:
         "exclude_path": patterns,
         "may_be_empty": container.items("may-be-empty"),
     }
-    choice(options)
+    choice(options)  # only to validate them
     # only root can read every file, and give it its owner back
     user = "0" if kind is DbType.FILES else ""
     return ContainerUse(
@@ -88,7 +91,11 @@ def use_of(container: Container) -> ContainerUse | None:
     )
 
 
-def _kind(container: Container) -> DbType:
+def _detect_db_type(container: Container) -> DbType:
+    """Return what runs in a container, by its db-type label, its variables or its image name, in this order.
+
+    A container that is not recognised as a database is backed up as files.
+    """
     if label := container.label("db-type"):
         if label.lower() not in set(DbType):
             raise InvalidInput(
@@ -97,34 +104,52 @@ def _kind(container: Container) -> DbType:
                 code="option.invalid",
             )
         return DbType(label.lower())
-    marked = (kind for name, kind in _MARKS.items() if name in container.variables)
+    marked = (kind for name, kind in _MARKER_VARIABLES.items() if name in container.variables)
     image = container.image.partition("@")[0].rpartition("/")[2].partition(":")[0]
     return next(marked, _IMAGES.get(image, DbType.FILES))
 
 
 def _outermost(paths: tuple[str, ...]) -> tuple[str, ...]:
-    """A volume inside another is saved with that."""
-    return tuple(one for one in paths if not any(one.startswith(f"{other}/") for other in paths))
+    """Return the paths that are not inside another. A nested volume is saved with the volume around it."""
+    return tuple(path for path in paths if not any(path.startswith(f"{other}/") for other in paths))
 
 
 def login_variables(kind: DbType) -> list[str]:
-    """The names of the variables that `login_of` reads."""
-    names = (name for pair in (*LOGINS[kind], *_BITNAMI[kind]) for name in " ".join(pair).split())
-    return [*dict.fromkeys(names), *RANDOM, _OF_BITNAMI]
+    """Return the names of the container variables that can hold the login for this kind of database."""
+    names = []
+    for user_variables, password_variables in (*LOGINS[kind], *_BITNAMI[kind]):
+        names += user_variables.split() + password_variables.split()
+    return [*dict.fromkeys(names), *RANDOM, _BITNAMI_MARKER]
 
 
 def login_of(kind: DbType, user: str, variables: Mapping[str, str]) -> tuple[str, str]:
-    """User and password; "" for what the variables do not say. `user` is the one that was asked for, if any.
+    """Return the user and the password that a container's variables give; "" for what they do not say.
 
-    The application's user sees less than root, so it is taken only if root's password is a random one.
+    `user` is the requested user, or "". The application's user sees less than root, so it is chosen only if
+    root's password is random.
     """
-    for pair in _BITNAMI[kind] if variables.get(_OF_BITNAMI) else ():
-        name, word = (next(filter(None, map(variables.get, names.split())), "") for names in pair)
-        if word and user in {"", name or USERS[kind]}:
-            return name or USERS[kind], word
-    logins = [(variables.get(name) or USERS[kind], variables.get(word, "")) for name, word in LOGINS[kind]]
-    if user:
-        return user, next((word for name, word in logins if name == user and word), "")
-    if not any(variables.get(name) for name in RANDOM):
-        logins = [login for login in logins if login[0] == logins[0][0]]
-    return next((login for login in logins if login[1]), (variables.get(LOGINS[kind][0][0], ""), ""))
+    bitnami_logins = _BITNAMI[kind] if variables.get(_BITNAMI_MARKER) else ()
+    for user_variables, password_variables in bitnami_logins:
+        name = _first_value(variables, user_variables) or USERS[kind]
+        password = _first_value(variables, password_variables)
+        if password and user in {"", name}:
+            return name, password
+    logins = [
+        (variables.get(user_variable) or USERS[kind], variables.get(password_variable, ""))
+        for user_variable, password_variable in LOGINS[kind]
+    ]
+    superuser, _ = logins[0]
+    takes_any_user = not user and any(variables.get(name) for name in RANDOM)
+    for name, password in logins:
+        if password and (takes_any_user or name == (user or superuser)):
+            return name, password
+    superuser_variable, _ = LOGINS[kind][0]
+    return user or variables.get(superuser_variable, ""), ""
+
+
+def _first_value(variables: Mapping[str, str], names: str) -> str:
+    """Return the value of the first variable in the space-separated `names` that is not empty, or ""."""
+    for name in names.split():
+        if value := variables.get(name):
+            return value
+    return ""

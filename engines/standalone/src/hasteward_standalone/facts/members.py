@@ -24,12 +24,13 @@ class Endpoint(NamedTuple):
 
 
 def parse_hosts(hosts: str, default_port: int | None) -> list[Endpoint]:
-    """Parse ``HOST[:PORT],...``, and drop repeated entries. Raises ValueError."""
+    """Parse ``HOST[:PORT],...``, and drop repeated entries. Raise ValueError."""
     endpoints = [_endpoint(entry.strip(), default_port) for entry in hosts.split(",")]
     return list(dict.fromkeys(endpoints))
 
 
 def _endpoint(entry: str, default_port: int | None) -> Endpoint:
+    """Parse one entry of a host list, such as ``db1``, ``db1:5433`` or ``[::1]:5433``. Raise ValueError."""
     match = _HOST_AND_PORT.fullmatch(entry)
     if match is None:
         if HOST.fullmatch(entry):  # an IPv6 address without brackets cannot have a port

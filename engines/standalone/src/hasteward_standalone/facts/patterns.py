@@ -19,7 +19,7 @@ _TOKEN = re.compile(r"([*?])|(\[(?!!)\^?+(?:[^][\\-](?:-[^][\\-])?)+\])|\\(.)|([
 
 
 def escaped(name: str) -> str:
-    """The pattern that matches only `name`; also for tar."""
+    """Escape the wildcards in `name`, so that as a pattern of restic or tar it matches only itself."""
     return re.sub(r"([\\*?\[])", r"\\\1", name)
 
 
@@ -31,19 +31,22 @@ class Patterns:
 
     @classmethod
     def of(cls, patterns: Iterable[str], folder: str) -> Patterns:
-        """Those of `patterns` that concern `folder`."""
-        starts = (f"{folder}/", f"{escaped(folder)}/")
-        found = []
+        """Make the user's patterns relative to `folder`.
+
+        A pattern without a leading slash matches at any depth. A full path outside `folder` is dropped.
+        """
+        prefixes = (f"{folder}/", f"{escaped(folder)}/")
+        relative = []
         for pattern in patterns:
             if not pattern.startswith("/"):
-                found.append(f"**/{pattern}")
-            elif start := next((start for start in starts if pattern.startswith(start)), ""):
-                found.append(pattern.removeprefix(start))
-        return cls(tuple(found))
+                relative.append(f"**/{pattern}")
+            elif prefix := next((prefix for prefix in prefixes if pattern.startswith(prefix)), ""):
+                relative.append(pattern.removeprefix(prefix))
+        return cls(tuple(relative))
 
     @classmethod
     def exactly(cls, paths: Iterable[str]) -> Patterns:
-        """Those that match only these relative paths."""
+        """Return patterns that match these relative paths literally, and what is below them."""
         return cls(tuple(map(escaped, paths)))
 
     def __or__(self, other: Patterns) -> Patterns:
@@ -53,26 +56,28 @@ class Patterns:
         return bool(self.relative)
 
     def matches(self, path: str) -> bool:
-        """Whether `path`, or a directory above it, matches. It is relative to the directory."""
+        """Return whether `path`, or a directory above it, matches. It is relative to the directory."""
         return bool(self.relative) and self._regex.match(f"{path}/") is not None
 
     def begins_at(self, path: str) -> bool:
-        """Whether `path` matches, and no directory above it does."""
+        """Return whether `path` matches, and no directory above it does."""
         above = path.rpartition("/")[0]
         return self.matches(path) and not (above and self.matches(above))
 
     @cached_property
     def _regex(self) -> re.Pattern[str]:
-        return re.compile("|".join(map(_translated, self.relative)), re.DOTALL)
+        return re.compile("|".join(map(_path_regex, self.relative)), re.DOTALL)
 
 
-def _translated(pattern: str) -> str:
-    """A regular expression for the beginning of a path that has a slash after each name."""
-    return "".join("(?:[^/]+/)*" if name == "**" else f"{_name(name)}/" for name in pattern.split("/"))
+def _path_regex(pattern: str) -> str:
+    """Translate a pattern into a regex for the beginning of a path that has a slash after each name."""
+    return "".join("(?:[^/]+/)*" if name == "**" else f"{_name_regex(name)}/" for name in pattern.split("/"))
 
 
-def _name(name: str) -> str:
-    regex, position = "", 0
+def _name_regex(name: str) -> str:
+    """Translate one component of a pattern, such as ``*.log``, into a regex that matches no slash."""
+    regex = ""
+    position = 0
     while position < len(name):
         token = _TOKEN.match(name, position)
         if token is None:
@@ -89,15 +94,18 @@ def _name(name: str) -> str:
 
 
 def check_patterns(flag: str, patterns: Iterable[str], folders: Sequence[str]) -> None:
-    """Raise InvalidInput for a pattern that is none, or that is outside of `folders`."""
+    """Raise InvalidInput if a pattern of the option `flag` is malformed, or lies outside of `folders`."""
     for pattern in patterns:
         try:
-            _check(pattern, folders, any_name=flag == "--include-path")
+            _check_pattern(pattern, folders, any_name=flag == "--include-path")
         except (ValueError, re.error) as error:
             raise InvalidInput(f"{flag} {pattern!r} cannot be used: {error}", code="option.invalid") from None
 
 
-def _check(pattern: str, folders: Sequence[str], *, any_name: bool) -> None:
+def _check_pattern(pattern: str, folders: Sequence[str], *, any_name: bool) -> None:
+    """Raise ValueError or re.error if the pattern cannot be used. `any_name` allows unprintable
+    characters.
+    """
     if {"", ".", ".."} & set(pattern.removeprefix("/").split("/")):
         raise ValueError("it is empty, or has //, . or .. in it")
     if pattern.startswith("!"):
@@ -105,8 +113,10 @@ def _check(pattern: str, folders: Sequence[str], *, any_name: bool) -> None:
     # a restore must be able to name every file; an exclusion is also stored with the backup
     if "\0" in pattern or not (any_name or pattern.isprintable()):
         raise ValueError("it has a character that is not printable; write ? for it")
-    found = [one for folder in folders for one in Patterns.of([pattern], folder).relative]
-    if not found:
+    relative_patterns: list[str] = []
+    for folder in folders:
+        relative_patterns += Patterns.of([pattern], folder).relative
+    if not relative_patterns:
         raise ValueError(f"it begins with a slash, but is not inside {' or '.join(folders)}")
-    for relative in found:
-        re.compile(_translated(relative))
+    for relative in relative_patterns:
+        re.compile(_path_regex(relative))

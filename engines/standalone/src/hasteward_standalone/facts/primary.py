@@ -28,7 +28,7 @@ def choose_primary(roles: Roles, *, login_hint: str = "") -> str:
     if not primaries:
         second_line = f"\n{login_hint}" if login_hint else ""
         raise Refused(
-            f"no member answers as the primary: {_describe(roles)}",
+            f"no member answers as the primary: {_describe_members(roles)}",
             hint="during a failover, try again when it is over; to back up a standby, name it alone with"
             f" --pod or --db-host{second_line}",
             code="primary.none",
@@ -36,7 +36,7 @@ def choose_primary(roles: Roles, *, login_hint: str = "") -> str:
     # One server may have several names, such as its own and a virtual address.
     if len({answers[name].started for name in primaries}) > 1:
         raise Refused(
-            f"more than one member is a primary: {_describe(roles)}",
+            f"more than one member is a primary: {_describe_members(roles)}",
             hint="stop the server that should not be a primary, or name one alone with --pod or --db-host",
             code="primary.several",
         )
@@ -47,7 +47,10 @@ def choose_primary(roles: Roles, *, login_hint: str = "") -> str:
 
 
 def _refuse_superseded(primary: str, answers: Mapping[str, ServerRole]) -> None:
-    """An old primary that was never demoted must not be taken while its successor is out of reach."""
+    """Raise Refused if another member streams a newer timeline than `primary` has.
+
+    This prevents using an old primary that was never demoted, while its successor is out of reach.
+    """
     timeline = answers[primary].timeline
     if timeline is None:
         return
@@ -66,7 +69,7 @@ def describe_standby(role: ServerRole) -> str:
     return f"a standby of {role.upstream}" if role.upstream else "a standby"
 
 
-def _describe(roles: Roles) -> str:
+def _describe_members(roles: Roles) -> str:
     states = []
     for name, role in roles.items():
         if isinstance(role, Unread):

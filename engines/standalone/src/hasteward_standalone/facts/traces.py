@@ -16,9 +16,10 @@ _KEPT = re.compile(rf"\.hasteward-old-{_JOB}(-\d+)?(-failed)?")
 
 @dataclass(frozen=True, slots=True)
 class Folder:
-    """A folder of ours. Without a `run` its content is not whole, and cannot be put back.
+    """A folder in which a restore has staged new files or kept replaced files.
 
-    `undoes` is the run that an undo took back. It is `closed` if it is another user's.
+    Without a `run`, its content is incomplete and cannot be put back. If an undo made the folder, `undoes` is
+    the run that it reverted. `closed` means that it belongs to another user and cannot be read.
     """
 
     name: str
@@ -28,29 +29,46 @@ class Folder:
 
     @property
     def job(self) -> str:
-        """The start time of its run; "" if the name has none."""
-        return "".join(re.findall(_JOB, self.name)[:1])
+        """The start time of the run, taken from the folder's name; "" if the name has none."""
+        match = re.search(_JOB, self.name)
+        return match[0] if match else ""
 
 
 @dataclass(frozen=True, slots=True)
 class Traces:
-    """`stored` is the record, and `writer` the run that stored it. `running` are the files of held locks.
+    """The record, the folders and the locks that restores have left in one directory."""
 
-    While a swap has not ended, `half` is the folder for its old entries, and `source` that with the new ones.
-    """
-
+    #: the text of the record of restores
     stored: str = ""
+    #: the run that wrote the record
     writer: str = ""
+    #: the folders with replaced files
     kept: tuple[Folder, ...] = ()
+    #: the folders with extracted files that were not moved in
     leftovers: tuple[Folder, ...] = ()
+    #: during an unfinished swap, the folder for the old entries
     half: Folder | None = None
+    #: during an unfinished swap, the name of the folder with the new entries
     source: str = ""
+    #: the names of the lock files that are held
     running: tuple[str, ...] = ()
 
     @classmethod
     def parse(cls, lines: Iterable[str]) -> Traces:
-        """From the lines that `collect.traces` prints."""
-        traces, kept, leftovers = cls(), {}, []
+        """Parse the lines that the shell script has printed for one directory.
+
+        Each line has one of these forms, where MARK is ``RUN restore`` or ``RUN undo UNDONE_RUN``::
+
+            record RUN JSON
+            lock .hasteward-lock-RUN-NONCE
+            new .hasteward-new-JOB-RUN
+            kept .hasteward-old-JOB MARK
+            closed .hasteward-old-JOB
+            half out .hasteward-new-JOB-RUN .hasteward-old-JOB MARK
+        """
+        traces = cls()
+        kept = {}
+        leftovers = []
         for line in lines:
             what, _, rest = line.partition(" ")
             match what, rest.split():
@@ -64,9 +82,9 @@ class Traces:
                 case "closed", [name] if _KEPT.fullmatch(name):
                     kept[name] = Folder(name, traces.run_at(Folder(name).job) or name, closed=True)
                 case "kept", [name, *mark] if _KEPT.fullmatch(name):
-                    kept[name] = _marked(name, mark)
+                    kept[name] = _folder_from_mark(name, mark)
                 case "half", [_, source, name, *mark]:
-                    kept[name] = _marked(name, mark, kept.get(source, Folder("")).run)
+                    kept[name] = _folder_from_mark(name, mark, kept.get(source, Folder("")).run)
                     traces = replace(traces, half=kept[name], source=source)
                 case "half", _:
                     traces = replace(traces, half=Folder("", NOT_KNOWN))
@@ -76,28 +94,38 @@ class Traces:
 
     @property
     def restores(self) -> Restores:
-        """The record, with the runs of versions that wrote none."""
-        stored, whole = self.stored, [folder for folder in self.kept if folder.run]
-        for folder in whole:
-            # a user to whom it was closed has recorded it by its name
+        """The directory's history of restores.
+
+        It is the stored record, plus runs that are known only by their folders, as older versions wrote no
+        record.
+        """
+        stored = self.stored
+        complete = [folder for folder in self.kept if folder.run]
+        for folder in complete:
+            # A user who could not read the folder has recorded its name instead of its run.
             stored = stored.replace(f'"{folder.name}"', f'"{folder.run}"')
-        restores = Restores.read(stored, (KeptBy(kept.job, kept.run, bool(kept.undoes)) for kept in whole))
+        restores = Restores.read(stored, (KeptBy(kept.job, kept.run, bool(kept.undoes)) for kept in complete))
         for folder in self.leftovers:
             if not folder.run and all(entry.when != folder.job for entry in restores.entries):
                 restores = restores.begun(NOT_KNOWN, folder.job)
         return restores
 
     def run_at(self, job: str) -> str:
-        """The last recorded run that began at this time and has changed live files; "" if there is none."""
+        """Return the last recorded run that began at the time `job` and changed live files, or ""."""
         entries = reversed(Restores.read(self.stored).entries)
         return next((entry.run for entry in entries if entry.when == job and entry.live), "")
 
     def of(self, run: str) -> Folder | None:
-        """The folder with the files that `run` has replaced."""
+        """Return the folder with the files that `run` has replaced, or None."""
         return next((folder for folder in self.kept if run and folder.run == run), None)
 
 
-def _marked(name: str, mark: list[str], source_run: str = "") -> Folder:
+def _folder_from_mark(name: str, mark: list[str], source_run: str = "") -> Folder:
+    """Return the kept folder `name` with the run from its mark: ``RUN restore`` or ``RUN undo UNDONE_RUN``.
+
+    If an undo's mark does not name the undone run, `source_run` is used. Without a valid mark, there is no
+    run.
+    """
     match mark:
         case [run, "restore"]:
             return Folder(name, run)

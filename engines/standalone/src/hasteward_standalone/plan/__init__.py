@@ -30,20 +30,24 @@ class Wanted:
     databases: Collection[str] = ()
 
     def includes(self, path: str) -> bool:
-        """Whether `include` selects it."""
+        """Return whether the path matches `include`. Without such patterns, every path is included."""
         return not self.include or self.include.matches(path)
 
     @property
     def extracted(self) -> Patterns:
-        """`include`, and the sidecars of what it selects."""
-        ends = ("", *SIDECARS)
-        return Patterns(tuple(pattern + end for pattern in self.include.relative for end in ends))
+        """The patterns to extract from the backup: `include`, and the SQLite sidecars of what it matches."""
+        patterns = []
+        for pattern in self.include.relative:
+            patterns += [pattern + suffix for suffix in ("", *SIDECARS)]
+        return Patterns(tuple(patterns))
 
 
 @dataclass(frozen=True, slots=True)
 class Scope:
-    """The `paths` that a swap exchanges. Of the entered directories in `complete` that is every entry which
-    does not match `exclude`. These patterns are relative to the saved directory, the others to its
+    """The `paths` that a swap exchanges, if it does not exchange the whole directory.
+
+    In the directories listed in `complete` ("" is the top), every entry is exchanged unless it matches
+    `exclude`. These patterns are relative to the saved directory. `paths` and `complete` are relative to its
     subdirectory `below`.
     """
 
@@ -54,52 +58,75 @@ class Scope:
 
     @property
     def partial(self) -> bool:
-        """Whether it leaves out more than `exclude`."""
+        """Whether only selected paths are swapped, as opposed to everything that is not excluded."""
         return "" not in self.complete
 
     def within(self, below: str, parts: Collection[str]) -> Scope:
-        """Its share for one of the `parts`, each of which has a swap of its own."""
+        """Return the share of this scope that falls to the part `below`, relative to that part.
+
+        `parts` are the directories that each have their own swap, such as volumes. The parts directly
+        inside `below` are excluded.
+        """
+
+        def innermost_part(path: str) -> str:
+            return next((part for part in (path, *above(path)) if part in parts), "")
 
         def share(paths: Iterable[str]) -> tuple[str, ...]:
-            return tuple(
-                path.removeprefix(below).removeprefix("/")
-                for path in paths
-                if next((part for part in (path, *above(path)) if part in parts), "") == below
-            )
+            """Return the paths that belong to the part `below`, relative to it."""
+            own = (path for path in paths if innermost_part(path) == below)
+            return tuple(path.removeprefix(below).removeprefix("/") for path in own)
 
-        others = Patterns.exactly(part for part in parts if part and parent(part) == below)
-        return Scope(share(self.paths), share(self.complete), (*self.exclude, *others.relative), below)
+        inner_parts = Patterns.exactly(part for part in parts if part and parent(part) == below)
+        return Scope(share(self.paths), share(self.complete), (*self.exclude, *inner_parts.relative), below)
 
 
 def with_sidecar_names(*listings: Listing) -> list[str]:
-    """The files beside which another is named as if they were SQLite databases."""
-    files = {path for listing in listings for path, folder in listing.items() if not folder}
-    return sorted({path.rpartition("-")[0] for path in files if path.endswith(SIDECARS)} & files)
+    """Return the files that may be SQLite databases, because a -wal, -shm or -journal file is beside them."""
+    files: set[str] = set()
+    for listing in listings:
+        files.update(path for path, is_directory in listing.items() if not is_directory)
+    stems = {path.rpartition("-")[0] for path in files if path.endswith(SIDECARS)}
+    return sorted(stems & files)
+
+
+def sidecars_of(databases: Iterable[str]) -> dict[str, str]:
+    """Return the path of every possible sidecar of these SQLite databases, mapped to its database."""
+    sidecars = {}
+    for database in databases:
+        for suffix in SIDECARS:
+            sidecars[database + suffix] = database
+    return sidecars
 
 
 def selected(wanted: Wanted, extracted: Listing) -> dict[str, bool]:
-    """Without what is excluded, and what only has the name of a sidecar. A database brings its sidecars, even
-    excluded ones: they are there only if it was saved as files, and then hold commits.
+    """Return the extracted entries that are to be restored, with their parent directories.
+
+    A SQLite database brings its sidecars, even if they are excluded: they exist only if it was saved as plain
+    files, and then they hold commits. A file that is merely named like a sidecar is not brought along.
     """
     paths = {path for path in extracted if wanted.includes(path) and not wanted.exclude.matches(path)}
-    paths |= {path + end for path in paths.intersection(wanted.databases) for end in SIDECARS}
-    paths |= {folder for path in paths for folder in above(path)}
-    return {path: folder for path, folder in extracted.items() if path in paths}
+    paths.update(sidecars_of(paths.intersection(wanted.databases)))
+    paths |= all_ancestors(paths)
+    return {path: is_directory for path, is_directory in extracted.items() if path in paths}
 
 
 def replaced(
     wanted: Wanted, live: Listing, saved: Listing, *, parts: Collection[str], left: Collection[str]
 ) -> Scope | None:
-    """What to move out of `live` and in from `saved`; None if that is everything.
+    """Return the entries that a restore moves out of `live` and in from `saved`; None if it moves them all.
 
-    `parts` are directories that are entered in any case, and `left` are entries that cannot be replaced.
+    A directory that holds something that stays is *entered*: it stays too, and its entries are replaced one
+    by one. `parts` are entered in any case, and the entries in `left` cannot be replaced. Raise Refused if a
+    path to enter is a directory on one side only.
     """
     staying = list(filter(wanted.exclude.begins_at, live))
     if not wanted.include and not staying:
         return None
-    entered = {"", *parts, *(folder for path in staying for folder in above(path))}
+    entered = {"", *parts, *all_ancestors(staying)}
     entered |= {
-        path for path, folder in saved.items() if folder and path in live and not wanted.includes(path)
+        path
+        for path, is_directory in saved.items()
+        if is_directory and path in live and not wanted.includes(path)
     }
     for path in sorted(entered & live.keys() & saved.keys()):
         if not (live[path] and saved[path]):
@@ -114,19 +141,27 @@ def replaced(
     exclude = wanted.exclude | Patterns.exactly(left)
     paths = {path for path in chosen if parent(path) in entered and path not in entered}
     paths = {path for path in paths if not exclude.matches(path)}
-    # a sidecar is replaced if, and only if, its database is; one that does not exist yet is for an undo
-    sidecars = {path + end: path for path in wanted.databases for end in SIDECARS}
+    # A sidecar is replaced if, and only if, its database is. Missing sidecars are listed too, for an undo.
+    sidecars = sidecars_of(wanted.databases)
     paths = (paths - sidecars.keys()) | {sidecar for sidecar, path in sidecars.items() if path in paths}
     complete = (path for path in entered if (wanted.includes(path) if path else not wanted.include))
     return Scope(tuple(sorted(paths)), tuple(sorted(complete)), exclude.relative)
 
 
 def parent(path: str) -> str:
-    """The directory of a relative path; "" at the top."""
+    """Return the directory of a relative path; "" at the top."""
     return path.rpartition("/")[0]
 
 
 def above(path: str) -> Iterator[str]:
-    """The directories above a relative path, nearest first."""
+    """Yield the directories above a relative path, nearest first."""
     while path := parent(path):
         yield path
+
+
+def all_ancestors(paths: Iterable[str]) -> set[str]:
+    """Return every directory that is above any of these relative paths."""
+    directories: set[str] = set()
+    for path in paths:
+        directories.update(above(path))
+    return directories

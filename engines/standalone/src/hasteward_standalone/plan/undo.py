@@ -7,43 +7,73 @@ from dataclasses import replace
 
 from hasteward import KeptBy, Refused, last_restore
 from hasteward_standalone.facts.patterns import Patterns
-from hasteward_standalone.facts.traces import Traces
-from hasteward_standalone.plan import SIDECARS, Listing, Scope, above, parent
+from hasteward_standalone.facts.traces import Folder, Traces
+from hasteward_standalone.plan import SIDECARS, Listing, Scope, all_ancestors, parent
 
 
 def interrupted(directories: Collection[Traces]) -> str:
-    """The run to undo because it, or its undo, has stopped within a directory or between two; else ""."""
+    """Return the restore that was interrupted, or whose undo was; "" if there is none.
+
+    A run may have stopped in the middle of one directory's swap, or between two directories.
+    """
     for traces in directories:
         if traces.half:
             return traces.half.undoes or traces.half.run
-    kept = [folder for traces in directories for folder in traces.kept if folder.run]
-    waiting = {folder.run or folder.job for traces in directories for folder in traces.leftovers}
-    newest = _newest(directories)
+    kept = _complete_kept_folders(directories)
+    still_staged = {folder.run or folder.job for folder in all_leftovers(directories)}
+    newest = _newest_runs(directories)
     for folder in kept:
+        # The last run is an undo, but some directory still keeps files that it should have put back.
         if newest == [folder.run] and any(other.run == folder.undoes for other in kept):
             return folder.undoes
-        if not folder.undoes and {folder.run, folder.job} & waiting and folder.run in newest:
+        # A restore has swapped this directory, but still has staged files.
+        if not folder.undoes and {folder.run, folder.job} & still_staged and folder.run in newest:
             return folder.run
     return ""
 
 
-def _newest(directories: Collection[Traces]) -> list[str]:
-    """The runs that no other has followed in any directory."""
-    orders = [traces.restores.entries for traces in directories]
+def all_leftovers(directories: Collection[Traces]) -> list[Folder]:
+    """Return the folders of all directories in which unfinished restores have staged files."""
+    folders: list[Folder] = []
+    for traces in directories:
+        folders += traces.leftovers
+    return folders
+
+
+def _complete_kept_folders(directories: Collection[Traces]) -> list[Folder]:
+    """Return the folders with replaced files that can be put back, which are marked with their run."""
+    folders = []
+    for traces in directories:
+        folders += [folder for folder in traces.kept if folder.run]
+    return folders
+
+
+def _newest_runs(directories: Collection[Traces]) -> list[str]:
+    """Return the runs that are last in some directory, and that no other run has followed anywhere."""
+    histories = [traces.restores.entries for traces in directories]
     if not any(traces.stored for traces in directories):
-        # of a version without records there is only the time
-        times = sorted((entry.when, entry.run) for order in orders for entry in order if entry.live)
-        return [run for _, run in times[-1:]]
-    followed = {entry.run for order in orders for entry in order[:-1]}
-    return sorted({entry.run for order in orders for entry in order[-1:]} - followed)
+        # Older versions wrote no record, so only the start times give an order.
+        starts = []
+        for history in histories:
+            starts += [(entry.when, entry.run) for entry in history if entry.live]
+        return [run for _, run in sorted(starts)[-1:]]
+    last = {history[-1].run for history in histories if history}
+    for history in histories:
+        last -= {entry.run for entry in history[:-1]}
+    return sorted(last)
 
 
 def last_of(directories: Mapping[str, Traces]) -> str:
-    """`Restores.to_undo` for several directories, each of which has its own record."""
-    kept = [folder for traces in directories.values() for folder in traces.kept if folder.run]
+    """Return the restore that an undo without a run id reverts; "" if there is nothing to undo.
+
+    Each directory has its own record. Raise Refused if the directories have no last restore in common, or if
+    the files that it replaced were deleted.
+    """
+    kept = _complete_kept_folders(directories.values())
     if not any(traces.stored for traces in directories.values()):
         return last_restore(KeptBy(folder.job, folder.run, bool(folder.undoes)) for folder in kept)
-    newest, undoable = _newest(directories.values()), frozenset(folder.run for folder in kept)
+    newest = _newest_runs(directories.values())
+    undoable = frozenset(folder.run for folder in kept)
     if all(folder.undoes for folder in kept):
         for traces in directories.values():
             if any(entry.run in newest for entry in traces.restores.entries):
@@ -51,10 +81,13 @@ def last_of(directories: Mapping[str, Traces]) -> str:
         return ""
     for traces in directories.values():
         restores = replace(traces.restores, undoable=undoable)
-        if [entry.run for entry in restores.entries[-1:]] == newest and (run := restores.to_undo()):
-            _require_whole(directories, run)
+        ends_with_newest = [entry.run for entry in restores.entries[-1:]] == newest
+        run = restores.to_undo() if ends_with_newest else ""
+        if run:
+            _require_kept_everywhere(directories, run)
             return run
-    lasts = (f"{path} by run {run}" for path, traces in directories.items() if (run := traces.restores.last))
+    last_runs = {path: traces.restores.last for path, traces in directories.items()}
+    lasts = [f"{path} by run {run}" for path, run in last_runs.items() if run]
     raise Refused(
         f"these directories have no last restore in common; last changed were {', '.join(lasts)}",
         hint="name the run to undo, or only its directories",
@@ -62,7 +95,10 @@ def last_of(directories: Mapping[str, Traces]) -> str:
     )
 
 
-def _require_whole(directories: Mapping[str, Traces], run: str) -> None:
+def _require_kept_everywhere(directories: Mapping[str, Traces], run: str) -> None:
+    """Raise Refused if a directory that `run` changed last has lost its kept files: the undo would be
+    partial.
+    """
     for path, traces in directories.items():
         if traces.restores.last == run and not traces.of(run):
             raise Refused(
@@ -73,18 +109,23 @@ def _require_whole(directories: Mapping[str, Traces], run: str) -> None:
 
 
 def put_back(scope: Scope, live: Listing, kept: Listing, staying: Collection[str]) -> Scope:
-    """What an undo exchanges: what its restore did, and what has appeared since in the directories of which
-    that replaced everything. It enters those that have something `staying` in them now.
-    """
-    exclude, stays = Patterns(scope.exclude), Patterns.exactly(staying)
+    """Return the entries that an undo exchanges, given the `scope` of its restore.
 
-    def excluded(path: str) -> bool:
-        names = {path.removesuffix(end) for end in SIDECARS} & live.keys()
+    These are the restore's entries, plus what has appeared since in directories that it replaced completely.
+    The `staying` paths must not move, so the directories above them are exchanged entry by entry.
+    """
+    exclude = Patterns(scope.exclude)
+    stays = Patterns.exactly(staying)
+
+    def is_excluded(path: str) -> bool:
+        """Return whether the restore excluded this live path, or the database whose sidecar it is."""
+        names = {path.removesuffix(suffix) for suffix in SIDECARS} & live.keys()
         return any(exclude.matches(f"{scope.below}/{name}".lstrip("/")) for name in names)
 
     complete = set(scope.complete)
-    paths = {*scope.paths, *(path for path in live if parent(path) in complete and not excluded(path))}
-    for entered in sorted({folder for path in staying for folder in above(path)} - complete):
+    paths = set(scope.paths)
+    paths |= {path for path in live if parent(path) in complete and not is_excluded(path)}
+    for entered in sorted(all_ancestors(staying) - complete):
         if entered in paths:
             complete.add(entered)
             paths |= {path for path in (*live, *kept) if parent(path) == entered}

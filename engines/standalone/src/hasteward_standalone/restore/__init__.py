@@ -28,9 +28,9 @@ def restore(
     if wanted.db_type is DbType.POSTGRES:
         from hasteward_standalone.restore import postgres
 
-        named = context.databases or tuple(source.manifest.catalog.get("databases", ()))
-        found = find_server(replace(context, databases=named), cluster, wanted)
-        return postgres.restore(context, cluster, found, source, options)
+        databases = context.databases or tuple(source.manifest.catalog.get("databases", ()))
+        postgres_server = find_server(replace(context, databases=databases), cluster, wanted)
+        return postgres.restore(context, cluster, postgres_server, source, options)
     where = place(context, cluster, wanted)
     match wanted.db_type:
         case DbType.FILES:

@@ -14,7 +14,7 @@ from hasteward_standalone.restore.files_site import Site, store
 from hasteward_standalone.restore.files_swap import scope_of
 
 _SIZES = 'for d; do size=$(du -skx -- "$d" 2>/dev/null) || size=; echo "${size%%[!0-9]*}"; done'
-#: the mark goes first, so that no undo brings back what a kill leaves
+#: The mark is deleted first, so that no undo brings back a half-deleted folder after a kill.
 _DELETE = f"""{WIPE}[ ! -L "$1" ] && unmounted "$1" && rm -f -- "$1/{PREFIX}run" || exit
 sync "$1" 2>/dev/null
 wipe "$1"
@@ -24,9 +24,12 @@ wipe "$1"
 def list_kept(
     context: EngineContext, where: Place, folders: Sequence[str], exclude: Sequence[str] = ()
 ) -> tuple[KeptData, ...]:
-    """Each has its full path as its name. Raises RunFailed if a directory cannot be read."""
+    """List the folders that restores have left in the directories, each with its full path and its size.
+
+    Raise RunFailed if a directory cannot be read.
+    """
     require_readable(context, where, folders)
-    listed = list(_listed(context, Site.read(context, where, folders, exclude)))
+    listed = list(_kept_data(context, Site.read(context, where, folders, exclude)))
     sizes = ask(context, where, _SIZES, *(data.name for data in listed)).splitlines() if listed else []
     return tuple(
         replace(data, size=int(size) * 1024 if size else None)
@@ -35,7 +38,10 @@ def list_kept(
 
 
 def is_excluded(context: EngineContext, site: Site, path: str, folder: Folder) -> bool:
-    """Whether a kept folder in `path` has only files that the cluster excludes, and so is another's."""
+    """Return whether a kept folder in `path` has only files that this cluster excludes.
+
+    Such a folder belongs to another cluster that shares the directory.
+    """
     if not site.exclude or folder.closed or site.traces[path].half:
         return False
     try:
@@ -47,23 +53,30 @@ def is_excluded(context: EngineContext, site: Site, path: str, folder: Folder) -
     return all(site.excludes(f"{path}/{name}") for name in scope.paths)
 
 
-def _listed(context: EngineContext, site: Site, *, locked: bool = False) -> Iterator[KeptData]:
+def _kept_data(context: EngineContext, site: Site, *, locked: bool = False) -> Iterator[KeptData]:
+    """Yield this cluster's folders with replaced files, and the leftovers of unfinished restores.
+
+    While another run holds a lock, its staged files are not leftovers. `locked` means that the lock is ours.
+    """
     for path, traces in site.traces.items():
-        of = f"directory {path}"
+        origin = f"directory {path}"
         for folder in traces.kept:
             if is_excluded(context, site, path, folder):
                 continue
             run = folder.run.removeprefix(folder.name) or traces.run_at(folder.job)
-            yield KeptData(f"{path}/{folder.name}", of, run, folder.job)
+            yield KeptData(f"{path}/{folder.name}", origin, run, folder.job)
         if locked or not traces.running:
             for folder in traces.leftovers:
-                yield KeptData(f"{path}/{folder.name}", of, folder.run, folder.job, KeptKind.LEFTOVER)
+                yield KeptData(f"{path}/{folder.name}", origin, folder.run, folder.job, KeptKind.LEFTOVER)
 
 
 def discard(context: EngineContext, where: Place, folders: Sequence[str], chosen: Sequence[KeptData]) -> None:
-    """Delete `chosen`. Nothing is deleted if one of them is still needed."""
+    """Delete the `chosen` kept folders under the lock.
+
+    Nothing is deleted if any of them belongs to an interrupted swap or contains a repository.
+    """
     with Site.read(context, where, folders).locked(context) as (locked, site):
-        require_listed(chosen, list(_listed(locked, site, locked=True)))
+        require_listed(chosen, list(_kept_data(locked, site, locked=True)))
         for data in chosen:
             path, _, name = data.name.rpartition("/")
             traces = site.traces[path]
@@ -75,7 +88,8 @@ def discard(context: EngineContext, where: Place, folders: Sequence[str], chosen
                 )
             if data.kind is KeptKind.REPLACED:
                 require_unneeded(locked, where, data.name)
-        # runs that only their folders tell of must not be forgotten; a full volume has room only afterwards
+        # Record the runs that are known only by their folders, before these are deleted. If the volume is
+        # full, that is tried again afterwards.
         records = {path: record for path, record in site.records.items() if record.entries}
         records = {
             path: record for path, record in records.items() if record.text != site.traces[path].stored
@@ -90,7 +104,10 @@ def discard(context: EngineContext, where: Place, folders: Sequence[str], chosen
 
 
 def require_unneeded(context: EngineContext, where: Place, folder: str) -> None:
-    """Raise Refused if replaced files include a repository, as restores of older versions have left them."""
+    """Raise Refused if a kept folder contains a repository or another file that hasteward needs.
+
+    Restores of older versions moved these along with the replaced files.
+    """
     if needed := search(context, where, folder).needed:
         raise Refused(
             f"{folder}/{shown(needed[0])} in {where} is a repository, or hasteward needs it",

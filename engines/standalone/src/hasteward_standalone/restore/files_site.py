@@ -8,7 +8,6 @@ The directory itself is not locked, because applications do that (Badger, system
 from __future__ import annotations
 
 import contextlib
-import itertools
 import secrets
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -91,8 +90,10 @@ _STORE_ALL = STORE + 'while [ $# != 0 ]; do [ ! -w "$1" ] || store "$1" "$2" || 
 
 @dataclass(frozen=True, slots=True)
 class Site:
-    """Directories as they were read. `staying` has for each what hasteward needs in it, and `exclude` the
-    patterns of the files that are not the cluster's.
+    """The state of the directories that a run works on, at the time when they were read.
+
+    `staying` has, for each directory, the relative paths that hasteward needs, such as a repository.
+    `exclude` has the patterns of the files that do not belong to the cluster.
     """
 
     where: Place
@@ -105,39 +106,49 @@ class Site:
     def read(
         cls, context: EngineContext, where: Place, folders: Sequence[str], exclude: Sequence[str] = ()
     ) -> Site:
-        """Changes nothing."""
-        found = {folder: search(context, where, folder) for folder in folders}
-        staying = {folder: found[folder].staying for folder in folders}
+        """Read the mounts, the repositories and the traces of restores in `folders`. Nothing is changed."""
+        searches = {folder: search(context, where, folder) for folder in folders}
+        staying = {folder: searches[folder].staying for folder in folders}
         parts = {folder: find_parts(context, where, folder, staying[folder]) for folder in folders}
-        paths = [part.path for folder in folders for part in parts[folder].parts]
-        paths += [f"{folder}/{below}" for folder in folders for below in found[folder].nested]
+        paths = []
+        for folder in folders:
+            paths += [part.path for part in parts[folder].parts]
+        for folder in folders:
+            paths += [f"{folder}/{below}" for below in searches[folder].nested]
         return cls(where, parts, staying, read_traces(context, where, paths), exclude)
 
     def reread(self, context: EngineContext) -> Site:
-        """With the traces as they are now."""
+        """Return a copy whose records, locks and kept folders have been read again."""
         return replace(self, overlap=read_traces(context, self.where, list(self.overlap.at)))
 
     @property
     def parts(self) -> dict[str, Part]:
-        """By path."""
-        return {part.path: part for parts in self.folders.values() for part in parts.parts}
+        """The separately swapped parts of all directories, by path."""
+        by_path: dict[str, Part] = {}
+        for directory in self.folders.values():
+            by_path |= {part.path: part for part in directory.parts}
+        return by_path
 
     @property
     def traces(self) -> dict[str, Traces]:
-        """Of each part, except excluded volumes that were restored by themselves, for another cluster."""
+        """The traces of restores in each part of the directories, by path.
+
+        An excluded volume belongs to another cluster and is left out, unless a run of this directory has left
+        a folder in it.
+        """
         traces = {}
         for folder, parts in self.folders.items():
             own_runs = self.overlap.at[folder].restores.after("")
             for part in parts.parts:
-                of_part = self.overlap.at[part.path]
-                left = (*of_part.kept, *of_part.leftovers)
+                part_traces = self.overlap.at[part.path]
+                left = (*part_traces.kept, *part_traces.leftovers)
                 is_own = any(kept.run in own_runs or kept.undoes in own_runs for kept in left)
                 if is_own or not self.excludes(part.path):
-                    traces[part.path] = of_part
+                    traces[part.path] = part_traces
         return traces
 
     def excludes(self, path: str) -> bool:
-        """Whether the cluster leaves out the file or directory with this full path."""
+        """Return whether the cluster leaves out the file or directory with this full path."""
         for folder in self.folders:
             if path.startswith(f"{folder}/"):
                 return Patterns.of(self.exclude, folder).matches(path.removeprefix(f"{folder}/"))
@@ -145,72 +156,92 @@ class Site:
 
     @property
     def records(self) -> dict[str, Restores]:
-        """Those that every run adds itself to, also if it changes only some: that orders it among all."""
+        """The records of restores to update, by path: every directory's, and every volume's that has entries.
+
+        A run adds itself to all records, even if it changes only some directories, so that all runs have an
+        order.
+        """
         records = {path: traces.restores for path, traces in self.traces.items()}
         return {path: record for path, record in records.items() if path in self.folders or record.entries}
 
     @property
     def needed(self) -> list[str]:
-        """`staying`, as full paths."""
-        return [f"{folder}/{path}" for folder, paths in self.staying.items() for path in paths]
+        """The full paths that stay in place because they are repositories, or hasteward needs them."""
+        full_paths = []
+        for folder, paths in self.staying.items():
+            full_paths += [f"{folder}/{path}" for path in paths]
+        return full_paths
 
     @property
     def notes(self) -> list[str]:
-        """For the plan of a restore or an undo."""
-        return [
-            "stop the programs that use the directory: the entries are moved one by one",
-            *(
-                f"{shown(path)} stays as it is: it is a repository, or hasteward needs it"
-                for path in self.needed
-            ),
-        ]
+        """The notes that the plan of every restore and undo of these directories shows."""
+        notes = ["stop the programs that use the directory: the entries are moved one by one"]
+        for path in self.needed:
+            notes.append(f"{shown(path)} stays as it is: it is a repository, or hasteward needs it")
+        return notes
 
     def free_name(self, job: str, *reserved: str) -> str:
-        """For a folder with replaced files. Another run may have begun in the same second."""
-        taken = {kept.name.removesuffix("-failed") for traces in self.traces.values() for kept in traces.kept}
-        names = (f"{OLD}{job}-{number}".removesuffix("-1") for number in itertools.count(1))
-        return next(name for name in names if name not in {*taken, *reserved})
+        """Return an unused name for a folder with replaced files, from the run's start time `job`.
+
+        Another run may have begun in the same second, so ``-2``, ``-3`` and so on are added if necessary.
+        """
+        taken = set(reserved)
+        for traces in self.traces.values():
+            taken.update(kept.name.removesuffix("-failed") for kept in traces.kept)
+        name = f"{OLD}{job}"
+        number = 1
+        while name in taken:
+            number += 1
+            name = f"{OLD}{job}-{number}"
+        return name
 
     @contextlib.contextmanager
     def locked(self, context: EngineContext) -> Iterator[tuple[EngineContext, Site]]:
-        """A context whose `check_lease` checks the lock too, and the directories as they are under it.
+        """Lock the directories. Yield a context whose `check_lease` checks the lock, and their current state.
 
-        Raises Refused if another run works on them, or has done so since they were read.
+        Lock files are used only on hosts. Raise Refused if another run works on the directories, or has done
+        so since they were read.
         """
         with contextlib.ExitStack() as stack:
-            ours = []
+            locked_paths = []
             if isinstance(self.where, HostRef) and not self.where.scratch:
-                ours = sorted(self.parts)
-                context = stack.enter_context(_holding(context, self.where, ours))
-            now = Site.read(context, self.where, list(self.folders), self.exclude)
-            if now.folders != self.folders:
+                locked_paths = sorted(self.parts)
+                context = stack.enter_context(_hold_lock_files(context, self.where, locked_paths))
+            current = Site.read(context, self.where, list(self.folders), self.exclude)
+            if current.folders != self.folders:
                 raise outdated(f"the mounts in {', '.join(self.folders)} have changed")
-            now.overlap.require_free(ours)
-            for path, traces in now.traces.items():
+            current.overlap.require_free(locked_paths)
+            for path, traces in current.traces.items():
                 traces.restores.require_unchanged(self.overlap.at[path].restores)
                 if traces.half != self.overlap.at[path].half:
                     raise outdated(f"another run has moved files of {path}")
-            if now.overlap.last != self.overlap.last:
+            if current.overlap.last != self.overlap.last:
                 raise outdated("a directory above or below was restored")
-            yield context, now
+            yield context, current
 
 
 def record_line(context: EngineContext, record: Restores) -> str:
-    """The content of the file."""
+    """Return the content of a directory's record file: this run's id, then the record of restores."""
     return f"{context.run.id} {record.text}"
 
 
 def store(context: EngineContext, where: Place, records: Mapping[str, Restores]) -> None:
-    """Write the record of each directory that can be written."""
+    """Write the record of restores into each directory. A directory that is not writable is skipped."""
     context.check_lease()
-    words = [word for path, record in records.items() for word in (path, record_line(context, record))]
-    argv = ["sh", "-c", _STORE_ALL, "sh", *words]
+    argv = ["sh", "-c", _STORE_ALL, "sh"]
+    for path, record in records.items():
+        argv += [path, record_line(context, record)]
     failure = f"the record of restores cannot be written in {where}"
     change(context, where, argv, failure, "check the free space of the volume")
 
 
 @contextlib.contextmanager
-def _holding(context: EngineContext, where: HostRef, paths: Sequence[str]) -> Iterator[EngineContext]:
+def _hold_lock_files(context: EngineContext, where: HostRef, paths: Sequence[str]) -> Iterator[EngineContext]:
+    """Keep a shell running that holds a lock file in each of `paths`, and yield a context that checks it.
+
+    Raise Refused if another run was first. The shell then answers with the directory's position, counted from
+    the end, and the name of the other lock file.
+    """
     argv = ["sh", "-c", _HOLD, "sh", f"holds:{LOCK}{context.run.id}-{secrets.token_hex(4)}", *paths]
 
     def check() -> None:

@@ -15,6 +15,7 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass, replace
+from typing import NamedTuple
 
 from hasteward import (
     Algorithm,
@@ -40,7 +41,7 @@ from hasteward_standalone.plan import Scope
 from hasteward_standalone.restore.files_site import STORE
 
 #: exit statuses of a swap that has changed nothing
-_REVERTED, _CLOSED = 3, 4
+_REVERTED, _NOT_WRITABLE = 3, 4
 #: For a user who is not root: prints "foreign" if the directory ($1) is another user's, and a slash and the
 #: name of the first entry that cannot be moved, except those that stay ($2).
 _RIGHTS = r"""cd -- "$1" || exit 9
@@ -53,7 +54,7 @@ for e in * .[!.]* ..?*; do
   if { [ -d "$e" ] && [ ! -w "$e" ]; } || { [ -k . ] && [ ! -O . ]; }; then printf '/%s' "$e"; break; fi
 done
 """
-#: the logs of a SQLite database go when somebody merely opens it
+#: Counts the files of a folder, without SQLite's sidecars: they vanish when somebody merely opens a database.
 _COUNT = r"""count() {
   (cd -- "$1" && find . -xdev -name '.hasteward-*' -prune -o ! -type d \
     ! -name '*-wal' ! -name '*-shm' ! -name '*-journal' -print 2>/dev/null | wc -l)
@@ -240,19 +241,25 @@ _SCOPE = """cd -- "$1" || exit
 if [ -f .hasteward-scope ]; then cat .hasteward-scope; else echo '[[], [], ""]'; fi && cat .hasteward-paths"""
 
 
+class Rollback(NamedTuple):
+    """The values of `Swap.old` and `Swap.mark` for the swap that reverts a finished swap."""
+
+    old: str
+    mark: str
+
+
 @dataclass(frozen=True, slots=True)
 class Swap:
-    """In `part`, the entries of the folder `source` replace the live ones, which go to the folder `old`.
+    """One exchange in `part`: the live entries go to the folder `old`, and the entries of `source` move in.
 
-    `mark` is the run and "restore", or the run, "undo" and the run that it undoes. `record` is stored before
-    the first move. `back` is `old` and `mark` for the swap that takes this one back.
+    `mark` is ``RUN restore`` or ``RUN undo UNDONE_RUN``. `record` is stored before the first move.
     """
 
     part: Part
     source: str
     old: str
     mark: str
-    back: tuple[str, str]
+    rollback: Rollback
     record: str = ""
 
 
@@ -264,14 +271,15 @@ def swap_all(
     what: str,
     reverted: Callable[[], None] = lambda: None,
 ) -> None:
-    """All or none: if one fails, the earlier ones are taken back, and `reverted` is called.
+    """Run all swaps or none: if a swap fails cleanly, revert the earlier swaps, call `reverted`, and raise.
 
-    `what` is for messages, with ``{}`` for the directory.
+    After any other failure, the next run recovers. `what` is for messages, with ``{}`` for the directory.
     """
 
     def run(swap: Swap) -> Captured:
+        """Run the script for one swap, and report each line that it prints as a warning."""
         path = swap.part.path
-        answer = _run(
+        answer = _run_script(
             context, where, _SWAP, path, swap.source, swap.old, swap.mark, swap.part.stay, swap.record
         )
         for line in answer.stdout.decode("utf-8", "replace").splitlines():
@@ -279,16 +287,18 @@ def swap_all(
         return answer
 
     for number, swap in enumerate(swaps):
-        answer, doing = run(swap), f"{what.format(swap.part.path)} in {where}"
-        if answer.exit_status not in {_REVERTED, _CLOSED}:
-            _require(answer, doing)
+        answer = run(swap)
+        doing = f"{what.format(swap.part.path)} in {where}"
+        if answer.exit_status not in {_REVERTED, _NOT_WRITABLE}:
+            _require_success(answer, doing)
             continue
         for done in reversed(swaps[:number]):
-            _require(
-                run(replace(done, source=done.old, old=done.back[0], mark=done.back[1], record="")), doing
+            reverse = replace(
+                done, source=done.old, old=done.rollback.old, mark=done.rollback.mark, record=""
             )
+            _require_success(run(reverse), doing)
         reverted()
-        if answer.exit_status == _CLOSED:
+        if answer.exit_status == _NOT_WRITABLE:
             raise Refused(
                 f"{doing} cannot begin, and nothing was moved: {answer.stderr.strip()}",
                 hint="make it one (chmod u+w), or run this as root; then run the same command again",
@@ -302,26 +312,36 @@ def swap_all(
 
 
 def with_recovery(plan: Plan, directories: Mapping[str, Traces]) -> Plan:
-    """`plan`, after what `recover` will do. In Kubernetes, the other run may still be at work."""
-    halves = [path for path, traces in directories.items() if traces.half]
-    steps = [Step(f"finish or revert the unfinished swap in {path}", Reversal.REVERSIBLE) for path in halves]
-    steps += [
-        Step(f"remove {path}/{folder.name}, of an unfinished restore", Reversal.FORWARD_ONLY)
-        for path, traces in directories.items()
-        for folder in traces.leftovers
-    ]
-    unnamed = (text for path in halves if (text := f"the files in {path}") not in plan.replaced)
-    gives_up = (*plan.gives_up, *(f"{text} (half swapped; missing ones are moved in)" for text in unnamed))
-    return replace(plan, steps=(*steps, *plan.steps), gives_up=gives_up)
+    """Return `plan`, preceded by the steps that settle unfinished swaps and remove leftovers.
+
+    In Kubernetes, the unfinished run may still be at work.
+    """
+    half_swapped = [path for path, traces in directories.items() if traces.half]
+    steps = []
+    gives_up = list(plan.gives_up)
+    for path in half_swapped:
+        steps.append(Step(f"finish or revert the unfinished swap in {path}", Reversal.REVERSIBLE))
+        files = f"the files in {path}"
+        if files not in plan.replaced:
+            gives_up.append(f"{files} (half swapped; missing ones are moved in)")
+    for path, traces in directories.items():
+        for folder in traces.leftovers:
+            steps.append(
+                Step(f"remove {path}/{folder.name}, of an unfinished restore", Reversal.FORWARD_ONLY)
+            )
+    return replace(plan, steps=(*steps, *plan.steps), gives_up=tuple(gives_up))
 
 
 def recover(context: EngineContext, where: Place, directories: Mapping[str, Traces]) -> list[str]:
-    """Finish or revert interrupted swaps, and remove leftovers. The lock excludes running ones."""
+    """Finish or revert interrupted swaps, remove leftovers, and return what was done.
+
+    The caller holds the lock, so none of these swaps is still running.
+    """
     done = []
     for path, traces in directories.items():
         if traces.half or traces.leftovers or not all(folder.run for folder in traces.kept):
-            answer = _run(context, where, _RECOVER, path)
-            _require(answer, f"recovering {path} in {where}")
+            answer = _run_script(context, where, _RECOVER, path)
+            _require_success(answer, f"recovering {path} in {where}")
             done += [
                 f"{path}: {line.strip()}" for line in answer.stdout.decode("utf-8", "replace").splitlines()
             ]
@@ -330,14 +350,18 @@ def recover(context: EngineContext, where: Place, directories: Mapping[str, Trac
     return done
 
 
-def _run(context: EngineContext, where: Place, script: str, *words: str) -> Captured:
-    """The script is too long for the URL of an exec. In braces, a part of it does not run."""
+def _run_script(context: EngineContext, where: Place, script: str, *words: str) -> Captured:
+    """Run a script with the swap's shell functions, and with `words` as its arguments.
+
+    It is sent on standard input, because it is too long for the URL of an exec. It is wrapped in braces, so
+    that nothing runs if only a part arrives.
+    """
     context.check_lease()
     feed = f"{{\n{SHELL}{WIPE}{NEXT_PATH}{STORE}{_COUNT}{_MOVES}{script}}}"
     return capture(context, where, ["sh", "-c", 'eval "$(cat)"; exit 9', "sh", *words], feed=feed)
 
 
-def _require(answer: Captured, doing: str) -> None:
+def _require_success(answer: Captured, doing: str) -> None:
     if answer.exit_status != 0:
         raise RunFailed(
             f"{doing} stopped (status {answer.exit_status}): {answer.stderr.strip()}",
@@ -347,7 +371,7 @@ def _require(answer: Captured, doing: str) -> None:
 
 
 def limit(context: EngineContext, where: Place, source: str, scope: Scope, algorithm: Algorithm) -> None:
-    """Limit this run's swap from the folder `source` to `scope`."""
+    """Write `scope` into the folder `source`, so that this run's swap moves only these paths."""
     head = json.dumps([scope.complete, scope.exclude, scope.below]).encode()
     argv = ["sh", "-c", 'cat >"$1"', "sh", f"{source}/.hasteward-next-{context.run.id}"]
     chunks = [head + b"\n" + path_lines(scope.paths)]
@@ -355,7 +379,7 @@ def limit(context: EngineContext, where: Place, source: str, scope: Scope, algor
 
 
 def scope_of(context: EngineContext, where: Place, kept: str) -> Scope | None:
-    """What the swap that made the folder `kept` was limited to; None if it took every entry."""
+    """Read which entries the swap that made the folder `kept` was limited to; None if it took all."""
     head, _, lines = ask(context, where, _SCOPE, kept).partition("\n")
     if not head:
         return None
@@ -367,23 +391,29 @@ def scope_of(context: EngineContext, where: Place, kept: str) -> Scope | None:
 
 
 def missing_from(context: EngineContext, where: Place, kept: str) -> int:
-    """How many files the folder `kept` has lost since its swap, as far as that was recorded."""
+    """Return how many files the folder `kept` has lost since its swap; 0 if no count was recorded."""
     return max(0, int(ask(context, where, _MISSING, kept)))
 
 
 def added_to(context: EngineContext, where: Place, kept: str) -> int:
-    """How many files the folder `kept` has gained since its swap. Files that are moved keep their times."""
+    """Return how many files the folder `kept` has gained since its swap.
+
+    The files are counted, because a file that is moved in keeps its old modification time.
+    """
     return max(0, -int(ask(context, where, _MISSING, kept)))
 
 
 def check_rights(context: EngineContext, where: Place, parts: Sequence[Part]) -> list[str]:
-    """Notes for the plan. Raises Refused if the moves would stop halfway for lack of rights."""
+    """Raise Refused if the user may not move an entry, because the swap would then stop halfway.
+
+    Return a note for the plan on each directory that belongs to another user.
+    """
     notes = []
     for part in parts:
-        foreign, _, fixed = ask(context, where, _RIGHTS, part.path, part.stay).partition("/")
-        if fixed:
+        foreign, _, immovable = ask(context, where, _RIGHTS, part.path, part.stay).partition("/")
+        if immovable:
             raise Refused(
-                f"{part.path}/{shown(fixed)} in {where} belongs to another user and cannot be moved",
+                f"{part.path}/{shown(immovable)} in {where} belongs to another user and cannot be moved",
                 hint="run this as root there, or give it to the user who restores (chown)",
                 code="restore.files",
             )

@@ -25,10 +25,11 @@ from hasteward_standalone.collect.listing import Finder
 from hasteward_standalone.collect.tar import find_tar
 from hasteward_standalone.facts.traces import NOT_KNOWN, Folder
 from hasteward_standalone.plan import Scope
-from hasteward_standalone.plan.undo import interrupted, last_of, put_back
+from hasteward_standalone.plan.undo import all_leftovers, interrupted, last_of, put_back
 from hasteward_standalone.restore.files_kept import is_excluded
 from hasteward_standalone.restore.files_site import Site, store
 from hasteward_standalone.restore.files_swap import (
+    Rollback,
     Swap,
     check_rights,
     limit,
@@ -50,120 +51,154 @@ def undo_restore(
     folders: Sequence[str],
     exclude: Sequence[str] = (),
 ) -> PutBack:
-    """Undo the restore of `run`. Without one: the interrupted restore, else the last one.
+    """Undo the restore of `run`. If `run` is "", undo the interrupted restore, or else the last restore.
 
-    An interrupted undo is finished, not undone.
+    An interrupted undo is finished, not undone. If the restore had moved nothing yet, only its extracted
+    files are removed.
     """
     require_readable(context, where, folders)
     planned = Site.read(context, where, folders, exclude)
     planned.overlap.require_free()
-    half = interrupted(planned.traces.values())
-    loading = [folder.run for traces in planned.traces.values() for folder in traces.leftovers]
-    if loading and not half and (not run or (run in loading and not _kept_by(planned, run))):
-        return _remove(context, cluster, planned, run or loading[0] or NOT_KNOWN)
-    wanted = run or half or last_of(planned.traces)
-    if not wanted:
+    interrupted_run = interrupted(planned.traces.values())
+    staging_runs = [folder.run for folder in all_leftovers(planned.traces.values())]
+    if (
+        staging_runs
+        and not interrupted_run
+        and (not run or (run in staging_runs and not _kept_by(planned, run)))
+    ):
+        return _remove_leftovers(context, cluster, planned, run or staging_runs[0] or NOT_KNOWN)
+    run_to_undo = run or interrupted_run or last_of(planned.traces)
+    if not run_to_undo:
         return PutBack()
-    chosen = _kept_by(planned, wanted)
-    if chosen and all(is_excluded(context, planned, path, folder) for path, folder in chosen.items()):
+    kept = _kept_by(planned, run_to_undo)
+    if kept and all(is_excluded(context, planned, path, folder) for path, folder in kept.items()):
         raise Refused(
-            f"run {wanted} has replaced only files that {cluster} excludes",
+            f"run {run_to_undo} has replaced only files that {cluster} excludes",
             hint="name the cluster that has these files",
             code="undo.other_cluster",
         )
-    if chosen or wanted != half:
-        _check(planned, wanted, chosen)
-    missing = _missing(context, planned, wanted)
+    if kept or run_to_undo != interrupted_run:
+        _require_undoable(planned, run_to_undo, kept)
+    missing = _missing_files(context, planned, run_to_undo)
     notes = [f"{path} will lack {files}" for path, files in missing.items()]
     if missing and not run:
         raise Refused(
-            f"run {wanted} cannot be undone completely: {notes[0]}",
-            hint=f"to put back the rest, and set the live files aside: hasteward undo {wanted}",
+            f"run {run_to_undo} cannot be undone completely: {notes[0]}",
+            hint=f"to put back the rest, and set the live files aside: hasteward undo {run_to_undo}",
             code="undo.incomplete",
         )
     old = planned.free_name(context.run.job)
-    plan = _plan(context, cluster, planned, wanted, old)
+    plan = _plan(context, cluster, planned, run_to_undo, old)
     if not context.approve(replace(plan, notes=(*notes, *plan.notes))):
-        return PutBack(wanted, planned_only=True)
+        return PutBack(run_to_undo, planned_only=True)
     with planned.locked(context) as (locked, site):
-        if _kept_by(site, wanted) != chosen or _missing(locked, site, wanted) != missing:
-            raise outdated(f"what run {wanted} has kept was changed")
+        if _kept_by(site, run_to_undo) != kept or _missing_files(locked, site, run_to_undo) != missing:
+            raise outdated(f"what run {run_to_undo} has kept was changed")
         end_orphans(locked, where)
         recovered = recover(locked, where, site.traces)
-        result = _swap_back(locked, site.reread(locked) if recovered else site, wanted, old, missing)
+        result = _swap_back(locked, site.reread(locked) if recovered else site, run_to_undo, old, missing)
     warn_of_holders(context, where, result.kept)
     return replace(result, undone=(*recovered, *result.undone))
 
 
 def _kept_by(site: Site, run: str) -> dict[str, Folder]:
-    return {path: folder for path, traces in site.traces.items() if (folder := traces.of(run))}
+    """Return the folder in which `run` has kept the replaced files, for each directory that has such a
+    folder.
+    """
+    folders = {}
+    for path, traces in site.traces.items():
+        if folder := traces.of(run):
+            folders[path] = folder
+    return folders
 
 
-def _missing(context: EngineContext, site: Site, run: str) -> dict[str, str]:
-    """By directory, what somebody has taken out of the folder that `run` kept."""
-    return {
-        path: f"{counted(number, 'file')} taken out of {folder.name}"
-        for path, folder in _kept_by(site, run).items()
-        if not site.traces[path].half
-        and (number := missing_from(context, site.where, f"{path}/{folder.name}"))
-    }
+def _missing_files(context: EngineContext, site: Site, run: str) -> dict[str, str]:
+    """Describe, by directory, how many files somebody has taken out of the folder that `run` kept."""
+    missing = {}
+    for path, folder in _kept_by(site, run).items():
+        if site.traces[path].half:
+            continue
+        if number := missing_from(context, site.where, f"{path}/{folder.name}"):
+            missing[path] = f"{counted(number, 'file')} taken out of {folder.name}"
+    return missing
 
 
 def _swap_back(
-    context: EngineContext, site: Site, wanted: str, old: str, missing: Mapping[str, str]
+    context: EngineContext, site: Site, undone_run: str, old: str, missing: Mapping[str, str]
 ) -> PutBack:
-    run, where, chosen = context.run, site.where, _kept_by(site, wanted)
-    store(context, where, site.records)  # by its new writer, a backup notices this run
-    scopes = {path: _limit(context, site, path, folder) for path, folder in chosen.items()}
+    """Move the files that `undone_run` replaced back in, keep the live files in `old`, and record the undo.
+
+    The result names what is not as before the restore, including the `missing` files of each directory.
+    """
+    run = context.run
+    where = site.where
+    sources = _kept_by(site, undone_run)
+    store(context, where, site.records)  # a running backup notices the record's new writer
+    scopes = {path: _limit_undo(context, site, path, folder) for path, folder in sources.items()}
     swaps = []
-    for path, folder in chosen.items():
-        mark = f"{wanted} undo {folder.undoes}" if folder.undoes else f"{wanted} restore"
-        back = site.free_name(folder.job, old), mark
-        swaps.append(Swap(site.parts[path], folder.name, old, f"{run.id} undo {wanted}", back))
+    for path, folder in sources.items():
+        mark = f"{undone_run} undo {folder.undoes}" if folder.undoes else f"{undone_run} restore"
+        rollback = Rollback(site.free_name(folder.job, old), mark)
+        swaps.append(Swap(site.parts[path], folder.name, old, f"{run.id} undo {undone_run}", rollback))
     swap_all(context, where, swaps, what="moving the files of {} back")
     records = {path: record.swapped(run.id, run.job, undo=True) for path, record in site.records.items()}
     store(context, where, records)
-    after, undone = site.reread(context).traces, []
+    after = site.reread(context).traces
+    undone = []
     for path, scope in scopes.items():
-        but = [shown(needed) for needed in site.needed if needed.startswith(f"{path}/")]
-        but += [
-            f"what is still in {kept.name}" for kept in after[path].kept if kept.name == chosen[path].name
-        ]
-        but += [missing[path]] if path in missing else []
-        subject = f"{_named(path, scope)}:" if scope and scope.partial else f"{path} is"
-        undone.append(f"{subject} as before the restore" + (f", except {some_of(but)}" if but else ""))
+        exceptions = [shown(needed) for needed in site.needed if needed.startswith(f"{path}/")]
+        if any(folder.name == sources[path].name for folder in after[path].kept):
+            exceptions.append(f"what is still in {sources[path].name}")
+        if path in missing:
+            exceptions.append(missing[path])
+        undone.append(_describe_result(path, scope, exceptions))
         context.reporter.emit(StepDone("undo", undone[-1]))
-    kept = (f"{path}/{kept.name}" for path in after for kept in after[path].kept if kept.undoes == wanted)
-    return PutBack(wanted, tuple(undone), tuple(kept))
+    kept = []
+    for path, traces in after.items():
+        kept += [f"{path}/{folder.name}" for folder in traces.kept if folder.undoes == undone_run]
+    return PutBack(undone_run, tuple(undone), tuple(kept))
 
 
-def _limit(context: EngineContext, site: Site, path: str, folder: Folder) -> Scope | None:
-    """Tell the swap which entries to move, unless that is all. Returns the scope of the restore."""
-    where, source = site.where, f"{path}/{folder.name}"
+def _describe_result(path: str, scope: Scope | None, exceptions: Sequence[str]) -> str:
+    """Return the line that says that a directory, or its restored part, is as before the restore."""
+    subject = f"{_describe_files(path, scope)}:" if scope and scope.partial else f"{path} is"
+    text = f"{subject} as before the restore"
+    if exceptions:
+        text += f", except {some_of(exceptions)}"
+    return text
+
+
+def _limit_undo(context: EngineContext, site: Site, path: str, folder: Folder) -> Scope | None:
+    """Write down which entries the undo moves in `path`, unless it moves them all.
+
+    That is needed if the restore was limited, or if something must stay, such as a repository. Return the
+    scope of the restore, which is None if it replaced everything.
+    """
+    where = site.where
+    source = f"{path}/{folder.name}"
     scope = scope_of(context, where, source)
     staying = [needed.removeprefix(f"{path}/") for needed in site.needed if needed.startswith(f"{path}/")]
     if scope or staying:
         finder = Finder(context, where, find_tar(context, where).algorithm)
         kept = finder.all(source)
         whole = Scope(tuple(name for name in kept if "/" not in name), complete=("",))
-        staying += filter(None, site.parts[path].stay.split("/"))
-        limit(
-            context,
-            where,
-            source,
-            put_back(scope or whole, finder.all(path), kept, staying),
-            finder.algorithm,
-        )
+        staying += [name for name in site.parts[path].stay.split("/") if name]
+        to_move = put_back(scope or whole, finder.all(path), kept, staying)
+        limit(context, where, source, to_move, finder.algorithm)
     return scope
 
 
-def _named(path: str, scope: Scope | None) -> str:
+def _describe_files(path: str, scope: Scope | None) -> str:
+    """Describe the swapped files for a message: by name after a partial restore, otherwise as a whole."""
     if scope and scope.partial:
         return some_of([shown(f"{path}/{name}") for name in sorted({*scope.complete, *scope.paths})])
     return f"the files in {path}"
 
 
-def _check(site: Site, run: str, chosen: Mapping[str, Folder]) -> None:
+def _require_undoable(site: Site, run: str, chosen: Mapping[str, Folder]) -> None:
+    """Raise Refused if `run` kept nothing, a kept folder is unreadable, or a later restore is not undone
+    yet.
+    """
     if not chosen:
         raise Refused(
             f"run {run} left nothing in these directories of {site.where} that could be restored: it replaced"
@@ -173,7 +208,8 @@ def _check(site: Site, run: str, chosen: Mapping[str, Folder]) -> None:
         )
     for path, folder in chosen.items():
         traces = site.traces[path]
-        since = list(filter(None, map(traces.of, traces.restores.after(run))))
+        of_later_runs = [traces.of(later_run) for later_run in traces.restores.after(run)]
+        since = [kept for kept in of_later_runs if kept]
         if closed := [kept.name for kept in (folder, *since) if kept.closed]:
             raise Refused(
                 f"{path}/{closed[-1]} in {site.where} was kept by a restore of another user, and is closed",
@@ -189,10 +225,12 @@ def _check(site: Site, run: str, chosen: Mapping[str, Folder]) -> None:
 
 
 def _plan(context: EngineContext, cluster: ClusterRef, site: Site, run: str, old: str) -> Plan:
-    chosen, gives_up = _kept_by(site, run), []
+    """Return the plan for undoing `run`. `old` names the folder that will keep the current files."""
+    chosen = _kept_by(site, run)
+    gives_up = []
     for path, folder in chosen.items():
         scope = None if site.traces[path].half else scope_of(context, site.where, f"{path}/{folder.name}")
-        gives_up.append(f"{_named(path, scope)} (kept in {old})")
+        gives_up.append(f"{_describe_files(path, scope)} (kept in {old})")
     plan = Plan(
         f"undo the restore of run {run} in {cluster}, {site.where}",
         tuple(Step(f"move the kept files back into {path}", Reversal.REVERSIBLE) for path in chosen),
@@ -203,7 +241,7 @@ def _plan(context: EngineContext, cluster: ClusterRef, site: Site, run: str, old
     return with_recovery(plan, site.traces)
 
 
-def _remove(context: EngineContext, cluster: ClusterRef, planned: Site, run: str) -> PutBack:
+def _remove_leftovers(context: EngineContext, cluster: ClusterRef, planned: Site, run: str) -> PutBack:
     """Remove the files of a restore that was interrupted before it moved anything."""
     title = f"remove the leftovers of an unfinished restore of {cluster} in {planned.where}"
     plan = Plan(title, (), notes=("the live files were not changed",), after=planned.overlap.last)

@@ -71,7 +71,10 @@ class Holder:
 
 
 def find_holders(context: EngineContext, where: Place, folder: str) -> list[Holder]:
-    """Only root sees the processes of other users, and a container sees only its own."""
+    """Return the processes that have a file in `folder` open, or have their working directory there.
+
+    The list may be incomplete: only root sees the processes of other users, and a container only its own.
+    """
     if isinstance(where, HostRef) and where.scratch:
         return []
     holders = []
@@ -92,7 +95,7 @@ def _is_working_directory(path: Path) -> bool:
 
 
 def _is_of_this_run(pid: str) -> bool:
-    """Whether a process of this machine is hasteward, was started by it, or has ended."""
+    """Return whether a process of this machine is hasteward, was started by it, or has ended."""
     ancestor = pid
     while ancestor != str(os.getpid()):
         try:
@@ -105,6 +108,7 @@ def _is_of_this_run(pid: str) -> bool:
 
 
 def _describe(holders: Sequence[Holder]) -> str:
+    """Return a phrase such as ``sqlite3 (process 812) has app.db open``."""
     programs = sorted({holder.program for holder in holders})
     paths = sorted({"the folder" if holder.path == "." else shown(holder.path) for holder in holders})
     return f"{some_of(programs)} {'has' if len(programs) == 1 else 'have'} {some_of(paths)} open"
@@ -134,7 +138,10 @@ def warn_of_holders(context: EngineContext, where: Place, folders: Sequence[str]
 
 
 def in_use(context: EngineContext, where: Place, chosen: Sequence[KeptData]) -> dict[str, str]:
-    """Return why kept folders must not be discarded unasked, by name."""
+    """Return the kept folders that are open in a program or have changed, each with the reason.
+
+    These folders must not be discarded without asking.
+    """
     used = {}
     for data in chosen:
         reasons = []
@@ -150,5 +157,8 @@ def in_use(context: EngineContext, where: Place, chosen: Sequence[KeptData]) -> 
 
 
 def _is_never_deleted(context: EngineContext, where: Place, folder: str) -> bool:
-    """A discard refuses a mount or a repository even if it is forced, and its own message says more."""
+    """Return whether a kept folder contains a mount, a repository or a file that hasteward needs.
+
+    A discard refuses such a folder even if it is forced, with a better message than "in use".
+    """
     return bool(ask(context, where, _HAS_MOUNT, folder) or search(context, where, folder).needed)

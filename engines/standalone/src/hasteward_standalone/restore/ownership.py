@@ -32,7 +32,10 @@ class Ownership:
 
     @classmethod
     def read(cls, saved: Saved, where: Place, *, by_name: bool) -> Ownership:
-        """Raises InvalidInput if files cannot be given to their owners `by_name`."""
+        """Compare the owners in a backup with the accounts of this machine, if that is possible.
+
+        Raise InvalidInput if ownership `by_name` is requested but cannot work here.
+        """
         if not is_here(where):
             obstacle = f"is for directories of this machine, not of {where}"
         elif OWNERS not in saved.catalog:
@@ -46,7 +49,10 @@ class Ownership:
         return cls()
 
     def notes(self, folders: Sequence[str], *, were_empty: bool) -> Iterator[str]:
-        """What the plan of a restore into `folders` says about owners."""
+        """Yield the plan's notes on owners whose ids have changed since the backup.
+
+        If the destinations `were_empty`, a chown command for after the restore is offered too.
+        """
         if not self.by_name and all(map(is_container_storage, folders)):
             return  # following the advice would lock the container out of its files
         for owner in self.changed:
@@ -68,7 +74,7 @@ class Ownership:
                 yield f"to change owners after the restore, run this once (it clears setuid bits): {commands}"
 
     def _new_ids(self) -> dict[tuple[str, int], int]:
-        """The local ids, by kind and saved id."""
+        """Map (kind, saved id) to the id that the same name has here. Missing accounts are left out."""
         return {
             (owner.kind, owner.saved_id): owner.local_id
             for owner in self.changed
@@ -76,15 +82,21 @@ class Ownership:
         }
 
     def _chown_commands(self, folders: Sequence[str]) -> list[str]:
-        """Files whose new id is the old id of others wait under a spare id, or both would be mixed."""
+        """Return the chown commands that change the saved ids in `folders` to the local ids.
+
+        If one owner's new id is another owner's old id, its files first get a spare id, or both would be
+        mixed.
+        """
         paths = shlex.join(f"{folder}/" for folder in folders)
 
         def chown(kind: str, old_id: int, new_id: int) -> str:
             mark = ":" if kind == GROUP else ""
             return f"chown -hR --from={mark}{old_id} {mark}{new_id} {paths}"
 
-        new_ids, spare_ids = self._new_ids(), self._spare_ids()
-        first, last = [], []
+        new_ids = self._new_ids()
+        spare_ids = self._spare_ids()
+        first = []
+        last = []
         for (kind, saved_id), local_id in new_ids.items():
             if (kind, local_id) in new_ids:
                 spare_id = next(spare_ids)
@@ -95,13 +107,14 @@ class Ownership:
         return first + last
 
     def _spare_ids(self) -> Iterator[int]:
+        """Yield ids for temporary use, which neither a local account nor a changed owner has."""
         saved_ids = {owner.saved_id for owner in self.changed}
         for number in itertools.count(_FIRST_SPARE_ID):
             if not (number in saved_ids or name_of(USER, number) or name_of(GROUP, number)):
                 yield number
 
     def apply(self, extracted: Path) -> None:
-        """Give extracted files to their owners by name, if that was asked for. Raises RunFailed."""
+        """Give extracted files to their owners by name, if that was asked for. Raise RunFailed."""
         new_ids = self._new_ids()
         if not (self.by_name and new_ids and extracted.exists()):
             return
@@ -117,7 +130,10 @@ class Ownership:
 
 
 def _each_inode(top: Path) -> Iterator[tuple[Path, os.stat_result]]:
-    """A file with several hard links comes once: a second change would swap two ids back."""
+    """Yield `top` and everything below it with its status, each inode only once.
+
+    Changing the owner of a hard-linked file twice could swap two ids back.
+    """
     waiting = [top]
     linked_inodes = set()
     while waiting:
@@ -133,6 +149,7 @@ def _each_inode(top: Path) -> Iterator[tuple[Path, os.stat_result]]:
 
 
 def _change_owner(path: Path, status: os.stat_result, new_ids: Mapping[tuple[str, int], int]) -> None:
+    """Renumber a file's owner, group and ACL entries, keeping its setuid bits and capabilities."""
     uid = new_ids.get((USER, status.st_uid), status.st_uid)
     gid = new_ids.get((GROUP, status.st_gid), status.st_gid)
     # chown clears capabilities and the setuid and setgid bits, so these are set again
@@ -146,6 +163,7 @@ def _change_owner(path: Path, status: os.stat_result, new_ids: Mapping[tuple[str
 
 
 def _access_attributes(path: Path) -> dict[str, bytes]:
+    """Return the extended attributes that hold a file's ACLs and capabilities."""
     try:
         names = set(os.listxattr(path, follow_symlinks=False))
     except OSError:

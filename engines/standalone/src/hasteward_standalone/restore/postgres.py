@@ -32,7 +32,7 @@ def restore(
     source: RestoreSource,
     options: RestoreOptions,
 ) -> RestoreOutcome:
-    """Check, show the plan, load, compare and swap."""
+    """Restore a PostgreSQL backup: check, show the plan, load beside the live data, compare and swap."""
     destination = writable_destination(context, cluster, server)
     check_capacity = partial(_check_space, context, server, force=options.force)
     return restore_into(
@@ -41,7 +41,7 @@ def restore(
 
 
 def writable_destination(context: EngineContext, cluster: ClusterRef, server: Server) -> Destination:
-    """Return the server to restore into. Raises Refused for a standby, and names its primary."""
+    """Return the server to restore into. Raise Refused for a standby, and names its primary."""
     if not server.in_recovery:
         return destination_of(cluster, server)
     upstream = read_role(context, server).upstream
@@ -56,7 +56,7 @@ def writable_destination(context: EngineContext, cluster: ClusterRef, server: Se
 
 
 def destination_of(cluster: ClusterRef, server: Server) -> Destination:
-    """Describe the server for the code that restores. Raises Refused for a connection pooler."""
+    """Describe the server for the code that restores. Raise Refused for a connection pooler."""
     login = server.login
     if login.pooled:
         raise Refused(
@@ -77,6 +77,7 @@ def destination_of(cluster: ClusterRef, server: Server) -> Destination:
 
 
 def _texts(cluster: ClusterRef, server: Server) -> Texts:
+    """Return the names and hints that the shared restore code uses in messages about this server."""
     login = server.login
     psql = login.shell_command(terminal=True)
     origin = f"from {login.place}" if login.address.remote else "through the socket or from 127.0.0.1"
@@ -96,7 +97,7 @@ def _texts(cluster: ClusterRef, server: Server) -> Texts:
 
 
 def _check_unchanged(before: Server, context: EngineContext) -> None:
-    """Repeats the checks right before the swap. Raises RunFailed if the server has changed."""
+    """Raise RunFailed if the server has become a standby or was replaced. This runs right before the swap."""
     in_recovery, system_id = state_of(context, before.login)
     if in_recovery:
         what = "it is now a standby"
@@ -114,7 +115,10 @@ def _check_unchanged(before: Server, context: EngineContext) -> None:
 def _check_space(
     context: EngineContext, server: Server, items: Sequence[Item], wal_growth: int, *, force: bool
 ) -> list[str]:
-    """The restored databases must fit beside the live ones: a full volume stops the server."""
+    """Raise Refused unless the restored data and its WAL fit beside the live data. Return notes for the plan.
+
+    A full volume would stop the server. If a remote server's space cannot be seen, that is only a note.
+    """
     data_needed, wal_needed = space_needed(items, wal_growth)
     if server.login.address.remote or not server.directory:
         return [unseen_space(data_needed + wal_needed)]
@@ -131,15 +135,15 @@ def _check_space(
             code="restore.space_unread",
         ) from error
     shared = wal.device == data.device
-    _enough(data.free, data_needed + (wal_needed if shared else 0), server.directory)
+    _require_free_space(data.free, data_needed + (wal_needed if shared else 0), server.directory)
     if shared:
         return []
-    _enough(wal.free, wal_needed, f"{server.directory}/pg_wal")
+    _require_free_space(wal.free, wal_needed, f"{server.directory}/pg_wal")
     watched = f"the WAL volume has {human(wal.free)} free; watch it during the restore"
     return [watched] if wal.free < data_needed else []
 
 
-def _enough(free: int, need: int, where: str) -> None:
+def _require_free_space(free: int, need: int, where: str) -> None:
     if free < need:
         raise Refused(
             f"{where} has {human(free)} free; the restore needs {human(need)} beside the live data",

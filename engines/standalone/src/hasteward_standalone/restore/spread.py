@@ -33,14 +33,15 @@ fi
 
 
 def spread(context: EngineContext, where: Place, parts: Parts, new: str) -> Parts:
-    """Move the extracted files of every part beside the part; `new` is the name of the folder they go to.
+    """Distribute the extracted files, so that each volume or other part has its own in the folder `new`.
 
-    Volumes that are not in the snapshot are dropped from the result: they are left as they are.
+    Files for paths that cannot be replaced are deleted. Return `parts` without the volumes that the snapshot
+    lacks, which are left as they are.
     """
     root = f"{parts.folder}/{new}"
     for path in parts.left:
         _run(context, where, wiping(f"{root}/{path.removeprefix(parts.folder).lstrip('/')}"), path)
-    unknown = set()
+    not_in_snapshot = set()
     for part in reversed(parts.parts):
         if not part.below:
             _run(context, where, ["touch", f"{root}/.hasteward-own"], part.path)
@@ -48,11 +49,12 @@ def spread(context: EngineContext, where: Place, parts: Parts, new: str) -> Part
         kind = "volume" if part.volume else "folder"
         words = [f"{root}/{part.below}", f"{part.path}/{new}", kind]
         if _run(context, where, ["sh", "-c", _SPREAD, "sh", *words], part.path) == "absent":
-            unknown.add(part)
-    return replace(parts, parts=tuple(part for part in parts.parts if part not in unknown))
+            not_in_snapshot.add(part)
+    return replace(parts, parts=tuple(part for part in parts.parts if part not in not_in_snapshot))
 
 
 def _run(context: EngineContext, where: Place, argv: list[str], path: str) -> str:
+    """Run a command that stages the files for `path`, and return its output. Raise RunFailed if it fails."""
     failure = f"the files for {path} in {where} could not be written beside it"
     hint = "no live file was changed; check the free space of that volume"
     return change(context, where, argv, failure, hint).decode().strip()

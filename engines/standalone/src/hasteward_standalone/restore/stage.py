@@ -15,7 +15,16 @@ from hasteward_standalone.collect.search import search
 from hasteward_standalone.collect.sqlite import recognized
 from hasteward_standalone.collect.tar import Tar
 from hasteward_standalone.facts.patterns import Patterns
-from hasteward_standalone.plan import Wanted, above, parent, replaced, selected, with_sidecar_names
+from hasteward_standalone.plan import (
+    Listing,
+    Scope,
+    Wanted,
+    above,
+    parent,
+    replaced,
+    selected,
+    with_sidecar_names,
+)
 from hasteward_standalone.resources import folder as name_of
 from hasteward_standalone.restore.files_swap import limit
 from hasteward_standalone.restore.ownership import Ownership
@@ -94,45 +103,55 @@ class Stage:
 
     @property
     def name(self) -> str:
-        """Of the folder in each directory."""
+        """The name of this run's folder for extracted files, which is the same in each directory."""
         return f"{NEW}{self.context.run.job}-{self.context.run.id}"
 
     @property
-    def _tree(self) -> str:
+    def _restic_folder(self) -> str:
+        """The name of the temporary folder that restic restores into."""
         return self.name.replace(NEW, f"{NEW}tree-")
 
     def fill(self, targets: Sequence[Target]) -> list[str]:
-        """Write the files; returns what was checked."""
+        """Extract the backup beside the live files, and overwrite SQLite databases with their consistent
+        copies.
+
+        Return a line for each item that was verified.
+        """
         by_folder = {target.folder: target for target in targets}
-        databases = {
-            f"{target.folder}/{path}": (f"{target.path}/{self.name}", path)
-            for target in targets
-            for path in self.saved.databases(target.folder)
-            if target.wanted.includes(path)
-        }
+        databases = {}  # by saved path: the staging folder, and the path in it
+        for target in targets:
+            for path in self.saved.databases(target.folder):
+                if target.wanted.includes(path):
+                    databases[f"{target.folder}/{path}"] = (f"{target.path}/{self.name}", path)
         checks = []
         if self.saved.tree and is_here(self.where):
-            checks = [self._by_restic(by_folder.pop(target.folder)) for target in targets]
-        for name, chunks, known in self._read([*by_folder, *databases], by_folder):
+            checks = [self._extract_with_restic(by_folder.pop(target.folder)) for target in targets]
+        for name, chunks, digest in self._uploads([*by_folder, *databases], by_folder):
             self.context.check_lease()
             if name in databases:
                 argv = ["sh", "-c", _DATABASE, "sh", *databases[name]]
             else:
                 argv = ["sh", "-c", _EXTRACT, "sh", f"{by_folder[name].path}/{self.name}", *self.tar.extract]
-            length = self._upload(argv, chunks, f"the files of {name}", known)
+            length = self._upload(argv, chunks, f"the files of {name}", digest)
             checks.append(f"{name}: {length} bytes, digest verified")
         return checks
 
-    def _read(self, names: Sequence[str], targets: Mapping[str, Target]) -> Iterable[tuple[str, Chunks, str]]:
-        """What to send for each name, and its digest if that is known."""
+    def _uploads(
+        self, names: Sequence[str], targets: Mapping[str, Target]
+    ) -> Iterable[tuple[str, Chunks, str]]:
+        """Yield the name, the bytes to upload and the digest of each directory or SQLite copy.
+
+        A tree, or a selection of files, is repacked into a new tar. The digest is "" unless the stored digest
+        applies.
+        """
         if self.saved.tree or any(target.wanted.include for target in targets.values()):
             for name, chunks in self.saved.read(names):
                 if name not in targets:
                     yield name, chunks, ""
                     continue
                 wanted = targets[name].wanted
-                takes = wanted.extracted.matches if wanted.include else wanted.includes
-                yield name, self.saved.repacked(name, chunks, takes), ""
+                is_wanted = wanted.extracted.matches if wanted.include else wanted.includes
+                yield name, self.saved.repacked(name, chunks, is_wanted), ""
             return
         for section, stored in self.saved.sections(names):
             if self.tar.algorithm == section.algorithm:
@@ -140,10 +159,14 @@ class Stage:
             else:
                 yield name_of(section.name), stored, ""
 
-    def _by_restic(self, target: Target) -> str:
+    def _extract_with_restic(self, target: Target) -> str:
+        """Let restic write a local directory into its staging folder, and return the line on what was
+        verified.
+        """
         assert self.saved.tree  # noqa: S101  for the type checker
         self.context.check_lease()
-        place, into = self.saved.place(target.folder), f"{target.path}/{self._tree}"
+        place = self.saved.place(target.folder)
+        into = f"{target.path}/{self._restic_folder}"
         self.saved.tree.restore_path(place, into, include=target.wanted.extracted.relative)
         # restic's folder is still closed to other users, so none of them can put a link in the way
         self.ownership.apply(Path(into, PurePosixPath(place).name))
@@ -151,89 +174,130 @@ class Stage:
         return f"{target.folder}: every piece of every file verified by restic"
 
     def arrange(self, targets: Sequence[Target], include: Sequence[str]) -> list[Arranged]:
-        """Put the files beside the parts that they replace.
+        """Prepare the extracted files for the swaps, and return the directories that have something to swap.
 
-        Raises InvalidInput if nothing would be restored, at all or for a pattern in `include`.
+        Raise InvalidInput if nothing would be restored, at all or for a pattern in `include`.
         """
-        arranged = {target.folder: self._arranged(target) for target in targets}
+        arranged = {target.folder: self._arrange_directory(target) for target in targets}
+        extracted = {folder: files.extracted for folder, files in arranged.items()}
+        incoming = {folder: files.incoming for folder, files in arranged.items()}
         for pattern in include:
-            matching = [(Patterns.of([pattern], name).matches, files) for name, files in arranged.items()]
-            if not any(any(map(matches, files.extracted)) for matches, files in matching):
+            if not _matches_any(pattern, extracted):
                 raise InvalidInput(
                     f"nothing in the snapshot matches --include-path {pattern}",
                     hint="a pattern that begins with a slash is a full path; to see the files:"
                     f" hasteward ls --snapshot {self.saved.source.snapshot_id[:8]} --recursive",
                     code="restore.no_such_file",
                 )
-            if not any(any(map(matches, files.incoming)) for matches, files in matching):
-                raise _nothing(f"all that matches --include-path {pattern}")
+            if not _matches_any(pattern, incoming):
+                raise _nothing_restored_error(f"all that matches --include-path {pattern}")
         if not any(files.parts.parts for files in arranged.values()):
-            raise _nothing("every file")
+            raise _nothing_restored_error("every file")
         return [files for files in arranged.values() if files.parts.parts]
 
-    def _arranged(self, target: Target) -> Arranged:
-        context, where, new = self.context, self.where, f"{target.path}/{self.name}"
-        # again, because a repository may have been made during the load
+    def _arrange_directory(self, target: Target) -> Arranged:
+        """Prepare one directory for its swaps.
+
+        Unwanted files are deleted from the staging folder, and the rest is distributed to the volumes. If
+        some live entries have to stay, each swap is limited to the entries that it replaces.
+        """
+        context = self.context
+        where = self.where
+        # Search again, because a repository may have been created during the extraction.
         staying = {*target.staying, *search(context, where, target.path).staying}
         wanted = replace(target.wanted, exclude=target.wanted.exclude | Patterns.exactly(sorted(staying)))
         if not (wanted.include or wanted.exclude):
             return Arranged(spread(context, where, target.parts, self.name))
         finder = Finder(context, where, self.tar.algorithm)
-        live, extracted = dict.fromkeys(staying, True) | finder.all(target.path), finder.all(new)
-        unknown = [path for path in with_sidecar_names(live, extracted) if path not in wanted.databases]
-        databases = (
-            path for folder in (target.path, new) for path in recognized(context, where, folder, unknown)
-        )
-        wanted = replace(wanted, databases={*wanted.databases, *databases})
+        live = dict.fromkeys(staying, True) | finder.all(target.path)
+        extracted = finder.all(f"{target.path}/{self.name}")
+        wanted = replace(wanted, databases=self._sqlite_databases(target, live, extracted))
         staged = selected(wanted, extracted)
-        if dropped := [
-            path for path in extracted if path not in staged and staged.get(parent(path), "/" not in path)
-        ]:
-            argv = ["sh", "-c", _DROP, "sh", new]
-            self._upload(argv, [path_lines(dropped)], f"leaving out files of {target.folder}")
-        belows = [part.below for part in target.parts.parts]
+        self._delete_unwanted(target, extracted, staged)
+        part_paths = [part.below for part in target.parts.parts]
         left = [path.removeprefix(f"{target.path}/") for path in target.parts.left]
-        scope = replaced(wanted, live, staged, parts=belows, left=left)
+        scope = replaced(wanted, live, staged, parts=part_paths, left=left)
         parts = spread(context, where, target.parts, self.name)
         if scope is None:
             return Arranged(parts)
-        swapped, moved = [], set[str]()
+        swapped, moved = self._limit_swaps(target, parts, scope, staged)
+        return Arranged(
+            swapped,
+            extracted,
+            incoming=[path for path in staged if moved.intersection((path, *above(path)))],
+            replaced=sorted(moved & live.keys()),
+            added=sorted(moved & (staged.keys() - live.keys())),
+        )
+
+    def _sqlite_databases(self, target: Target, live: Listing, extracted: Listing) -> set[str]:
+        """Return the SQLite databases that the backup names, plus others recognised by their sidecars."""
+        databases = set(target.wanted.databases)
+        candidates = [path for path in with_sidecar_names(live, extracted) if path not in databases]
+        for folder in (target.path, f"{target.path}/{self.name}"):
+            databases.update(recognized(self.context, self.where, folder, candidates))
+        return databases
+
+    def _delete_unwanted(self, target: Target, extracted: Listing, staged: Listing) -> None:
+        """Delete the `extracted` entries that are not in `staged` from the staging folder."""
+        unwanted = (path for path in extracted if path not in staged)
+        outermost = [path for path in unwanted if "/" not in path or staged.get(parent(path))]
+        if outermost:
+            argv = ["sh", "-c", _DROP, "sh", f"{target.path}/{self.name}"]
+            self._upload(argv, [path_lines(outermost)], f"leaving out files of {target.folder}")
+
+    def _limit_swaps(
+        self, target: Target, parts: Parts, scope: Scope, staged: Listing
+    ) -> tuple[Parts, set[str]]:
+        """Limit each part's swap to its share of `scope`, and delete the staging folders of idle parts.
+
+        Return the parts that are swapped, and the paths that move, relative to the directory.
+        """
+        part_paths = [part.below for part in target.parts.parts]
+        swapped = []
+        moved: set[str] = set()
         for part in parts.parts:
-            source, share = f"{part.path}/{self.name}", scope.within(part.below, belows)
+            source = f"{part.path}/{self.name}"
+            share = scope.within(part.below, part_paths)
             if not (scope.paths and (share.paths or share.complete)):
                 self._run(wiping(source))
                 continue
-            if wanted.include or (part.below and part.below not in staged):
-                self._run(["rm", "-f", "--", f"{source}/{PREFIX}own"])  # the directory itself stays as it is
-            limit(context, where, source, share, self.tar.algorithm)
+            if target.wanted.include or (part.below and part.below not in staged):
+                # Without this marker, the directory itself keeps its owner and mode.
+                self._run(["rm", "-f", "--", f"{source}/{PREFIX}own"])
+            limit(self.context, self.where, source, share, self.tar.algorithm)
             swapped.append(part)
             moved.update(f"{part.below}/{path}".lstrip("/") for path in share.paths)
-        return Arranged(
-            replace(parts, parts=tuple(swapped)),
-            extracted,
-            [path for path in staged if moved.intersection((path, *above(path)))],
-            replaced=sorted(moved & live.keys()),
-            added=sorted(moved & staged.keys() - live.keys()),
-        )
+        return replace(parts, parts=tuple(swapped)), moved
 
     def discard(self, paths: Iterable[str]) -> None:
-        """Remove what was written in these directories, as far as that is possible."""
+        """Delete this run's staging folders in these directories, as far as that is possible."""
         for path in paths:
-            for name in (self.name, self._tree):
+            for name in (self.name, self._restic_folder):
                 capture(self.context, self.where, wiping(f"{path}/{name}"))
 
     def _upload(self, argv: Sequence[str], chunks: Chunks, what: str, known: str = "") -> int:
+        """Stream `chunks` into a command and return their length. `known` is their digest, or ""."""
         algorithm = self.tar.algorithm
         return upload(
             self.context, self.where, argv, chunks, what=what, algorithm=algorithm, known=known
         ).length
 
     def _run(self, argv: Sequence[str]) -> None:
+        """Run a command on the staged files. Raise RunFailed if it fails."""
         failure = f"the files could not be prepared in {self.where}"
         change(self.context, self.where, argv, failure, "no live file was changed")
 
 
-def _nothing(what: str) -> InvalidInput:
+def _matches_any(pattern: str, paths_by_folder: Mapping[str, Collection[str]]) -> bool:
+    """Return whether an ``--include-path`` pattern matches a relative path of any saved directory."""
+    for folder, paths in paths_by_folder.items():
+        patterns = Patterns.of([pattern], folder)
+        if any(patterns.matches(path) for path in paths):
+            return True
+    return False
+
+
+def _nothing_restored_error(what: str) -> InvalidInput:
     return InvalidInput(
         f"nothing was restored, because {what} stays as it is: it is excluded, mounted, a repository, needed"
         " by hasteward, or the log of a SQLite database",

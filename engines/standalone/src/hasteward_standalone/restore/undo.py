@@ -12,6 +12,7 @@ from hasteward import (
     EngineContext,
     HastewardError,
     KeptData,
+    Place,
     PutBack,
     Warned,
     discard_scratch,
@@ -25,7 +26,7 @@ from hasteward_standalone.resources import DbType
 
 
 class Keeper(NamedTuple):
-    """The hooks, for one server or its directories."""
+    """The operations on kept data, bound to one server or to its directories."""
 
     list_kept: Callable[[], tuple[KeptData, ...]]
     discard: Callable[[tuple[KeptData, ...]], None]
@@ -34,58 +35,55 @@ class Keeper(NamedTuple):
 
 
 def all_kept(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
-    """Recovered servers are listed even if the live one is down: they may have filled its disk."""
+    """List what restores have kept in the live server or directories, and the servers kept by recoveries.
+
+    Recovered servers are listed even if the live server is down, because they may have filled its disk.
+    """
     try:
         inside = keeper_of(context, cluster, reading=True).list_kept()
     except HastewardError as error:
         with suppress(HastewardError):
-            if servers := _servers(context, cluster):
+            if servers := _recovered_servers(context, cluster):
                 text = f"what is kept inside the live server is left out: {error.message}"
                 context.reporter.emit(Warned("kept.unread", text))
                 return servers
         raise
-    return (*inside, *_servers(context, cluster))
+    return (*inside, *_recovered_servers(context, cluster))
 
 
 def discard_kept(context: EngineContext, cluster: ClusterRef, chosen: tuple[KeptData, ...]) -> None:
-    """Recovered servers need no login. They go last, because the rest may be refused."""
-    listed = _servers(context, cluster)
-    if inside := tuple(data for data in chosen if data not in listed):
-        keeper_of(context, cluster).discard(inside)
-    if context.via and (servers := [data for data in chosen if data in listed]):
+    """Delete the `chosen` kept data and recovered servers.
+
+    Recovered servers need no login. They are deleted last, because the rest may be refused.
+    """
+    recovered = _recovered_servers(context, cluster)
+    in_live_server = tuple(data for data in chosen if data not in recovered)
+    servers = [data for data in chosen if data in recovered]
+    if in_live_server:
+        keeper_of(context, cluster).discard(in_live_server)
+    if context.via and servers:
         discard_scratch(context, cluster, context.via, servers)
 
 
-def _servers(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
+def _recovered_servers(context: EngineContext, cluster: ClusterRef) -> tuple[KeptData, ...]:
+    """List the scratch servers that point-in-time recoveries have kept on the host of ``--via``."""
     if context.via is None or choice(context.options, some_paths=True).db_type in WITHOUT_LOGS:
         return ()
     return kept_scratch(context, cluster, context.via)
 
 
 def keeper_of(context: EngineContext, cluster: ClusterRef, *, reading: bool = False) -> Keeper:
-    """Find the container, and log in. A standby is refused, unless the caller is only `reading`."""
+    """Log in, and return the operations that list, discard and put back kept data for this ``--db-type``.
+
+    A PostgreSQL standby is refused, unless the caller is only `reading`.
+    """
     wanted = choice(context.options, some_paths=True)
     if wanted.db_type is DbType.POSTGRES:
         return _postgresql_keeper(context, cluster, wanted, reading=reading)
     where = place(context, cluster, wanted)
     match wanted.db_type:
         case DbType.FILES:
-            from hasteward_standalone.restore import files_kept, files_undo, files_use
-
-            folders = tuple(wanted.targets.values())
-            return Keeper(
-                partial(files_kept.list_kept, context, where, folders, wanted.exclude_path),
-                partial(files_kept.discard, context, where, folders),
-                partial(
-                    files_undo.undo_restore,
-                    context,
-                    cluster,
-                    where,
-                    folders=folders,
-                    exclude=wanted.exclude_path,
-                ),
-                partial(files_use.in_use, context, where),
-            )
+            return _directory_keeper(context, cluster, wanted, where)
         case DbType.MONGO:
             from hasteward_standalone.restore.mongo import kept, kept_use, undo
 
@@ -109,9 +107,25 @@ def keeper_of(context: EngineContext, cluster: ClusterRef, *, reading: bool = Fa
             )
 
 
+def _directory_keeper(context: EngineContext, cluster: ClusterRef, wanted: Choice, where: Place) -> Keeper:
+    """Return the operations on the files that restores have kept in the destination directories."""
+    from hasteward_standalone.restore.files_kept import discard, list_kept
+    from hasteward_standalone.restore.files_undo import undo_restore
+    from hasteward_standalone.restore.files_use import in_use
+
+    folders = tuple(wanted.targets.values())
+    return Keeper(
+        partial(list_kept, context, where, folders, wanted.exclude_path),
+        partial(discard, context, where, folders),
+        partial(undo_restore, context, cluster, where, folders=folders, exclude=wanted.exclude_path),
+        partial(in_use, context, where),
+    )
+
+
 def _postgresql_keeper(
     context: EngineContext, cluster: ClusterRef, wanted: Choice, *, reading: bool
 ) -> Keeper:
+    """Return the operations on PostgreSQL's kept data. A standby is accepted only for `reading`."""
     from hasteward_sql.postgresql.restore.kept import discard, in_use, list_kept
     from hasteward_sql.postgresql.restore.undo import undo_restore
     from hasteward_standalone.restore.postgres import destination_of, writable_destination

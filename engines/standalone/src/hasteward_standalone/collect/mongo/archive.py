@@ -23,7 +23,7 @@ from hasteward import Unproven
 _MAGIC = b"\x6d\xe2\x99\x81"
 _TERMINATOR = b"\xff\xff\xff\xff"
 _LENGTH = struct.Struct("<i")
-#: of a BSON document, with room for an oplog entry around the largest
+#: the valid lengths of a BSON document, with room for an oplog entry around the largest
 _LENGTHS = range(5, 32 * 1024 * 1024)
 
 
@@ -44,7 +44,7 @@ class Name(NamedTuple):
 
     @property
     def owner(self) -> Name:
-        """The time series whose documents it holds; otherwise itself."""
+        """For a ``system.buckets.*`` collection, the name of its time series; otherwise the name itself."""
         return Name(self.database, self.collection.removeprefix(BUCKETS))
 
 
@@ -57,7 +57,7 @@ ACCOUNTS: Final = frozenset({Name("admin", "system.users"), Name("admin", "syste
 
 
 class Kind(StrEnum):
-    """Only a plain collection has a UUID and can be renamed."""
+    """The kind of a collection. Only a plain collection has a UUID and can be renamed."""
 
     COLLECTION = "collection"
     VIEW = "view"
@@ -66,80 +66,83 @@ class Kind(StrEnum):
 
 @dataclass(frozen=True)
 class Collection:
-    """An entry of the prelude. `entry` is its document."""
+    """A collection as the prelude lists it. `entry` is its document there."""
 
     name: Name
     entry: Mapping[str, Any]
 
     @cached_property
     def metadata(self) -> Mapping[str, Any]:
-        """Its options, indexes and UUID, in Extended JSON."""
-        found: Mapping[str, Any] = json.loads(self.entry["metadata"] or "{}")
-        return found
+        """The collection's options, indexes and UUID, in Extended JSON."""
+        metadata: Mapping[str, Any] = json.loads(self.entry["metadata"] or "{}")
+        return metadata
 
     @property
     def options(self) -> Mapping[str, Any]:
-        """What it was created with; of a view, the definition."""
+        """The options that the collection was created with; for a view, its definition."""
         return self.metadata.get("options") or {}
 
     @property
     def uuid(self) -> str:
-        """It stays the same when the collection is renamed."""
+        """The collection's UUID, which survives a rename; "" for views and time series."""
         return str(self.metadata.get("uuid", ""))
 
     @property
     def kind(self) -> Kind:
-        """What it is."""
+        """Whether this is a plain collection, a view or a time series."""
         if "timeseries" in self.options:
             return Kind.TIME_SERIES
         return Kind.VIEW if "viewOn" in self.options else Kind.COLLECTION
 
     def with_options(self, options: Mapping[str, Any]) -> Collection:
-        """With these options added, in Extended JSON."""
+        """Return a copy of the collection with these options (in Extended JSON) added."""
         metadata = {**self.metadata, "options": {**self.options, **options}}
         return Collection(self.name, {**self.entry, "metadata": json.dumps(metadata)})
 
 
 @dataclass(frozen=True, slots=True)
 class Prelude:
-    """What an archive holds."""
+    """The first block of an archive: a header, and the list of its collections."""
 
     header: Mapping[str, Any]
     collections: tuple[Collection, ...]
 
     @property
     def version(self) -> str:
-        """That of the server."""
+        """The version of the server that was dumped."""
         return str(self.header["server_version"])
 
     @property
     def names(self) -> list[Name]:
-        """Those of the collections."""
+        """The names of all collections in the archive."""
         return [collection.name for collection in self.collections]
 
     @property
     def uuids(self) -> set[str]:
-        """Those of the collections."""
+        """The UUIDs of all collections in the archive."""
         return {collection.uuid for collection in self.collections}
 
     @property
     def has_oplog(self) -> bool:
-        """Whether the writes during the dump follow the collections."""
+        """Whether the archive ends with an oplog, which has the writes made during the dump."""
         return OPLOG in self.names
 
     def without_validation(self, names: Sequence[Name]) -> Prelude:
-        """These collections keep their validators, switched off."""
+        """Return a prelude in which the named collections keep their validators, but switched off."""
         off = {"validationLevel": "off"}
-        changed = (one.with_options(off) if one.name in names else one for one in self.collections)
+        changed = (
+            collection.with_options(off) if collection.name in names else collection
+            for collection in self.collections
+        )
         return Prelude(self.header, tuple(changed))
 
 
 @dataclass(frozen=True, slots=True)
 class Documents:
-    """Some documents of a collection."""
+    """A batch of documents of one collection, as raw BSON."""
 
     name: Name
-    each: list[bytes]
+    documents: list[bytes]
 
 
 @dataclass(frozen=True, slots=True)
@@ -161,107 +164,135 @@ class Reader:
         self._begun = False
         self._prelude: list[Mapping[str, Any]] | None = []
         self._header: Mapping[str, Any] | None = None
-        self._unended = 0
+        self._unfinished_collections = 0
 
     def feed(self, data: bytes | memoryview) -> Iterator[Piece]:
-        """The pieces that are complete with `data`."""
+        """Take the next bytes of the archive, and yield the pieces that are now complete."""
         self._buffer += data
         if not self._begun:
             if len(self._buffer) < len(_MAGIC):
                 return
             if not self._buffer.startswith(_MAGIC):
-                raise _damaged("it does not begin like one")
+                raise _damaged_archive_error("it does not begin like one")
             del self._buffer[: len(_MAGIC)]
             self._begun = True
         while True:
-            documents, ended = self._take()
+            documents, ended = self._take_documents()
             try:
                 yield from self._pieces(documents, ended=ended)
             except (BSONError, KeyError, IndexError) as error:
-                raise _damaged(f"a header cannot be read ({error})") from error
+                raise _damaged_archive_error(f"a header cannot be read ({error})") from error
             if not ended:
                 return
 
     def finish(self) -> None:
-        """Raises Unproven unless every collection of the prelude has ended."""
-        if self._buffer or self._prelude is not None or self._header is not None or self._unended:
-            raise _damaged("it ends before its last collection")
+        """Raise Unproven unless every collection of the prelude has ended."""
+        if (
+            self._buffer
+            or self._prelude is not None
+            or self._header is not None
+            or self._unfinished_collections
+        ):
+            raise _damaged_archive_error("it ends before its last collection")
 
-    def _take(self) -> tuple[list[bytes], bool]:
-        """The whole documents of the current block, and whether its terminator has arrived."""
-        documents, at, ended = [], 0, False
+    def _take_documents(self) -> tuple[list[bytes], bool]:
+        """Remove the complete documents of the current block from the buffer.
+
+        Return the documents, and whether the block's terminator (a length of -1) has arrived.
+        """
+        documents = []
+        offset = 0
+        ended = False
         with memoryview(self._buffer) as buffer:
             size = len(buffer)
-            while at + _LENGTH.size <= size:
-                (length,) = _LENGTH.unpack_from(buffer, at)
-                if ended := length == -1:
-                    at += _LENGTH.size
+            while offset + _LENGTH.size <= size:
+                (length,) = _LENGTH.unpack_from(buffer, offset)
+                if length == -1:
+                    ended = True
+                    offset += _LENGTH.size
                     break
                 if length not in _LENGTHS:
-                    raise _damaged(f"a document claims to have {length} bytes")
-                if at + length > size:
+                    raise _damaged_archive_error(f"a document claims to have {length} bytes")
+                if offset + length > size:
                     break
-                documents.append(bytes(buffer[at : at + length]))
-                at += length
-        del self._buffer[:at]
+                documents.append(bytes(buffer[offset : offset + length]))
+                offset += length
+        del self._buffer[:offset]
         return documents, ended
 
     def _pieces(self, documents: list[bytes], *, ended: bool) -> Iterator[Piece]:
+        """Turn documents of the current block into pieces. `ended` means that the block is complete.
+
+        The first block is collected until it ends, and becomes the prelude. In any other block, the first
+        document is a header that names the collection.
+        """
         if self._prelude is not None:
             self._prelude += map(bson.decode, documents)
             if ended:
-                header, entries = self._prelude[0], self._prelude[1:]
-                self._prelude, self._unended = None, len(entries)
-                yield Prelude(header, tuple(Collection(_name(one), one) for one in entries))
+                header = self._prelude[0]
+                entries = self._prelude[1:]
+                self._prelude = None
+                self._unfinished_collections = len(entries)
+                yield Prelude(header, tuple(Collection(_name_in(entry), entry) for entry in entries))
             return
         if self._header is None and (documents or ended):
             self._header = bson.decode(documents.pop(0))
         if self._header is None:
             return
         if documents:
-            yield Documents(_name(self._header), documents)
+            yield Documents(_name_in(self._header), documents)
         if ended:
-            header, self._header = self._header, None
+            header = self._header
+            self._header = None
             if header["EOF"]:
-                self._unended -= 1
-                yield End(_name(header), header["CRC"])
+                self._unfinished_collections -= 1
+                yield End(_name_in(header), header["CRC"])
 
 
-def _name(header: Mapping[str, Any]) -> Name:
+def _name_in(header: Mapping[str, Any]) -> Name:
     return Name(header["db"], header["collection"])
 
 
-def _damaged(why: str) -> Unproven:
+def _damaged_archive_error(why: str) -> Unproven:
     return Unproven(f"the archive of mongodump is not whole: {why}", code="proof.end_marker")
 
 
 class Writer:
-    """The reverse of `Reader`. Its bytes do not depend on how the documents were split into pieces."""
+    """Encodes pieces as an archive. The bytes do not depend on how the documents were split into pieces."""
 
     def __init__(self) -> None:
-        self._open: Name | None = None
+        self._open_collection: Name | None = None
         self._begun: set[Name] = set()
 
     def encode(self, piece: Piece) -> bytes:
-        """The next bytes of the archive."""
+        """Return the bytes for the next piece. Successive documents of a collection share a block."""
         if isinstance(piece, Prelude):
-            entries = ({**one.entry, **_named(one.name)} for one in piece.collections)
+            entries = (
+                {**collection.entry, **_name_fields(collection.name)} for collection in piece.collections
+            )
             return b"".join((_MAGIC, bson.encode(piece.header), *map(bson.encode, entries), _TERMINATOR))
-        if isinstance(piece, Documents) and piece.name == self._open:
-            return b"".join(piece.each)
+        if isinstance(piece, Documents) and piece.name == self._open_collection:
+            return b"".join(piece.documents)
         if isinstance(piece, End):
-            # mongorestore misses the end of an oplog that has had no block, so an empty one is written
+            # mongorestore misses the end of an oplog that has had no block, so an empty block is written
             empty = b"" if piece.name in self._begun else self.encode(Documents(piece.name, []))
-            close, self._open = _TERMINATOR if self._open else b"", None
-            return empty + close + _header(piece.name, end=True, crc=piece.crc) + _TERMINATOR
-        close, self._open = _TERMINATOR if self._open else b"", piece.name
+            return empty + self._close_block() + _header(piece.name, end=True, crc=piece.crc) + _TERMINATOR
+        terminator = self._close_block()
+        self._open_collection = piece.name
         self._begun.add(piece.name)
-        return b"".join((close, _header(piece.name, end=False, crc=0), *piece.each))
+        return b"".join((terminator, _header(piece.name, end=False, crc=0), *piece.documents))
+
+    def _close_block(self) -> bytes:
+        """End the open block of documents and return its terminator; no bytes if no block is open."""
+        terminator = _TERMINATOR if self._open_collection else b""
+        self._open_collection = None
+        return terminator
 
 
-def _named(name: Name) -> dict[str, str]:
+def _name_fields(name: Name) -> dict[str, str]:
     return {"db": name.database, "collection": name.collection}
 
 
 def _header(name: Name, *, end: bool, crc: int) -> bytes:
-    return bson.encode({**_named(name), "EOF": end, "CRC": bson.Int64(crc)})
+    """Encode the header of a block. With `end`, it says that the collection has no more documents."""
+    return bson.encode({**_name_fields(name), "EOF": end, "CRC": bson.Int64(crc)})

@@ -46,8 +46,10 @@ from hasteward_standalone.collect.mongo.oplog import as_pieces
 PORT = 27017
 #: the database of users who log in by their certificate
 EXTERNAL = "$external"
-#: the option that also loads documents that are older than their collection's validator; the error without it
-BYPASS, INVALID = "--bypassDocumentValidation", "failed validation"
+#: the option that also loads documents that are older than their collection's validator
+BYPASS = "--bypassDocumentValidation"
+#: part of the error when a validator rejects a document
+INVALID = "failed validation"
 #: With --quiet, the tools do not say why they fail. Without, their progress bars would hide a stall.
 _DUMP = r"""trap : TERM
 { said=$(trap : TERM; mongodump --archive --config=/dev/stdin "$@" 2>&1 >&3); } 3>&1 && exit
@@ -102,8 +104,10 @@ class _Listed(Exception):
 
 @dataclass(frozen=True, slots=True)
 class Client:
-    """The tools in `place`, and how they log in. Without a `user` or an `auth_database` they do not. No other
-    run can reach a `scratch` server. `home` is a database that the login can read.
+    """MongoDB's tools in `place`, and their login.
+
+    Without a `user` or an `auth_database` they do not authenticate. `scratch` marks a server that no other
+    run can reach. `home` is a database that the login can read.
     """
 
     place: Place
@@ -119,7 +123,7 @@ class Client:
         return self.address.seen_from(self.place)
 
     def listing(self, context: EngineContext, *options: str) -> Prelude:
-        """What a dump with these options would hold."""
+        """List the server's collections: start a dump with these options, and stop it after the prelude."""
 
         def stop(piece: Piece) -> None:
             assert isinstance(piece, Prelude)  # noqa: S101  it is the first; for the type checker
@@ -132,64 +136,97 @@ class Client:
         raise AssertionError  # an archive without a prelude is Unproven
 
     def dump(self, context: EngineContext, take: Callable[[Piece], None], *options: str) -> None:
-        """Pass the pieces of a dump to `take`. They are proven when this returns."""
+        """Run mongodump and pass each piece to `take`. The archive is verified only when this returns."""
         reader = Reader()
 
         def write(data: bytes | memoryview) -> None:
             for piece in reader.feed(data):
                 take(piece)
 
-        argv = [*self._script(_DUMP), *self._options(), *options]
-        with self.explained():
+        argv = [*self._shell_command(_DUMP), *self._login_options(), *options]
+        with self.explaining_errors():
             feed = self._configuration(context)
             download(context, self.place, argv, write, what="mongodump", algorithm=self.algorithm, feed=feed)
         reader.finish()
 
     def dump_collection(self, context: EngineContext, take: Callable[[Piece], None], name: Name) -> None:
-        """`dump` of one collection."""
+        """Dump a single collection, and pass each piece of the archive to `take`."""
         self.dump(context, take, f"--db={name.database}", f"--collection={name.collection}")
 
     def documents(self, context: EngineContext, name: Name) -> list[dict[str, Any]]:
-        """Those of a small collection, by ``_id``."""
+        """Return all documents of a small collection, sorted by ``_id``."""
         pieces: list[Piece] = []
         self.dump_collection(context, pieces.append, name)
-        rows = (bson.decode(row) for piece in pieces if isinstance(piece, Documents) for row in piece.each)
+        rows: list[dict[str, Any]] = []
+        for piece in pieces:
+            if isinstance(piece, Documents):
+                rows += [bson.decode(document) for document in piece.documents]
         return sorted(rows, key=lambda row: row["_id"])
 
-    def beside(
+    def start_script(
         self, context: EngineContext, script: str, arguments: Sequence[str], *, what: str
     ) -> contextlib.AbstractContextManager[Coprocess]:
-        """Start a script with `arguments` and the tools' options, and feed it their configuration."""
-        argv = [*self._script(script), *arguments, *self._options()]
+        """Start a shell script as a coprocess, with all that it needs to call the tools.
+
+        It gets `arguments`, then the login options, and is fed the configuration with the URI and password.
+        """
+        argv = [*self._shell_command(script), *arguments, *self._login_options()]
         return coprocess(context, self.place, argv, what=what, feed=self._configuration(context))
 
     def load(self, context: EngineContext, pieces: Iterable[Piece], *options: str, what: str) -> None:
-        """Restore an archive."""
+        """Load the pieces of an archive with mongorestore. `what` names the action in messages."""
         self._send(context, "mongorestore", ["--archive", *options], map(Writer().encode, pieces), what=what)
 
     def import_json(
         self, context: EngineContext, name: Name, documents: Sequence[Mapping[str, Any]], *options: str
     ) -> None:
         """Insert documents with mongoimport."""
-        own = [f"--db={name.database}", f"--collection={name.collection}", "--stopOnError", *options]
+        import_options = [
+            f"--db={name.database}",
+            f"--collection={name.collection}",
+            "--stopOnError",
+            *options,
+        ]
         text = "\n".join(map(json.dumps, documents)) + "\n"
-        self._send(context, "mongoimport", own, [text.encode()], what=f"writing to {name}")
+        self._send(context, "mongoimport", import_options, [text.encode()], what=f"writing to {name}")
 
     def _send(
-        self, context: EngineContext, program: str, own: Sequence[str], chunks: Iterable[bytes], *, what: str
+        self,
+        context: EngineContext,
+        program: str,
+        program_options: Sequence[str],
+        chunks: Iterable[bytes],
+        *,
+        what: str,
     ) -> None:
-        pause = max(1, int(context.tuning.stall_seconds / _HEARTBEATS))
-        argv = [*self._script(_LOAD), str(pause), self.home, program, shlex.join(own), *self._options()]
+        """Stream `chunks` into mongorestore or mongoimport.
+
+        The script prints heartbeats while the server answers, so that a silent index build is not a stall.
+        """
+        heartbeat_seconds = max(1, int(context.tuning.stall_seconds / _HEARTBEATS))
+        argv = [
+            *self._shell_command(_LOAD),
+            str(heartbeat_seconds),
+            self.home,
+            program,
+            shlex.join(program_options),
+            *self._login_options(),
+        ]
         feed = self._configuration(context)
-        with self.explained():
+        with self.explaining_errors():
             upload(context, self.place, argv, chunks, what=what, algorithm=self.algorithm, feed=feed)
 
-    def _script(self, script: str) -> list[str]:
-        """The tools turn the path of a socket into lower case, so they start in its folder."""
-        folder = posixpath.dirname(self.address.host) if self.address.socket else ""
-        return ["sh", "-c", f"cd {shlex.quote(folder)} || exit\n{script}" if folder else script, "sh"]
+    def _shell_command(self, script: str) -> list[str]:
+        """Return the command that runs a shell script, in the socket's folder if the address is a socket.
 
-    def _options(self) -> list[str]:
+        The tools turn the path of a socket into lower case, so they are given only its file name.
+        """
+        folder = posixpath.dirname(self.address.host) if self.address.socket else ""
+        if folder:
+            script = f"cd {shlex.quote(folder)} || exit\n{script}"
+        return ["sh", "-c", script, "sh"]
+
+    def _login_options(self) -> list[str]:
         login = [f"--username={self.user}"] if self.user else []
         if self.auth_database == EXTERNAL and not self.password:
             login.append("--authenticationMechanism=MONGODB-X509")
@@ -198,71 +235,77 @@ class Client:
         return ["--serverSelectionTimeout=10", *login]
 
     def _configuration(self, context: EngineContext) -> str:
-        address, query = self.address, {"appName": f"hasteward-{context.run.id}"}
+        """Return the YAML for the tools' ``--config``, which keeps the URI and password off the command
+        line.
+        """
+        address = self.address
+        query = {"appName": f"hasteward-{context.run.id}"}
         if address.tls is Tls.REQUIRE:
             query |= {"tls": "true", "tlsInsecure": "true"}
         elif address.tls is Tls.VERIFY or address.cert:
-            query |= {"tls": "true", **({"tlsCAFile": address.ca} if address.ca else {})}
+            query |= {"tls": "true"}
+            if address.ca:
+                query |= {"tlsCAFile": address.ca}
         if address.key:
             query |= {"tlsCertificateFile": address.cert, "tlsPrivateKeyFile": address.key}
         elif address.cert:
             query |= {"tlsCertificateKeyFile": address.cert}
         replica_set, _, host = (address.text or "localhost").rpartition("/")
         if address.socket:
-            host = _in_uri(host)
+            host = _percent_encoded(host)
         elif replica_set:
             query |= {"replicaSet": replica_set}
-        options = "&".join(f"{name}={_in_uri(value)}" for name, value in query.items())
+        options = "&".join(f"{name}={_percent_encoded(value)}" for name, value in query.items())
         values = {"uri": f"mongodb://{host}/?{options}", "password": self.password}
-        return "".join(f'{name}: "{_escaped(value)}"\n' for name, value in values.items() if value)
+        return "".join(f'{name}: "{_yaml_escaped(value)}"\n' for name, value in values.items() if value)
 
     @contextlib.contextmanager
-    def explained(self) -> Iterator[None]:
+    def explaining_errors(self) -> Iterator[None]:
         """Shorten a failure of the tools to its cause, and add the remedy."""
         try:
             yield
         except RunFailed as error:
-            said = _FAILED.sub(r"\1", error.message)
-            hints = (hint for pattern, hint in _HINTS.items() if re.search(pattern, said))
-            hint = connection_hint(said, self.place, given=bool(self.password)) or next(hints, error.hint)
+            message = _FAILED.sub(r"\1", error.message)
+            hints = (hint for pattern, hint in _HINTS.items() if re.search(pattern, message))
+            hint = connection_hint(message, self.place, given=bool(self.password)) or next(hints, error.hint)
             if "--db-user" in hint:
                 hint += ", and --auth-database NAME the database of that user"
-            if self.address.tls and not self.address.cert and _CLOSED.search(said):
+            if self.address.tls and not self.address.cert and _CLOSED.search(message):
                 hint += "; a server with a CA may demand a certificate of each client: --db-cert FILE"
-            raise RunFailed(said, hint=hint, code=error.code) from error
+            raise RunFailed(message, hint=hint, code=error.code) from error
 
 
-def _in_uri(text: str) -> str:
-    return re.sub(rb"[^\w./-]", lambda found: b"%%%02X" % found[0][0], text.encode()).decode()
+def _percent_encoded(text: str) -> str:
+    return re.sub(rb"[^\w./-]", lambda match: b"%%%02X" % match[0][0], text.encode()).decode()
 
 
-def _escaped(text: str) -> str:
-    """For double quotes in YAML."""
-    return re.sub(r"[^\w]", lambda found: f"\\U{ord(found[0]):08x}", text, flags=re.ASCII)
+def _yaml_escaped(text: str) -> str:
+    """Escape text for a double-quoted YAML string."""
+    return re.sub(r"[^\w]", lambda match: f"\\U{ord(match[0]):08x}", text, flags=re.ASCII)
 
 
 def oplog_archive(server: Prelude, entries: Sequence[Mapping[str, Any]]) -> list[Piece]:
-    """An archive of nothing but these oplog entries."""
+    """Return an archive that holds only these oplog entries, for mongorestore to replay on `server`."""
     return [Prelude(server.header, (Collection(OPLOG, {"metadata": "", "size": 0}),)), *as_pieces(entries)]
 
 
 def insert(name: Name, document: Mapping[str, Any]) -> Mapping[str, Any]:
-    """The oplog entry that inserts a document, or replaces the one with its ``_id``."""
+    """Return the oplog entry that inserts a document, or replaces the one with its ``_id``."""
     return {"op": "i", "ns": str(name), "o": document}
 
 
 def command(database: str, **body: Any) -> Mapping[str, Any]:
-    """The oplog entry of a command; its name is the first key."""
+    """Return the oplog entry of a command; its name is the first key."""
     return {"op": "c", "ns": f"{database}.$cmd", "o": body}
 
 
 def drop(name: Name) -> Mapping[str, Any]:
-    """The oplog entry that drops a collection or a view."""
+    """Return the oplog entry that drops a collection or a view."""
     return command(name.database, drop=name.collection)
 
 
 def find_tools(context: EngineContext, place: Place) -> Algorithm:
-    """The digest that streams from `place` use. Raises DependencyError if it has no mongodump."""
+    """Return the digest that streams from `place` use. Raise DependencyError if it has no mongodump."""
     answer = capture(context, place, ["sh", "-c", "command -v mongodump"])
     if answer.exit_status != 0:
         raise no_tool("mongodump", place)
@@ -270,6 +313,6 @@ def find_tools(context: EngineContext, place: Place) -> Algorithm:
 
 
 def no_tool(program: str, place: Place) -> DependencyError:
-    """The error for one of the tools that is missing."""
+    """Return the error for one of the tools that is missing."""
     hint = "install the MongoDB Database Tools there"
     return DependencyError(f"there is no {program} in {place}", hint=hint, code="mongo.no_client")

@@ -12,8 +12,13 @@ from hasteward_standalone.collect.mongo.selection import saved_databases
 
 
 def contents(source: RestoreSource, place: tuple[str, ...], *, recursive: bool) -> Contents:
-    """The catalog has only the largest collections, and the prelude lacks those made during the dump."""
-    reader, catalog = Reader(), source.manifest.catalog
+    """List the databases and collections of a MongoDB backup.
+
+    Two sources are combined: the catalog has only the largest collections, and the archive's prelude lacks
+    the collections created during the dump.
+    """
+    reader = Reader()
+    catalog = source.manifest.catalog
     pieces = (
         piece for _, chunks in source.read(["archive"]) for chunk in chunks for piece in reader.feed(chunk)
     )
@@ -23,7 +28,9 @@ def contents(source: RestoreSource, place: tuple[str, ...], *, recursive: bool) 
     entries = {name: catalog.get("databases", {}).get(name, {}) for name in names}
 
     def collections(database: str) -> Iterator[Item]:
-        sizes, emptied = entries[database].get("sizes", {}), catalog.get("without_rows", {}).get(database, ())
+        """Yield an item for each collection and view of a database, with its size if that is known."""
+        sizes = entries[database].get("sizes", {})
+        emptied = catalog.get("without_rows", {}).get(database, ())
         own = (listed for listed in prelude.collections if listed.name.database == database)
         kinds = {listed.name.collection: listed.kind for listed in own if is_live(listed.name)}
         for name in {name.removeprefix(BUCKETS) for name in (*kinds, *sizes)}:
@@ -32,9 +39,8 @@ def contents(source: RestoreSource, place: tuple[str, ...], *, recursive: bool) 
             elif name in emptied:
                 yield Item(name, "collection", (database, name), note=WITHOUT_ROWS)
             else:
-                yield Item(
-                    name, "collection", (database, name), sizes.get(BUCKETS + name, sizes.get(name)), "dump"
-                )
+                size = sizes.get(BUCKETS + name, sizes.get(name))
+                yield Item(name, "collection", (database, name), size, "dump")
 
     totals = {name: entry.get("bytes") for name, entry in entries.items()}
     return of_databases(totals, collections, place, recursive=recursive, offers=("database", "as"))

@@ -37,43 +37,51 @@ class Phase(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class Record:
-    """A restore, or the undo of the run `undoes`.
-
-    `incoming` and `outgoing` are the live names of collections by UUID, after the swap and before it. `views`
-    and `old_views` are the definitions by namespace, likewise. `in_place` are the time series, which are
-    loaded under their own names; of an abandoned run, those that it has not left incomplete.
-
-    A run that `copies` cannot rename: its `outgoing` are the copies that it keeps. `home` is the database of
-    its journal. `cluster` and `claimed` are as in `RunSubject`. `digests` are those of the kept collections
-    right after the swap, by UUID.
-    """
+    """A journal entry: one phase of a restore or of an undo."""
 
     run: str
     job: str
     phase: Phase
     databases: Sequence[str]
+    #: the run that this run undoes; "" for a restore
     undoes: str = ""
+    #: The time series, which are loaded under their own names. An abandoned run lists only the time series
+    #: that it has not left incomplete.
     in_place: Sequence[str] = ()
+    #: the names of the collections that are live after the swap, by UUID
     incoming: Mapping[str, str] = field(default_factory=dict)
+    #: the names of the collections that were live before the swap, by UUID
     outgoing: Mapping[str, str] = field(default_factory=dict)
+    #: the definitions of the views after and before the swap, by namespace
     views: Mapping[str, Any] = field(default_factory=dict)
     old_views: Mapping[str, Any] = field(default_factory=dict)
+    #: whether the run copies because it cannot rename; `outgoing` then has the UUIDs of the kept copies
     copies: bool = False
+    #: the database of the run's journal
     home: str = JOURNAL.database
+    #: `cluster` and `claimed` are as in `RunSubject`
     cluster: str = ""
     claimed: bool = False
+    #: the digests of the kept collections right after the swap, by UUID
     digests: Mapping[str, str] = field(default_factory=dict)
 
     @property
     def subject(self) -> RunSubject | None:
-        """None if an earlier release has only added data: that may be a copy for any cluster."""
+        """The databases and the cluster that the run worked on.
+
+        It is None if the run recorded no cluster (as earlier releases did) and only added data, because that
+        data may be a copy for any cluster.
+        """
         if not self.cluster and self.phase is Phase.DONE and not self.outgoing:
             return None
         return RunSubject(tuple(self.databases), self.cluster, self.claimed)
 
     @property
     def is_at_home(self) -> bool:
-        """Whether it is in a journal that its run can have written to."""
+        """Whether the record is in a journal that its run can have written, and not in a copied database.
+
+        A run writes to the server's journal, or to the journal in the first of its databases.
+        """
         return self.home in {JOURNAL.database, min(self.databases, default="")}
 
 
@@ -91,7 +99,7 @@ class State:
     share: ServerShare = field(default_factory=ServerShare)
 
     def owns(self, name: Name) -> bool:
-        """Whether a collection that a run has staged or kept is the cluster's."""
+        """Return whether a staged or kept collection belongs to this cluster, which may share its server."""
         subjects = [
             record.subject
             for record in self.runs
@@ -100,21 +108,24 @@ class State:
         return any(self.share.owns(name.database, subject) for subject in subjects or [None])
 
     @property
-    def open(self) -> list[Record]:
-        """The runs that were interrupted, or are still at work; at most one of each journal."""
+    def open_runs(self) -> list[Record]:
+        """The runs that were interrupted or are still running; at most one for each journal."""
         last = {record.home: record for record in self.journal}
         return [record for record in last.values() if record.phase in {Phase.LOADING, Phase.SWAPPING}]
 
     @property
     def unfinished(self) -> Record | None:
-        """The most urgent of the open runs. A half-done swap counts for every cluster of the server."""
-        own = (record for record in self.open if self.share.concerns(record.subject))
+        """The open run to deal with first, or None.
+
+        A half-done swap counts for every cluster of the server. Otherwise only this cluster's runs count.
+        """
+        own = (record for record in self.open_runs if self.share.concerns(record.subject))
         return self.half_swapped or next(own, None)
 
     @property
     def half_swapped(self) -> Record | None:
-        """An open run that has begun its swap."""
-        return next((record for record in self.open if record.phase is Phase.SWAPPING), None)
+        """A run that has begun its swap and not finished it, or None."""
+        return next((record for record in self.open_runs if record.phase is Phase.SWAPPING), None)
 
     @property
     def runs(self) -> list[Record]:
@@ -123,7 +134,7 @@ class State:
 
     @property
     def restores(self) -> Restores:
-        """The journal as the record of restores. An undo that was rolled back does not count."""
+        """The history of restores and undos in core's format. An undo that was rolled back does not count."""
         done = [record for record in self.runs if record.phase is Phase.DONE]
         undoable = {record.run for record in done} - {record.undoes for record in done}
         restores = Restores(undoable=frozenset(undoable))
@@ -139,34 +150,37 @@ class State:
 
     @property
     def staged(self) -> list[Name]:
-        """What has never been live of the cluster: what a restore has loaded, and `spare_copies`."""
-        return [name for name in (*self._named(NEW), *self.spare_copies) if self.owns(name)]
+        """This cluster's collections that were never live: loaded by a restore, or copied aside in vain."""
+        return [name for name in (*self._with_prefix(NEW), *self.spare_copies) if self.owns(name)]
 
     @property
     def spare_copies(self) -> list[Name]:
-        """The copies of live collections whose run has ended before it replaced any. They may be partial."""
-        used = {record.job for record in self.journal if record.outgoing or not record.copies}
-        unused = {record.job for record in self.journal} - used
-        return [name for name in self._named(OLD) if job_of(name) in unused]
+        """The copies of live collections made by a run that ended before its swap. They may be partial."""
+        jobs_with_kept_data = {record.job for record in self.journal if record.outgoing or not record.copies}
+        aborted_jobs = {record.job for record in self.journal} - jobs_with_kept_data
+        return [name for name in self._with_prefix(OLD) if job_of(name) in aborted_jobs]
 
     @property
     def foreign(self) -> list[Name]:
-        """What is staged by a run whose journal this login cannot see."""
+        """The collections staged by runs whose journal this login cannot see."""
         jobs = {record.job for record in (*self.journal, *self.copied)}
-        return [name for name in self._named(NEW) if job_of(name) not in jobs]
+        return [name for name in self._with_prefix(NEW) if job_of(name) not in jobs]
 
     @property
     def foreign_swaps(self) -> list[Name]:
-        """The part of `foreign` whose run has begun to replace collections."""
-        jobs = set(map(job_of, self._named(OLD)))
+        """The collections staged by another login's run that has already begun to replace live
+        collections.
+        """
+        jobs = set(map(job_of, self._with_prefix(OLD)))
         return [name for name in self.foreign if job_of(name) in jobs]
 
-    def _named(self, prefix: str) -> list[Name]:
+    def _with_prefix(self, prefix: str) -> list[Name]:
+        """Return the staged (`NEW`) or kept (`OLD`) collections, depending on `prefix`."""
         return [name for name in self.listing.names if job_of(name) and name.collection.startswith(prefix)]
 
     @property
     def time_series(self) -> set[Name]:
-        """Those of all databases."""
+        """The names of the time series in all databases."""
         return {
             collection.name for collection in self.listing.collections if collection.kind is Kind.TIME_SERIES
         }
@@ -174,9 +188,11 @@ class State:
     @property
     def incomplete(self) -> dict[Name, Record]:
         """The time series whose load has not ended, each with the run that was loading it."""
-        last = {
-            Name.of(name): record for record in self.journal if not record.undoes for name in record.in_place
-        }
+        last = {}
+        for record in self.journal:
+            if not record.undoes:
+                for namespace in record.in_place:
+                    last[Name.of(namespace)] = record
         return {
             name: last[name]
             for name in sorted(self.time_series & last.keys())
@@ -184,70 +200,82 @@ class State:
         }
 
     def live(self, databases: Sequence[str]) -> list[Collection]:
-        """What users have in these databases."""
+        """Return the users' collections and views in these databases."""
         return [
-            one for one in self.listing.collections if one.name.database in databases and is_live(one.name)
+            collection
+            for collection in self.listing.collections
+            if collection.name.database in databases and is_live(collection.name)
         ]
 
 
 def journal_in(home: str) -> Name:
-    """The journal in this database."""
+    """Return the name of the journal collection in the database `home`."""
     return JOURNAL if home == JOURNAL.database else Name(home, "hasteward_journal")
 
 
 def lock_in(home: str) -> Name:
-    """The lock beside that journal."""
+    """Return the name of the lock collection in the database `home`."""
     return Name(home, "lock" if home == JOURNAL.database else "hasteward_lock")
 
 
 def is_ours(name: Name) -> bool:
-    """Whether a restore has created it, or keeps it."""
+    """Return whether a collection is hasteward's: a journal, a lock, or staged or kept by a restore."""
     return name in {journal_in(name.database), lock_in(name.database)} or bool(OURS.match(name.collection))
 
 
 def is_live(name: Name) -> bool:
-    """Whether it is a user's, and neither ours nor the server's own."""
-    servers = name.database == "admin" and name.collection.startswith("system.")
-    return not (servers or name.database in {"", "config", "local"} or is_ours(name))
+    """Return whether a collection holds user data, and belongs neither to hasteward nor to MongoDB itself."""
+    is_system = name.database == "admin" and name.collection.startswith("system.")
+    return not (is_system or name.database in {"", "config", "local"} or is_ours(name))
 
 
 def job_of(name: Name) -> str:
-    """The time of the run that has staged or kept it; "" for other collections."""
-    return ours["job"] if (ours := OURS.match(name.collection)) else ""
+    """Return the start time of the run that staged or kept a collection; "" for other collections."""
+    match = OURS.match(name.collection)
+    return match["job"] if match else ""
 
 
 def databases_of(listing: Prelude) -> list[str]:
-    """Those with a collection of a user."""
-    return sorted({one.name.database for one in listing.collections if is_live(one.name)})
+    """Return the sorted names of the databases that have a user collection."""
+    return sorted({name.database for name in listing.names if is_live(name)})
 
 
 def read_state(context: EngineContext, client: Client, listing: Prelude | None = None) -> State:
-    """Ask the server. Clocks decide only the order between two journals."""
+    """Read the server's collections, unless a `listing` is given, and all journals that the login sees.
+
+    Each journal keeps its own order. Start times only decide how several journals are interleaved.
+    """
     listing = listing or client.listing(context)
-    names = sorted(one.name for one in listing.collections if one.name == journal_in(one.name.database))
-    journals = [_records(context, client, name) for name in names]
+    names = sorted(name for name in listing.names if name == journal_in(name.database))
+    journals = [_read_journal(context, client, name) for name in names]
     records = list(heapq.merge(*journals, key=lambda record: record.job))
     copied = tuple(record for record in records if not record.is_at_home)
     return State(listing, tuple(record for record in records if record.is_at_home), copied, context.share)
 
 
-def _records(context: EngineContext, client: Client, name: Name) -> list[Record]:
+def _read_journal(context: EngineContext, client: Client, name: Name) -> list[Record]:
+    """Read the journal `name`. A malformed journal in a user's database counts as empty."""
     try:
-        return [_record(row, name.database) for row in client.documents(context, name)]
+        return [_parse_record(row, name.database) for row in client.documents(context, name)]
     except (KeyError, TypeError, ValueError):
         if name == JOURNAL:
             raise
         return []  # what an application has written there must not stop the backup of the server
 
 
-def _record(row: Mapping[str, Any], home: str) -> Record:
-    stored = json.loads(row["record"])
-    later = {key: row[key] for key in _LATER_FIELDS if key in row}
-    return Record(**stored | {"phase": Phase(stored["phase"])}, **later, home=home)
+def _parse_record(row: Mapping[str, Any], home: str) -> Record:
+    """Parse a document of the journal in `home`. Newer fields are stored beside the JSON in ``record``."""
+    fields = json.loads(row["record"])
+    fields["phase"] = Phase(fields["phase"])
+    later_fields = {key: row[key] for key in _LATER_FIELDS if key in row}
+    return Record(**fields, **later_fields, home=home)
 
 
 def row_of(record: Record, number: int) -> dict[str, Any]:
-    """The document of a record. Earlier releases reject new fields in its JSON."""
+    """Return the journal document for a record, with `number` as its ``_id``.
+
+    Newer fields go beside the JSON, because earlier releases reject unknown fields in it.
+    """
     stored = asdict(record)
     del stored["home"]
     later = {key: stored.pop(key) for key in _LATER_FIELDS}
@@ -255,8 +283,10 @@ def row_of(record: Record, number: int) -> dict[str, Any]:
 
 
 def require_none(foreign: Sequence[Name], databases: Sequence[str]) -> None:
-    """Raises Refused if one of the `foreign` collections is in these databases."""
-    if name := next((name for name in foreign if name.database in databases), None):
+    """Raise Refused if another login's restore has staged a collection (`foreign`) in these databases."""
+    for name in foreign:
+        if name.database not in databases:
+            continue
         raise Refused(
             f"a restore by another login is at work or was interrupted: it has loaded {name}",
             hint="wait until it has ended, or undo it with that login; if its journal was dropped, check the"
@@ -266,7 +296,7 @@ def require_none(foreign: Sequence[Name], databases: Sequence[str]) -> None:
 
 
 def refuse_unfinished(record: Record, client: Client) -> Refused:
-    """The error for a server whose live data is partly old and partly new."""
+    """Return the error for a server whose live data is partly old and partly new."""
     return Refused(
         f"run {record.run} has not finished in {client}: {', '.join(record.databases)} may be half restored",
         hint="hasteward undo",

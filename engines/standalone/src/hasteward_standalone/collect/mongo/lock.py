@@ -51,6 +51,8 @@ _READINGS = 15
 
 @dataclass(frozen=True, slots=True)
 class _Claim:
+    """A run's document in the lock collection. While it holds the lock, `state` alternates as a heartbeat."""
+
     number: int
     run: str
     state: str
@@ -60,82 +62,100 @@ class _Claim:
 
 
 def _last_claim(context: EngineContext, client: Client, lock: Name) -> _Claim:
+    """Return the newest claim of the lock; a released claim with number 0 if there is none."""
     claims = [_Claim(row["_id"], row["run"], row["state"]) for row in client.documents(context, lock)]
     return claims[-1] if claims else _Claim(0, "", _RELEASED)
 
 
-def _held(claim: _Claim, client: Client) -> Refused:
+def _lock_held_error(claim: _Claim, client: Client) -> Refused:
     return Refused(
         f"run {claim.run} is working on {client}", hint="wait until it has ended", code="lock.held"
     )
 
 
 def require_free(context: EngineContext, client: Client, listing: Prelude, *, but: str = "") -> None:
-    """Raises Refused if a lock is held, other than that in the database `but`."""
+    """Raise Refused if a live run holds any lock in the server. The lock in the database `but` is ignored."""
     for name in listing.names:
         if name == lock_in(name.database) and name.database != but:
-            _last_holder(context, client, name)
+            _require_released(context, client, name)
 
 
-def _last_holder(context: EngineContext, client: Client, lock: Name) -> int:
-    """Its number. Raises Refused if it is alive."""
+def _require_released(context: EngineContext, client: Client, lock: Name) -> int:
+    """Return the number of the last claim, once it is known to be released or dead.
+
+    The claim is polled every second. If it changes, its holder is alive, and Refused is raised.
+    """
     first = claim = _last_claim(context, client, lock)
     for _ in range(_READINGS):
         if claim.state == _RELEASED:
             return claim.number
         if claim != first:
-            raise _held(claim, client)
+            raise _lock_held_error(claim, client)
         capture(context, client.place, ["sleep", "1"])  # by the clock that heartbeats use
         claim = _last_claim(context, client, lock)
     context.reporter.emit(Warned("lock.expired", f"run {first.run} no longer renews its lock on {client}"))
     return first.number
 
 
-def _arguments(listing: Prelude, lock: Name, claim: _Claim, *, oplog: bool) -> list[str]:
-    """Those of `_HOLD`."""
-    where = [f"--db={lock.database}", f"--collection={lock.collection}"]
+def _as_printf_format(payload: bytes) -> str:
+    return "".join(f"\\{byte:03o}" for byte in payload)
+
+
+def _holder_arguments(listing: Prelude, lock: Name, claim: _Claim, *, oplog: bool) -> list[str]:
+    """Return the arguments of the script that holds the lock.
+
+    These are the claim, two heartbeats and the release as printf formats, then the commands that insert and
+    update the claim. With `oplog`, updates are replayed by mongorestore; otherwise mongoimport writes them.
+    """
+    collection_options = [f"--db={lock.database}", f"--collection={lock.collection}"]
     changes = [replace(claim, state=state).document() for state in (_TICK, _TOCK, _RELEASED)]
     if oplog:
-        later = ["mongorestore", "--archive", "--oplogReplay"]
+        update_command = ["mongorestore", "--archive", "--oplogReplay"]
         archives = (oplog_archive(listing, [insert(lock, change)]) for change in changes)
         payloads = [b"".join(map(Writer().encode, archive)) for archive in archives]
     else:
-        later = ["mongoimport", "--mode=upsert", *where]
+        update_command = ["mongoimport", "--mode=upsert", *collection_options]
         payloads = [json.dumps(change).encode() for change in changes]
     payloads.insert(0, bson.encode(claim.document()))
-    formats = ("".join(f"\\{byte:03o}" for byte in payload) for payload in payloads)
-    return [*formats, shlex.join(["mongorestore", "--stopOnError", *where, "-"]), shlex.join(later)]
+    formats = map(_as_printf_format, payloads)
+    return [
+        *formats,
+        shlex.join(["mongorestore", "--stopOnError", *collection_options, "-"]),
+        shlex.join(update_command),
+    ]
 
 
 @contextlib.contextmanager
 def locked(context: EngineContext, client: Client, *, oplog: bool) -> Iterator[EngineContext]:
-    """Hold the lock in the client's home; yields a context whose `check_lease` checks it. `oplog` is whether
-    the login may apply one. In Kubernetes the Lease is the lock, because a shell in a pod may never learn of
-    our death.
+    """Hold the lock in the client's home database, and yield a context whose `check_lease` checks it.
+
+    `oplog` says whether the login may replay an oplog. In Kubernetes the lock is only checked and the Lease
+    protects the run, because a shell in a pod may never notice that hasteward has died.
     """
     if client.scratch:
         yield context
         return
-    listing, lock = client.listing(context), lock_in(client.home)
-    exists = lock in listing.names
-    ours = _Claim(_last_holder(context, client, lock) + 1 if exists else 1, context.run.id, _TICK)
+    listing = client.listing(context)
+    lock = lock_in(client.home)
+    last_number = _require_released(context, client, lock) if lock in listing.names else 0
+    our_claim = _Claim(last_number + 1, context.run.id, _TICK)
     if context.via is None:
         yield context
         return
-    arguments = _arguments(listing, lock, ours, oplog=oplog)
-    with client.beside(context, _HOLD, arguments, what="the lock") as holder:
+    arguments = _holder_arguments(listing, lock, our_claim, oplog=oplog)
+    with client.start_script(context, _HOLD, arguments, what="the lock") as holder:
         try:
-            with client.explained():
+            with client.explaining_errors():
                 holder.ask("")
         except RunFailed as error:
             if "E11000" in error.message or "NamespaceExists" in error.message:
-                raise _held(_last_claim(context, client, lock), client) from error
+                raise _lock_held_error(_last_claim(context, client, lock), client) from error
             raise
 
         def check() -> None:
             context.check_lease()
             holder.ask("")
-            if _last_claim(context, client, lock).run != ours.run:
+            if _last_claim(context, client, lock).run != our_claim.run:
                 raise Refused(
                     f"this run has lost its lock on {client}",
                     hint="wait until other runs have ended, and run the same command again",

@@ -25,6 +25,7 @@ _ALL_ONES = 2**64 - 1
 
 
 def _crc_of_byte(value: int) -> int:
+    """Return a byte's entry in the lookup table for CRC-64 (ECMA), the checksum of an archive."""
     for _ in range(8):
         value = value >> 1 ^ (0xC96C5795D7870F42 if value & 1 else 0)
     return value
@@ -44,47 +45,67 @@ class Operation:
 
 
 def key_of(document: Mapping[str, Any]) -> bytes:
-    """The ``_id`` of a document, as a value that can be compared."""
+    """Return the ``_id`` of a document as BSON bytes, which can be compared and hashed."""
     return bson.encode({"": document.get("_id")}, codec_options=RAW)
 
 
-def _nested(entry: Mapping[str, Any]) -> list[Mapping[str, Any]] | None:
-    """The entries in that of a transaction or of a batch."""
+def _nested_entries(entry: Mapping[str, Any]) -> list[Mapping[str, Any]] | None:
+    """Return the oplog entries inside the entry of a transaction or a batch; None for any other entry."""
     return entry["o"].get("applyOps") if entry["op"] == "c" else None
 
 
-def _operation(entry: Mapping[str, Any]) -> Operation | None:
-    """None for an entry that changes no collection."""
-    name, verb, body = Name.of(entry.get("ns", "")), entry["op"], entry.get("o", {})
+def _parse_operation(entry: Mapping[str, Any]) -> Operation | None:
+    """Parse an oplog entry. Return None if it changes no collection."""
+    name = Name.of(entry.get("ns", ""))
+    verb = entry["op"]
+    body = entry.get("o", {})
     if verb in {"i", "u", "d"}:
-        return Operation(name, verb, key_of(entry["o2"] if verb == "u" else body), body)
-    verb, target = next(iter(body.items())) if verb == "c" else ("", None)
-    return Operation(Name(name.database, target), verb, None, body) if isinstance(target, str) else None
+        document = entry["o2"] if verb == "u" else body
+        return Operation(name, verb, key_of(document), body)
+    if verb != "c":
+        return None
+    # The first field of a command names it and its collection: {"drop": "orders"}.
+    command, collection = next(iter(body.items()))
+    if not isinstance(collection, str):
+        return None
+    return Operation(Name(name.database, collection), command, None, body)
 
 
 def operations(entries: Iterable[Mapping[str, Any]]) -> Iterator[Operation]:
-    """The writes in these entries, in their order."""
+    """Yield the writes in these oplog entries in order, including the writes inside transactions."""
     for entry in entries:
-        if (nested := _nested(entry)) is not None:
+        nested = _nested_entries(entry)
+        if nested is not None:
             yield from operations(nested)
-        elif operation := _operation(entry):
+        elif operation := _parse_operation(entry):
             yield operation
 
 
 def entries_of(piece: Documents) -> Iterator[Mapping[str, Any]]:
-    """The documents of a piece."""
-    return (RawBSONDocument(one, RAW) for one in piece.each)
+    """Return the documents of a piece as mappings, which are decoded only when they are read."""
+    return (RawBSONDocument(document, RAW) for document in piece.documents)
 
 
 def as_pieces(entries: Iterable[Mapping[str, Any]]) -> Iterator[Piece]:
-    """These entries as the oplog of an archive."""
-    crc, table = _ALL_ONES, _CRC_TABLE
+    """Encode entries as the oplog of an archive, followed by its end marker with the CRC-64."""
+    crc = _ALL_ONES
+    table = _CRC_TABLE
     for entry in entries:
         data = bson.encode(entry, codec_options=RAW)
         for byte in data:
             crc = table[crc & 0xFF ^ byte] ^ crc >> 8
         yield Documents(OPLOG, [data])
     yield End(OPLOG, int.from_bytes((crc ^ _ALL_ONES).to_bytes(8), signed=True))
+
+
+def _redirected(entry: Mapping[str, Any], operation: Operation, name: Name) -> Mapping[str, Any]:
+    """Return a copy of an oplog entry that applies its `operation` to the collection `name`."""
+    if operation.key is not None:
+        return {**entry, "ns": str(name)}
+    # In a command, o2 names the files of a new collection, and a server that has these files aborts.
+    rest = {field: value for field, value in entry.items() if field != "o2"}
+    body = {**operation.body, operation.verb: name.collection}
+    return rest | {"ns": f"{name.database}.$cmd", "o": body}
 
 
 class Renamer:
@@ -98,69 +119,90 @@ class Renamer:
     def __init__(
         self, stored: Callable[[Name], Name | None], written: Callable[[Operation], Name | None] | None
     ) -> None:
-        self._stored, self._written = stored, written
+        self._stored = stored
+        self._written = written
         self._spool: IO[bytes] | None = None
         #: the position of the last deletion of a document; of a collection under the key None
         self._deleted: dict[tuple[Name, bytes | None], int] = {}
         self._positions = itertools.count()
 
     def rename_all(self, pieces: Iterable[Piece]) -> Iterator[Piece]:
-        """What becomes of a whole archive."""
+        """Yield the pieces of a whole archive with their new names, and remove the temporary file at the
+        end.
+        """
         with contextlib.closing(self):
             for piece in pieces:
                 yield from self.rename(piece)
 
     def rename(self, piece: Piece) -> Iterator[Piece]:
-        """What becomes of the next piece."""
+        """Yield the next piece under its new name, or nothing if it is left out.
+
+        The oplog is held back, and is yielded as a whole when its end arrives.
+        """
         if isinstance(piece, Prelude):
-            oplog = OPLOG if self._written else None
-            names = (
-                (oplog if one.name == OPLOG else self._stored(one.name), one) for one in piece.collections
-            )
-            yield replace(
-                piece, collections=tuple(Collection(name, one.entry) for name, one in names if name)
-            )
+            yield self._renamed_prelude(piece)
         elif piece.name != OPLOG:
             if name := self._stored(piece.name):
                 yield replace(piece, name=name)
         elif self._written is None:
             return
         elif isinstance(piece, Documents):
-            self._spool = self._spool or tempfile.TemporaryFile()  # noqa: SIM115  closed at the oplog's end
-            self._spool.writelines(piece.each)
-            for operation, position in zip(operations(entries_of(piece)), self._positions, strict=False):
-                if operation.verb in {"d", "drop"}:
-                    self._deleted[operation.name, operation.key] = position
+            self._spool_oplog(piece)
         elif self._spool is None:
             yield piece
         else:
             self._positions = itertools.count()
             self._spool.seek(0)
-            yield from as_pieces(self._renamed(bson.decode_file_iter(self._spool, RAW)))
+            yield from as_pieces(self._renamed_entries(bson.decode_file_iter(self._spool, RAW)))
             self.close()
+
+    def _renamed_prelude(self, prelude: Prelude) -> Prelude:
+        """Return the prelude with the new names, and without the collections that are left out."""
+        collections = []
+        for collection in prelude.collections:
+            if collection.name == OPLOG:
+                name = OPLOG if self._written else None
+            else:
+                name = self._stored(collection.name)
+            if name:
+                collections.append(Collection(name, collection.entry))
+        return replace(prelude, collections=tuple(collections))
+
+    def _spool_oplog(self, piece: Documents) -> None:
+        """Save oplog entries in the temporary file for the second pass, and note where data is deleted."""
+        self._spool = self._spool or tempfile.TemporaryFile()  # noqa: SIM115  closed at the oplog's end
+        self._spool.writelines(piece.documents)
+        for operation in operations(entries_of(piece)):
+            position = next(self._positions)
+            if operation.verb in {"d", "drop"}:
+                self._deleted[operation.name, operation.key] = position
 
     def close(self) -> None:
         """Remove the temporary file."""
         if self._spool is not None:
             self._spool.close()
 
-    def _renamed(self, entries: Iterable[Mapping[str, Any]]) -> Iterator[Mapping[str, Any]]:
+    def _renamed_entries(self, entries: Iterable[Mapping[str, Any]]) -> Iterator[Mapping[str, Any]]:
+        """Yield oplog entries directed at the new names, without the writes that are left out or obsolete."""
         for entry in entries:
-            if (nested := _nested(entry)) is not None:
-                yield {**entry, "o": {**entry["o"], "applyOps": list(self._renamed(nested))}}
-            elif (operation := _operation(entry)) is None:
-                # dropDatabase would hit the live collections; each of its own has a drop before it
+            nested = _nested_entries(entry)
+            if nested is not None:
+                yield {**entry, "o": {**entry["o"], "applyOps": list(self._renamed_entries(nested))}}
+                continue
+            operation = _parse_operation(entry)
+            if operation is None:
+                # dropDatabase would hit the live collections. Each collection has its own drop before it.
                 if entry["op"] == "c" and "dropDatabase" not in entry["o"]:
                     yield entry
-            elif self._written and not self._is_void(operation) and (name := self._written(operation)):
-                if operation.key is None:
-                    # o2 names the files of a new collection, and a server that has them aborts
-                    rest = {field: value for field, value in entry.items() if field != "o2"}
-                    body = {**operation.body, operation.verb: name.collection}
-                    yield rest | {"ns": f"{name.database}.$cmd", "o": body}
-                else:
-                    yield {**entry, "ns": str(name)}
+            elif self._written and not self._is_deleted_later(operation):
+                name = self._written(operation)
+                if name:
+                    yield _redirected(entry, operation, name)
 
-    def _is_void(self, operation: Operation) -> bool:
+    def _is_deleted_later(self, operation: Operation) -> bool:
+        """Return whether the oplog later deletes the document or drops the collection of this write.
+
+        Each call advances the position, so call it once for every operation, in order.
+        """
         position = next(self._positions)
         return any(position < self._deleted.get((operation.name, key), 0) for key in (operation.key, None))

@@ -1,5 +1,7 @@
-"""What a login may do in a restore. The tools cannot ask for privileges, so they send invalid writes:
-the server checks the privilege first, then rejects the write, and changes nothing.
+"""Probes the privileges that a login has for a restore.
+
+The tools cannot ask for privileges, so they send invalid writes: the server checks the privilege first, then
+rejects the write, and changes nothing.
 """
 
 from __future__ import annotations
@@ -26,71 +28,89 @@ _WHOLE = Selection()
 GRANT = "grant the role restore, or restore with another --db-user"
 #: Even a rejected write waits for a majority, which a degraded replica set may never have. mongorestore sends
 #: applyOps without a write concern, so that wait is cut short: a denial comes before it.
-_UNREPLICATED, _IMPATIENT = "--writeConcern=1", "--socketTimeout=10"
+_UNREPLICATED, _SHORT_TIMEOUT = "--writeConcern=1", "--socketTimeout=10"
 _NO_COMMAND = re.compile(r"no such (command|cmd)")
 _DENIED = re.compile(rf"Unauthorized|not authorized|not allowed|{_NO_COMMAND.pattern}")
 
 
 class Rights:
-    """Each right is tried when it is first needed. `server` is its listing."""
+    """The privileges of a login, each probed when it is first needed. `server` lists the collections."""
 
     def __init__(self, context: EngineContext, client: Client, server: Prelude) -> None:
-        self._context, self._client, self.server = context, client, server
+        self._context = context
+        self._client = client
+        self.server = server
         self._tried: dict[tuple[str, ...], bool] = {}
 
     @cached_property
-    def renames(self) -> bool:
-        """Whether it can run applyOps, the tools' only way to rename. Such a login is an administrator's."""
+    def can_rename(self) -> bool:
+        """Whether the login can run applyOps, the tools' only way to rename. Only administrators can."""
         if self._client.scratch:
             return True
         try:
-            return not _DENIED.search(self._apply_ops) and self._inserts(JOURNAL.database)
+            return not _DENIED.search(self._apply_ops_error) and self._may_insert(JOURNAL.database)
         except DependencyError:  # only a restore by copies needs mongoimport
             return True
 
     @property
     def sharded(self) -> bool:
         """Whether the server is a mongos, which has no applyOps."""
-        return bool(_NO_COMMAND.search(self._apply_ops))
+        return bool(_NO_COMMAND.search(self._apply_ops_error))
 
-    def writes(self, database: str) -> bool:
-        """Whether it can restore into this database."""
-        return self.renames or self._inserts(database)
+    def can_write(self, database: str) -> bool:
+        """Return whether the login can restore into this database."""
+        return self.can_rename or self._may_insert(database)
 
     def require(self, databases: Sequence[str]) -> None:
-        """Raises Refused unless it can write to all of these."""
-        if closed := [name for name in databases if not self.writes(name)]:
+        """Raise Refused unless the login can write to all of these databases."""
+        if denied := [name for name in databases if not self.can_write(name)]:
             raise Refused(
-                f"this login is not authorized to write to {', '.join(closed)}",
+                f"this login is not authorized to write to {', '.join(denied)}",
                 hint=GRANT,
                 code="restore.rights",
             )
 
-    def bypasses(self, database: str) -> bool:
-        """Whether it can insert documents there that a validator rejects."""
-        return self.renames or self._inserts(database, BYPASS)
+    def can_bypass_validation(self, database: str) -> bool:
+        """Return whether the login can bypass document validation in this database."""
+        return self.can_rename or self._may_insert(database, BYPASS)
 
     def home(self, databases: Sequence[str]) -> str:
-        """The database for the journal and the lock of a run on these."""
-        return JOURNAL.database if self.writes(JOURNAL.database) else min(databases, default=JOURNAL.database)
+        """Return the database for the journal and the lock of a run on `databases`.
 
-    @cached_property
-    def _apply_ops(self) -> str:
-        archive = oplog_archive(self.server, [{"op": "x", "ns": str(JOURNAL), "o": {"_id": 0}}])
-        return self._error(
-            lambda: self._client.load(self._context, archive, "--oplogReplay", _IMPATIENT, what="applyOps")
+        This is hasteward's own database if the login can write to it, and otherwise the first by name.
+        """
+        return (
+            JOURNAL.database if self.can_write(JOURNAL.database) else min(databases, default=JOURNAL.database)
         )
 
-    def _inserts(self, database: str, *options: str) -> bool:
-        if (key := (database, *options)) not in self._tried:
+    @cached_property
+    def _apply_ops_error(self) -> str:
+        """The server's error for a deliberately invalid applyOps, which tells whether the command is
+        allowed.
+        """
+        archive = oplog_archive(self.server, [{"op": "x", "ns": str(JOURNAL), "o": {"_id": 0}}])
+        return self._error_of(
+            lambda: self._client.load(
+                self._context, archive, "--oplogReplay", _SHORT_TIMEOUT, what="applyOps"
+            )
+        )
+
+    def _may_insert(self, database: str, *options: str) -> bool:
+        """Return whether the login may insert into a database with these mongoimport options.
+
+        The probe is a document with an invalid ``_id``, so nothing is written. The result is cached.
+        """
+        key = (database, *options)
+        if key not in self._tried:
             name = journal_in(database)
-            said = self._error(
+            message = self._error_of(
                 lambda: self._client.import_json(self._context, name, [{"_id": []}], _UNREPLICATED, *options)
             )
-            self._tried[key] = not _DENIED.search(said)
+            self._tried[key] = not _DENIED.search(message)
         return self._tried[key]
 
-    def _error(self, write: Callable[[], None]) -> str:
+    def _error_of(self, write: Callable[[], None]) -> str:
+        """Run a probe and return its error message, or "". Raise DependencyError if a tool is missing."""
         try:
             write()
         except RunFailed as error:
@@ -103,19 +123,19 @@ class Rights:
 def check_restore(
     context: EngineContext, client: Client, listing: Prelude, selection: Selection = _WHOLE
 ) -> Check | None:
-    """What limits a restore of the selection with this login; None if nothing does."""
+    """Return a warning if this login cannot fully restore the selection, otherwise None."""
     rights = Rights(context, client, listing)
     try:
-        if rights.renames:
+        if rights.can_rename:
             return None
         databases = filter(selection.holds, databases_of(listing))
-        closed = next((name for name in databases if not rights.writes(name)), "")
+        denied = next((name for name in databases if not rights.can_write(name)), "")
     except HastewardError as error:
         return Check(
             "restore", f"a restore may not be possible: {error.message}", Verdict.WARNING, error.hint
         )
-    if closed:
-        text = f"this login cannot restore database {closed}: it may not write there"
+    if denied:
+        text = f"this login cannot restore database {denied}: it may not write there"
         return Check("restore", text, Verdict.WARNING, GRANT)
     text = (
         "without the command applyOps, a restore copies collections instead of renaming them, and brings back"

@@ -13,7 +13,7 @@ from hasteward_standalone.collect.mongo.oplog import Operation, Renamer
 
 
 def saved_databases(manifest: Manifest, stored: Prelude, wanted: Sequence[str]) -> set[str]:
-    """Those of a snapshot. Raises InvalidInput if it lacks a `wanted` one."""
+    """Return the names of a snapshot's databases. Raise InvalidInput if it lacks a `wanted` database."""
     saved = {*databases_of(stored), *manifest.catalog.get("databases", ())}
     if unknown := sorted(set(wanted) - saved):
         raise InvalidInput(
@@ -24,21 +24,27 @@ def saved_databases(manifest: Manifest, stored: Prelude, wanted: Sequence[str]) 
 
 
 def matches(name: Name, pattern: str) -> bool:
-    """Whether a shell pattern matches a user's collection, as COLLECTION or as DATABASE.COLLECTION."""
+    """Return whether a shell pattern matches a user's collection, as COLLECTION or as DATABASE.COLLECTION."""
     if not is_live(name) or name.collection.startswith("system."):
         return False
     return any(text == pattern or fnmatchcase(text, pattern) for text in (name.collection, str(name)))
 
 
 class Selector:
-    """Passes the `wanted` collections, and those that match one of the `patterns` without their documents."""
+    """Filters an archive down to the `wanted` collections.
+
+    Collections that match `patterns` keep their definitions, but lose their documents.
+    """
 
     def __init__(self, wanted: Callable[[Name], bool], patterns: Sequence[str] = ()) -> None:
-        self._wanted, self._patterns = wanted, patterns
+        self._wanted = wanted
+        self._patterns = patterns
         self._renamer = Renamer(self._stored, self._written)
 
     def select(self, piece: Piece) -> Iterator[Piece]:
-        """What is left of the next piece."""
+        """Yield what the selection keeps of the archive's next piece. An emptied collection gets the CRC
+        0.
+        """
         if isinstance(piece, Documents) and self.empties(piece.name):
             return
         if isinstance(piece, End) and self.empties(piece.name):
@@ -46,7 +52,7 @@ class Selector:
         yield from self._renamer.rename(piece)
 
     def empties(self, name: Name) -> bool:
-        """Whether its documents are left out."""
+        """Return whether the collection is saved without its documents (``--exclude-table-data``)."""
         return any(matches(name.owner, pattern) for pattern in self._patterns)
 
     def close(self) -> None:
@@ -54,7 +60,12 @@ class Selector:
         self._renamer.close()
 
     def _stored(self, name: Name) -> Name | None:
+        """Return `name` if the collection is selected and is not hasteward's own; None leaves it out."""
         return name if self._wanted(name.owner) and not is_ours(name) else None
 
     def _written(self, operation: Operation) -> Name | None:
+        """Return the collection of an oplog write, or None to leave the write out.
+
+        Of an emptied collection, only commands are kept, and no writes to documents.
+        """
         return None if operation.key and self.empties(operation.name) else self._stored(operation.name)

@@ -49,7 +49,7 @@ from hasteward_standalone.restore.mongo.session import Session, exclusive, read_
 from hasteward_standalone.restore.mongo.staging import Staging
 from hasteward_standalone.restore.mongo.swap import kept_names, require_renamable, swap, swap_notes
 
-_TELL_BYTES = 4 * MIB
+_PROGRESS_BYTES = 4 * MIB
 _DATABASE = re.compile(rb'[^/\\. "$\0]{1,63}')
 _RESERVED = {"admin", "config", "local", JOURNAL.database}
 
@@ -63,28 +63,31 @@ def restore(
     *,
     with_admin: bool = False,
 ) -> RestoreOutcome:
-    """Check, show the plan, load and swap. Collections in ``admin`` belong to the server's tools, so they are
-    restored only by name or `with_admin`.
+    """Restore a MongoDB backup: check, show the plan, load beside the live collections, and swap.
+
+    Collections in ``admin`` belong to the server's tools, so they are restored only if that database is
+    named, or `with_admin`.
     """
     state = read_idle(context, client)
     if state.half_swapped:
         raise refuse_unfinished(state.half_swapped, client)
-    pieces = _pieces(context, source)
-    stored = _prelude(pieces)
+    pieces = _read_archive(context, source)
+    stored = _take_prelude(pieces)
     saved = saved_databases(source.manifest, stored, options.databases)
-    wanted = sorted(set(options.databases) or (saved if with_admin else saved - {"admin"}))
+    by_default = saved if with_admin else saved - {"admin"}
+    wanted = sorted(set(options.databases) or by_default)
     if options.rename:
-        _require_new(state, options.rename)
-        pieces = _moved(itertools.chain([stored], pieces), wanted[0], options.rename)
-        stored = _prelude(pieces)
+        _require_new_database(state, options.rename)
+        pieces = _rename_database(itertools.chain([stored], pieces), wanted[0], options.rename)
+        stored = _take_prelude(pieces)
     rights = Rights(context, client, state.listing)
     scope = scope_of(rights, source.manifest, stored, [options.rename] if options.rename else wanted, options)
-    if not rights.renames:
+    if not rights.can_rename:
         require_none(state.foreign, scope.databases)
     if scope.skipped:
         renamer = Renamer(lambda name: None if name.owner in scope.skipped else name, lambda _: None)
         pieces = renamer.rename_all(itertools.chain([stored], pieces))
-        stored = _prelude(pieces)
+        stored = _take_prelude(pieces)
     staging = Staging(stored, scope.databases, context.run.job, accounts=scope.accounts)
     record = Record(
         context.run.id,
@@ -92,14 +95,14 @@ def restore(
         Phase.LOADING,
         scope.databases,
         in_place=sorted(map(str, staging.time_series)),
-        copies=not rights.renames,
+        copies=not rights.can_rename,
         home=rights.home(scope.databases),
         cluster=context.share.cluster,
         claimed=context.share.subject(scope.databases).claimed,
     )
     dropped = _time_series_to_drop(state, stored, record, force=options.force)
     plan = _plan(state, scope, record, options, dropped)
-    notes = [*_limits(state, stored, record), *_notes(source, scope, record, saved - set(wanted))]
+    notes = [*_notes_on_limits(state, stored, record), *_notes(source, scope, record, saved - set(wanted))]
     title = (
         f"restore snapshot {source.snapshot_id[:8]} of {source.manifest.started} into {cluster} in {client}"
     )
@@ -108,9 +111,8 @@ def restore(
 
     with exclusive(context, client, rights, record.home, state) as session:
         _require_planned(session.state, state, record)
-        if new := set(_time_series_to_drop(session.state, stored, record, force=options.force)) - set(
-            dropped
-        ):
+        to_drop_now = _time_series_to_drop(session.state, stored, record, force=options.force)
+        if new := set(to_drop_now) - set(dropped):
             raise outdated(f"the time series {', '.join(sorted(new))} was created")
         session.clean_up()
         with session.loading(record):
@@ -118,41 +120,49 @@ def restore(
             session.drop(given_up=dropped)
             prelude = stored.without_validation(scope.validated if scope.relaxed else [])
             _load(session, scope, staging, itertools.chain([prelude], pieces))
-            goal = _goal(session, record, staging)
+            goal = _swap_goal(session, record, staging)
             _require_planned(session.state, state, record)
             session.drop(staging.canaries)
-        context.reporter.emit(
-            PhaseStarted("swap", f"{'copying' if record.copies else 'renaming'} the collections")
-        )
-        before = session.state
-        record = swap(session, goal)
-        if options.keep_old:
-            record_digests(session, record.run)
-        else:
-            record = _drop_replaced(session, state, before, record)
+        record = _make_live(session, goal, planned=state, keep_old=options.keep_old)
     checks = (f"the archive verified by digest in {client.place}",)
     return RestoreOutcome(tuple(record.databases), kept_names(record), checks)
 
 
-def _pieces(context: EngineContext, source: RestoreSource) -> Iterator[Piece]:
-    reader, done = Reader(), 0
+def _make_live(session: Session, goal: Record, *, planned: State, keep_old: bool) -> Record:
+    """Swap the loaded collections in, keep or drop the replaced collections, and return the final record."""
+    method = "copying" if goal.copies else "renaming"
+    session.context.reporter.emit(PhaseStarted("swap", f"{method} the collections"))
+    before = session.state
+    record = swap(session, goal)
+    if not keep_old:
+        return _drop_replaced(session, planned, before, record)
+    record_digests(session, record.run)
+    return record
+
+
+def _read_archive(context: EngineContext, source: RestoreSource) -> Iterator[Piece]:
+    """Yield the pieces of the stored archive, and report the progress. Raise Unproven if it is incomplete."""
+    reader = Reader()
+    done = 0
     for section, chunks in source.read(["archive"]):
         for chunk in chunks:
             yield from reader.feed(chunk)
-            before, done = done, done + len(chunk)
-            if done // _TELL_BYTES > before // _TELL_BYTES:
+            before = done
+            done = done + len(chunk)
+            if done // _PROGRESS_BYTES > before // _PROGRESS_BYTES:
                 context.reporter.emit(Progress("restore", done, section.length))
     reader.finish()
 
 
-def _prelude(pieces: Iterator[Piece]) -> Prelude:
+def _take_prelude(pieces: Iterator[Piece]) -> Prelude:
+    """Consume and return the first piece of an archive, which lists its collections."""
     stored = next(pieces)
     assert isinstance(stored, Prelude)  # noqa: S101  it is the first; for the type checker
     return stored
 
 
-def _require_new(state: State, name: str) -> None:
-    """Raises InvalidInput unless --as can create this database."""
+def _require_new_database(state: State, name: str) -> None:
+    """Raise InvalidInput unless --as can create this database."""
     if not name.isprintable() or not _DATABASE.fullmatch(name.encode()) or name.lower() in _RESERVED:
         raise InvalidInput(
             f"--as {name} is reserved, or no name of a database",
@@ -168,8 +178,8 @@ def _require_new(state: State, name: str) -> None:
         )
 
 
-def _moved(pieces: Iterator[Piece], database: str, to: str) -> Iterator[Piece]:
-    """An archive of only this database, under another name."""
+def _rename_database(pieces: Iterator[Piece], database: str, to: str) -> Iterator[Piece]:
+    """Return the archive with only the user collections of `database`, moved to the database `to` (--as)."""
 
     def move(name: Name) -> Name | None:
         return Name(to, name.collection) if name.database == database and is_live(name) else None
@@ -178,17 +188,20 @@ def _moved(pieces: Iterator[Piece], database: str, to: str) -> Iterator[Piece]:
 
 
 def _time_series_to_drop(state: State, stored: Prelude, record: Record, *, force: bool) -> list[str]:
-    """The live time series whose names the snapshot needs. Raises Refused for what cannot be kept."""
+    """Return the live time series that must be dropped, because the snapshot needs their names.
+
+    A time series cannot be renamed and kept for an undo, so this needs `force`. Refused is also raised if a
+    live collection or view has the name of a time series in the snapshot.
+    """
     live = {str(collection.name): collection.kind for collection in state.live(record.databases)}
-    if other := [
-        name for name in record.in_place if live.get(name, Kind.TIME_SERIES) is not Kind.TIME_SERIES
-    ]:
+    conflicts = [name for name in record.in_place if name in live and live[name] is not Kind.TIME_SERIES]
+    if conflicts:
         raise Refused(
-            f"{', '.join(other)}: a time series in the snapshot, and something else in the server",
+            f"{', '.join(conflicts)}: a time series in the snapshot, and something else in the server",
             hint="rename or drop it in the server",
             code="restore.time_series",
         )
-    names = sorted(str(one.name) for one in stored.collections if live.get(str(one.name)) is Kind.TIME_SERIES)
+    names = sorted(str(name) for name in stored.names if live.get(str(name)) is Kind.TIME_SERIES)
     if names and not force:
         raise Refused(
             f"MongoDB cannot rename a time series, so these cannot be kept for an undo: {', '.join(names)}",
@@ -201,7 +214,9 @@ def _time_series_to_drop(state: State, stored: Prelude, record: Record, *, force
 def _plan(
     state: State, scope: Scope, record: Record, options: RestoreOptions, dropped: Sequence[str]
 ) -> Plan:
-    steps, gives_up = [], []
+    """Return the restore's steps and what it replaces, without title and notes. `dropped` are time series."""
+    steps = []
+    gives_up = []
     if state.staged:
         steps.append(Step("drop what an unfinished restore was loading", Reversal.FORWARD_ONLY))
     if dropped:
@@ -218,29 +233,35 @@ def _plan(
     if not options.keep_old:
         steps.append(Step("drop the replaced collections", Reversal.FORWARD_ONLY))
     kept = f"kept as {OLD}{record.job}_*" if options.keep_old else "DROPPED after the swap"
-    for name, count in sorted(_replaced(state, record).items()):
+    for name, count in sorted(_count_replaced(state, record).items()):
         gives_up.append(f"database {name} ({counted(count, 'collection')}; {kept})")
     return Plan("", tuple(steps), tuple(gives_up), after=state.restores.last)
 
 
-def _replaced(state: State, record: Record) -> Counter[str]:
-    """How many collections and views the swap takes out of each database."""
+def _count_replaced(state: State, record: Record) -> Counter[str]:
+    """Count the live collections and views that the swap replaces, by database."""
     live = state.live(record.databases)
     return Counter(collection.name.database for collection in live if collection.kind is not Kind.TIME_SERIES)
 
 
 def _require_planned(state: State, planned: State, record: Record) -> None:
-    """Raises Refused if the swap would replace a database that the plan has not given up."""
-    if new := sorted(_replaced(state, record).keys() - _replaced(planned, record).keys()):
+    """Raise Refused if the swap would replace data in a database that was empty when the plan was
+    confirmed.
+    """
+    if new := sorted(_count_replaced(state, record).keys() - _count_replaced(planned, record).keys()):
         raise outdated(f"somebody has created collections in {', '.join(new)}")
 
 
-def _limits(state: State, stored: Prelude, record: Record) -> tuple[str, ...]:
-    """What MongoDB does not allow a swap and an undo to do."""
+def _notes_on_limits(state: State, stored: Prelude, record: Record) -> tuple[str, ...]:
+    """Return the plan's notes on MongoDB's limits: the swap, consistency, TTL indexes, time series,
+    versions.
+    """
     notes = swap_notes(state, record)
     if not stored.has_oplog:
         notes.append("the backup is not of one moment: writes during its dump are in it only in part")
-    indexes = [index for one in state.live(record.databases) for index in one.metadata.get("indexes", ())]
+    indexes = []
+    for collection in state.live(record.databases):
+        indexes.extend(collection.metadata.get("indexes", ()))
     if any("expireAfterSeconds" in index for index in indexes):
         notes.append("TTL indexes go on deleting expired documents, also in the collections that are kept")
     if record.in_place:
@@ -255,6 +276,7 @@ def _limits(state: State, stored: Prelude, record: Record) -> tuple[str, ...]:
 
 
 def _notes(source: RestoreSource, scope: Scope, record: Record, skipped: set[str]) -> Iterator[str]:
+    """Yield the plan's notes on the space needed, the `skipped` databases, and the limits of this login."""
     twice = " twice, and room for a copy of the live collections" if record.copies else ""
     yield f"free space is not checked: the server needs {human(source.manifest.size)} and the indexes{twice}"
     if skipped:
@@ -266,12 +288,14 @@ def _notes(source: RestoreSource, scope: Scope, record: Record, skipped: set[str
 
 
 def _load(session: Session, scope: Scope, staging: Staging, pieces: Iterator[Piece]) -> None:
+    """Load the archive under its staging names with mongorestore, and warn of what was left out."""
     context = session.context
     context.reporter.emit(PhaseStarted("restore", f"loading {', '.join(scope.databases)}"))
     # by default, mongorestore skips the documents that a validator rejects
     strict = bool(scope.validated) and not scope.relaxed
     flags = {BYPASS: scope.bypass, "--oplogReplay": scope.oplog, "--stopOnError": strict}
-    options = [*session.memory_options, *(flag for flag, given in flags.items() if given)]
+    options = list(session.memory_options)
+    options += [flag for flag, is_set in flags.items() if is_set]
     renamed = Renamer(staging.stored, staging.written if scope.oplog else None).rename_all(pieces)
     session.client.load(context, renamed, *options, what="mongorestore")
     for what in scope.left_out:
@@ -281,11 +305,14 @@ def _load(session: Session, scope: Scope, staging: Staging, pieces: Iterator[Pie
         context.reporter.emit(Warned("restore.time_series", text))
 
 
-def _goal(session: Session, record: Record, staging: Staging) -> Record:
-    """The swap that makes live what was loaded. Raises if others have interfered with that."""
-    state = session.look()
+def _swap_goal(session: Session, record: Record, staging: Staging) -> Record:
+    """Return `record` with the goal of the swap: the loaded collections and views, with their live names.
+
+    Raise RunFailed if somebody has dropped loaded collections or closed this run's record meanwhile.
+    """
+    state = session.reread()
     loaded = {*state.staged, *state.time_series}
-    if record not in state.open or not loaded >= staging.expected:
+    if record not in state.open_runs or not loaded >= staging.expected:
         raise RunFailed(
             f"somebody has changed what was being loaded into {session.client}; nothing was swapped",
             hint="run the same command again",
@@ -302,18 +329,23 @@ def _goal(session: Session, record: Record, staging: Staging) -> Record:
 
 
 def _drop_replaced(session: Session, planned: State, before: State, record: Record) -> Record:
-    """Drop the collections that the plan has counted. Returns `record` with the others, which stay. `before`
-    is the state at the start of the swap.
+    """Drop the replaced collections (--no-keep-old), and return `record` with only the collections that stay.
+
+    Only collections that existed in the `planned` state are dropped, because nobody has confirmed the loss
+    of newer collections. `before` is the state at the start of the swap.
     """
-    uuids = {collection.uuid for collection in planned.live(record.databases)}
-    doomed = record.outgoing.keys() & uuids
+    planned_uuids = {collection.uuid for collection in planned.live(record.databases)}
+    collections = session.state.listing.collections
     if record.copies:
-        names = {one.name for one in before.live(record.databases) if one.uuid in uuids}
-        kept = (one for one in session.state.listing.collections if one.uuid in record.outgoing)
-        doomed = {one.uuid for one in kept if Name(one.name.database, record.outgoing[one.uuid]) in names}
-    session.drop(
-        collection.name for collection in session.state.listing.collections if collection.uuid in doomed
-    )
-    return replace(
-        record, outgoing={uuid: name for uuid, name in record.outgoing.items() if uuid not in doomed}
-    )
+        # A kept copy has a new UUID, so it is matched by the name of its original.
+        originals = before.live(record.databases)
+        names = {original.name for original in originals if original.uuid in planned_uuids}
+        copies = [collection for collection in collections if collection.uuid in record.outgoing]
+        to_drop = {
+            copy.uuid for copy in copies if Name(copy.name.database, record.outgoing[copy.uuid]) in names
+        }
+    else:
+        to_drop = record.outgoing.keys() & planned_uuids
+    session.drop(collection.name for collection in collections if collection.uuid in to_drop)
+    remaining = {uuid: name for uuid, name in record.outgoing.items() if uuid not in to_drop}
+    return replace(record, outgoing=remaining)

@@ -20,7 +20,11 @@ from hasteward_standalone.restore.mongo.session import Session
 
 
 def copy(session: Session, source: Collection, to: Name, *, drop: bool = False) -> None:
-    """Copy options, documents and indexes. With `drop`, a collection of that name is dropped first."""
+    """Copy a collection with its options and indexes. With `drop`, an existing collection `to` is dropped
+    first.
+
+    If the validator rejects old documents and `to` may be dropped, the copy is repeated with validation off.
+    """
     try:
         _copy(session, source, to, drop=drop, relaxed=False)
     except RunFailed as error:
@@ -32,25 +36,39 @@ def copy(session: Session, source: Collection, to: Name, *, drop: bool = False) 
 
 
 def _copy(session: Session, source: Collection, to: Name, *, drop: bool, relaxed: bool) -> None:
+    """Pipe a dump of `source` into the collection `to`. With `relaxed`, the copy's validator is switched off.
+
+    Raise RunFailed if `source` is no longer the same collection.
+    """
     session.context.check_lease()
-    options = [*session.memory_options, *([BYPASS] if session.rights.bypasses(to.database) else [])]
+    options = list(session.memory_options)
+    if session.rights.can_bypass_validation(to.database):
+        options.append(BYPASS)
     if to.collection != FUNCTIONS:
-        options += ["--stopOnError", *(["--drop"] if drop else [])]
+        options.append("--stopOnError")
+        if drop:
+            options.append("--drop")
     with contextlib.closing(_read(session, source.name)) as pieces:
-        listed = next(pieces)
-        if not isinstance(listed, Prelude) or [one.uuid for one in listed.collections] != [source.uuid]:
+        prelude = next(pieces)
+        if not isinstance(prelude, Prelude) or [collection.uuid for collection in prelude.collections] != [
+            source.uuid
+        ]:
             raise RunFailed(f"{source.name} was renamed or dropped by others", code="restore.changed")
-        archive = itertools.chain([listed.without_validation([source.name] if relaxed else [])], pieces)
+        archive = itertools.chain([prelude.without_validation([source.name] if relaxed else [])], pieces)
         renamed = Renamer(lambda _: to, None).rename_all(archive)
         session.client.load(session.context, renamed, *options, what=f"copying {source.name}")
 
 
 def _read(session: Session, name: Name) -> Generator[Piece, None, None]:
-    """A dump pushes its pieces and a load pulls them, so the dump runs in a thread."""
+    """Yield the pieces of a dump of one collection.
+
+    A dump pushes its pieces and a load pulls them, so the dump runs in a thread.
+    """
     pieces: queue.Queue[Piece | None] = queue.Queue(2)
     closed = threading.Event()
 
     def put(piece: Piece | None) -> None:
+        """Queue a piece, or None for the end. Raise RunFailed to stop the dump once the reader has gone."""
         while not closed.is_set():
             with contextlib.suppress(queue.Full):
                 return pieces.put(piece, timeout=0.1)

@@ -24,44 +24,55 @@ _MEASURE_SECONDS = 15
 
 
 def list_kept(context: EngineContext, client: Client) -> tuple[KeptData, ...]:
-    """The sizes are those of the documents, without indexes and compression."""
-    listed = list(_listed(read_state(context, client)))
+    """List the collections that restores have left, with the sizes that can be measured within the time
+    limit.
+
+    A size counts the documents, without indexes and compression.
+    """
+    listed = list(_kept_data(read_state(context, client)))
     deadline = context.clock.monotonic() + _MEASURE_SECONDS
     return tuple(replace(data, size=_size(context, client, data, deadline)) for data in listed)
 
 
 def discard(context: EngineContext, client: Client, chosen: tuple[KeptData, ...]) -> None:
-    """An undo checks that it has all of its collections, so it refuses what is partly discarded."""
+    """Drop the `chosen` kept collections under the lock. Incomplete time series only lose their mark.
+
+    Discarding a part of what a run has kept is safe, because an undo refuses if any collection is missing.
+    """
     rights = Rights(context, client, client.listing(context))
     databases = sorted({Name.of(data.name).database for data in chosen})
     rights.require(databases)
     with exclusive(context, client, rights, rights.home(databases)) as session:
-        if not rights.renames and any(data.kind is KeptKind.REPLACED for data in chosen):
+        if not rights.can_rename and any(data.kind is KeptKind.REPLACED for data in chosen):
             require_none(session.state.foreign, databases)
         if half_done := session.state.half_swapped:
             raise refuse_unfinished(half_done, client)
-        require_listed(chosen, list(_listed(session.state)))
-        whole = {data.name for data in chosen if data.kind is KeptKind.INCOMPLETE}
+        require_listed(chosen, list(_kept_data(session.state)))
+        accepted_databases = {data.name for data in chosen if data.kind is KeptKind.INCOMPLETE}
         for name, record in session.state.incomplete.items():
-            if name.database in whole:
+            if name.database in accepted_databases:
                 session.write(replace(record, phase=Phase.ABANDONED, in_place=[str(name)]))
-        session.drop(Name.of(data.name) for data in chosen if data.name not in whole)
+        session.drop(Name.of(data.name) for data in chosen if data.name not in accepted_databases)
 
 
-def _listed(state: State) -> Iterator[KeptData]:
+def _kept_data(state: State) -> Iterator[KeptData]:
+    """Yield this cluster's staged and replaced collections, and its databases with incomplete time series."""
     by_job = {record.job: record for record in state.journal}
     # an undo that was rolled back has given its own name to what an earlier run keeps
-    swaps = (record for record in state.runs if record.phase is not Phase.ABANDONED)
-    by_uuid = {uuid: record for record in swaps for uuid in record.outgoing}
+    by_uuid = {}
+    for swap in state.runs:
+        if swap.phase is not Phase.ABANDONED:
+            by_uuid.update(dict.fromkeys(swap.outgoing, swap))
     staged = set(state.staged)
     for collection in state.listing.collections:
-        ours = OURS.match(collection.name.collection)
-        if ours and state.owns(collection.name):
-            record = by_uuid.get(collection.uuid) or by_job.get(ours["job"])
-            run, job = (record.run, record.job) if record else ("", ours["job"])
+        match = OURS.match(collection.name.collection)
+        if match and state.owns(collection.name):
+            record = by_uuid.get(collection.uuid) or by_job.get(match["job"])
+            run, job = (record.run, record.job) if record else ("", match["job"])
             kind = KeptKind.LEFTOVER if collection.name in staged else KeptKind.REPLACED
             yield KeptData(str(collection.name), f"database {collection.name.database}", run, job, kind)
-    for database, record in {name.database: record for name, record in state.incomplete.items()}.items():
+    incomplete = {name.database: record for name, record in state.incomplete.items()}
+    for database, record in incomplete.items():
         if not state.share.owns(database, record.subject):
             continue
         # without its run, so that no undo is offered: a time series cannot be set aside
@@ -69,6 +80,7 @@ def _listed(state: State) -> Iterator[KeptData]:
 
 
 def _size(context: EngineContext, client: Client, data: KeptData, deadline: float) -> int | None:
+    """Measure a kept collection by dumping it. Return None if that fails or the `deadline` passes."""
     size = 0
 
     def count(piece: Piece) -> None:
@@ -76,7 +88,7 @@ def _size(context: EngineContext, client: Client, data: KeptData, deadline: floa
         if context.clock.monotonic() > deadline:
             raise RunFailed("out of time")
         if isinstance(piece, Documents):
-            size += sum(map(len, piece.each))
+            size += sum(map(len, piece.documents))
 
     if data.kind is KeptKind.INCOMPLETE or context.clock.monotonic() > deadline:
         return None

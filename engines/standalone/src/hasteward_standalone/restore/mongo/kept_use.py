@@ -27,15 +27,19 @@ class _TooLarge(Exception):
 
 @dataclass(slots=True)
 class _Digest:
-    """The `checksum` is a sum, because the members of a replica set may order documents differently."""
+    """A fingerprint of a collection's documents.
+
+    The `checksum` is a sum, because the members of a replica set may order documents differently.
+    """
 
     documents: int = 0
     size: int = 0
     checksum: int = 0
 
     def add(self, piece: Piece) -> None:
+        """Add a piece's documents to the digest. Raise `_TooLarge` to stop reading a large collection."""
         if isinstance(piece, Documents):
-            for document in piece.each:
+            for document in piece.documents:
                 self.documents += 1
                 self.size += len(document)
                 self.checksum += zlib.crc32(document)
@@ -47,7 +51,10 @@ class _Digest:
 
 
 def record_digests(session: Session, run: str) -> None:
-    """Add the digests to the record of a swap. The swap is done, so a failure only leaves them out."""
+    """Write digests of the collections that `run` has replaced to the journal, to detect later writes.
+
+    Collections beyond the limits of size and time get none. The swap is done, so errors are ignored.
+    """
     context = session.context
     deadline = context.clock.monotonic() + _RECORD_SECONDS
     record = next(record for record in session.state.runs if record.run == run)
@@ -78,6 +85,10 @@ def in_use(context: EngineContext, client: Client, chosen: Sequence[KeptData]) -
 
 
 def _was_written(context: EngineContext, client: Client, collection: Collection, recorded: str) -> bool:
+    """Return whether a kept collection differs from its `recorded` digest (``COUNT CHECKSUM``).
+
+    A collection that is now too large to read must have grown. Fewer documents under a TTL do not count.
+    """
     try:
         digest = _read_digest(context, client, collection)
     except _TooLarge:

@@ -13,33 +13,40 @@ from hasteward_standalone.collect.mongo.rights import GRANT, Rights
 
 @dataclass(frozen=True, slots=True)
 class Scope:
-    """What is restored. The validators of the `validated` collections cannot be bypassed: they apply during
-    the load, or arrive switched off if they are `relaxed`. `left_out` is in words, and includes the `skipped`
-    time series.
-    """
+    """What a restore brings back, given the privileges of its login."""
 
     databases: Sequence[str]
+    #: whether users and roles are restored
     accounts: bool
+    #: whether the writes during the dump are replayed
     oplog: bool
+    #: whether the login can bypass document validation
     bypass: bool = True
+    #: the collections whose validators cannot be bypassed
     validated: Sequence[Name] = ()
+    #: whether these validators are restored switched off, instead of applying during the load
     relaxed: bool = False
+    #: the time series that are not restored
     skipped: Sequence[Name] = ()
+    #: a description of everything that is not restored, including `skipped`
     left_out: Sequence[str] = ()
 
 
 def scope_of(
     rights: Rights, manifest: Manifest, stored: Prelude, databases: Sequence[str], options: RestoreOptions
 ) -> Scope:
-    """Raises Refused if something must be left out without --force, or if nothing is left."""
-    accounts = not options.databases and any(one.name in ACCOUNTS for one in stored.collections)
-    if rights.renames:
+    """Decide what this login can restore of the selected `databases`.
+
+    Raise Refused if something has to be left out and --force is not given, or if no database is writable.
+    """
+    accounts = not options.databases and any(collection.name in ACCOUNTS for collection in stored.collections)
+    if rights.can_rename:
         return Scope(databases, accounts, stored.has_oplog)
-    writable = list(filter(rights.writes, databases))
+    writable = list(filter(rights.can_write, databases))
     if not writable:
         rights.require(databases)
     left_out = [f"database {name}" for name in databases if name not in writable]
-    skipped = _time_series(rights, stored, writable)
+    skipped = _time_series_to_skip(rights, stored, writable)
     left_out += [f"the time series {name}" for name in skipped]
     if accounts:
         left_out.append("users and roles")
@@ -54,9 +61,11 @@ def scope_of(
             hint="--force leaves that out" + ("" if rights.sharded else f"; or {GRANT}"),
             code="restore.rights",
         )
-    bypass = all(map(rights.bypasses, writable))
-    chosen = (one for one in stored.collections if one.name.database in writable)
-    validated = [] if bypass else [one.name for one in chosen if one.options.get("validator")]
+    bypass = all(map(rights.can_bypass_validation, writable))
+    chosen = (collection for collection in stored.collections if collection.name.database in writable)
+    validated = (
+        [] if bypass else [collection.name for collection in chosen if collection.options.get("validator")]
+    )
     if options.force:
         left_out += [f"the validation of {name} (its validationLevel becomes off)" for name in validated]
     return Scope(
@@ -71,10 +80,13 @@ def scope_of(
     )
 
 
-def _time_series(rights: Rights, stored: Prelude, databases: Sequence[str]) -> list[Name]:
-    """Those to leave out. The roles of one database may not write their buckets. For other roles that cannot
-    be tried, so no live one is dropped for a load that may fail.
+def _time_series_to_skip(rights: Rights, stored: Prelude, databases: Sequence[str]) -> list[Name]:
+    """Return the snapshot's time series that a login without applyOps leaves out.
+
+    A role for a single database may not write their buckets at all. For a server-wide role this cannot be
+    probed, so existing time series are skipped: none is dropped for a load that may fail.
     """
-    live, everywhere = {one.name for one in rights.server.collections}, rights.writes(JOURNAL.database)
-    names = (one.name for one in stored.collections if one.kind is Kind.TIME_SERIES)
-    return [name for name in names if name.database in databases and (name in live or not everywhere)]
+    live = set(rights.server.names)
+    is_server_wide = rights.can_write(JOURNAL.database)
+    names = (collection.name for collection in stored.collections if collection.kind is Kind.TIME_SERIES)
+    return [name for name in names if name.database in databases and (name in live or not is_server_wide)]

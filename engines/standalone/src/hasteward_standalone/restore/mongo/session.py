@@ -31,18 +31,24 @@ _CACHE_BYTES = 256 * MIB
 
 
 class Session:
-    """`state` is what the last `look` has found, with the records that were written since."""
+    """Changes a server while this run holds its lock.
+
+    `state` is the server as it was last read, plus the records that were written since.
+    """
 
     def __init__(self, context: EngineContext, client: Client, rights: Rights) -> None:
-        self.context, self.client, self.rights = context, client, rights
+        self.context = context
+        self.client = client
+        self.rights = rights
         self.state = read_state(context, client)
         #: the runs that we may close; a login that cannot see our lock may begin another
-        self._runs = {record.run for record in self.state.open if record.phase is Phase.LOADING}
+        self._closable_runs = {record.run for record in self.state.open_runs if record.phase is Phase.LOADING}
 
     @cached_property
     def memory_options(self) -> tuple[str, ...]:
-        """What keeps mongorestore and a server in the same container within its limit."""
-        context, client = self.context, self.client
+        """The options that keep mongorestore and a server in the same container within its memory limit."""
+        context = self.context
+        client = self.client
         if client.address.remote:
             return ()
         (answer,) = capture_each(context, [machine_question(client.place)])
@@ -50,11 +56,14 @@ class Session:
         fitting = 0 if machine.memory is None else machine.memory // 2 // _COLLECTION_BYTES
         if not machine.contained or fitting >= _AT_ONCE:
             return ()
-        # it holds several copies of a batch, which is 1000 documents by default
-        return (f"--numParallelCollections={max(1, fitting)}", *(() if fitting else ("--batchSize=100",)))
+        parallelism = f"--numParallelCollections={max(1, fitting)}"
+        if fitting:
+            return (parallelism,)
+        # mongorestore holds several copies of a batch, which is 1000 documents by default
+        return (parallelism, "--batchSize=100")
 
-    def look(self) -> State:
-        """Read the server again: applications and people take no lock."""
+    def reread(self) -> State:
+        """Read the server's state again and return it. Applications and people change it without a lock."""
         self.state = read_state(self.context, self.client)
         return self.state
 
@@ -66,11 +75,11 @@ class Session:
             self.client.load(self.context, archive, "--oplogReplay", BYPASS, what=what)
 
     def write(self, record: Record) -> None:
-        """Append to the journal."""
+        """Append a record to its journal in the server, and to `state`."""
         name = journal_in(record.home)
-        number = sum(one.home == record.home for one in (*self.state.journal, *self.state.copied))
-        self._runs.add(record.run)
-        if self.rights.renames:
+        number = sum(earlier.home == record.home for earlier in (*self.state.journal, *self.state.copied))
+        self._closable_runs.add(record.run)
+        if self.rights.can_rename:
             create = [] if number else [command(name.database, create=name.collection)]
             self.apply([*create, insert(name, row_of(record, number))], what="writing the journal")
         else:
@@ -79,41 +88,52 @@ class Session:
         self.state = replace(self.state, journal=(*self.state.journal, record))
 
     def create(self, options: Mapping[Name, Mapping[str, Any]]) -> None:
-        """Create empty collections or views, unless they exist."""
-        if options:
-            empty = (Collection(name, {"metadata": "", "size": 0}) for name in options)
-            new = tuple(collection.with_options(options[collection.name]) for collection in empty)
-            pieces: list[Piece] = [
-                Prelude(self.state.listing.header, new),
-                *(End(name, 0) for name in options),
-            ]
-            self.client.load(self.context, pieces, what="creating collections")
+        """Create an empty collection or a view for each name in `options`, unless it exists."""
+        if not options:
+            return
+        collections = tuple(
+            Collection(name, {"metadata": "", "size": 0}).with_options(definition)
+            for name, definition in options.items()
+        )
+        pieces: list[Piece] = [Prelude(self.state.listing.header, collections)]
+        pieces += [End(name, crc=0) for name in options]
+        self.client.load(self.context, pieces, what="creating collections")
 
     def drop(self, names: Iterable[Name] = (), *, given_up: Sequence[str] = ()) -> None:
-        """Drop those `names` that are ours, and what a confirmed plan has `given_up`."""
-        doomed = [name for name in names if job_of(name)]
-        doomed += [one.name for one in self.state.listing.collections if str(one.name) in given_up]
-        if self.rights.renames:
+        """Drop the staged or kept collections among `names`, and the namespaces in `given_up`.
+
+        Other `names` are ignored, so that user data is dropped only if a confirmed plan has given it up.
+        """
+        to_drop = [name for name in names if job_of(name)]
+        to_drop += [name for name in self.state.listing.names if str(name) in given_up]
+        if self.rights.can_rename:
             # an oplog entry drops only the view of a time series, so its documents need another
-            series = sorted(self.state.time_series.intersection(doomed))
-            doomed += [Name(name.database, BUCKETS + name.collection) for name in series]
-            self.apply(list(map(drop, doomed)), what="dropping collections")
-        elif doomed:
+            series = sorted(self.state.time_series.intersection(to_drop))
+            to_drop += [Name(name.database, BUCKETS + name.collection) for name in series]
+            self.apply(list(map(drop, to_drop)), what="dropping collections")
+        elif to_drop:
             self.context.check_lease()
-            for name in doomed:
+            for name in to_drop:
                 self.client.import_json(self.context, name, [], "--drop")
 
     def clean_up(self) -> None:
-        """Drop what was loaded and has never been live, and close the record of its run. A time series has a
-        user's name, so it stays, with its mark.
+        """Drop the collections that were loaded but never live, and record their runs as abandoned.
+
+        Runs that another login may still be working on are spared. A time series is loaded under its real
+        name, so it stays, and remains marked as incomplete.
         """
-        state, rights = self.state, self.rights
-        ended = [record for record in state.open if record.run in self._runs and rights.writes(record.home)]
-        spared = {record.job for record in state.open if record not in ended}
-        if not rights.renames:
+        state = self.state
+        rights = self.rights
+        ended = [
+            record
+            for record in state.open_runs
+            if record.run in self._closable_runs and rights.can_write(record.home)
+        ]
+        spared = {record.job for record in state.open_runs if record not in ended}
+        if not rights.can_rename:
             spared.update(map(job_of, state.foreign))
         self.drop(
-            name for name in state.staged if job_of(name) not in spared and rights.writes(name.database)
+            name for name in state.staged if job_of(name) not in spared and rights.can_write(name.database)
         )
         for record in ended:
             marked = {str(name) for name in state.incomplete} & set(record.in_place)
@@ -124,22 +144,27 @@ class Session:
 
     @contextlib.contextmanager
     def loading(self, record: Record) -> Iterator[None]:
-        """Record a run that changes nothing live yet, and clean up if it fails at that."""
-        if record not in self.state.open:
+        """Write `record` to the journal for a block that loads data, and drop that data if the block
+        fails.
+        """
+        if record not in self.state.open_runs:
             self.write(record)
         try:
             yield
         except HastewardError:
             with contextlib.suppress(HastewardError):  # the next restore or undo does it then
-                if record.phase is Phase.LOADING and record in self.look().open:
+                if record.phase is Phase.LOADING and record in self.reread().open_runs:
                     self.clean_up()
             raise
 
 
 def read_idle(context: EngineContext, client: Client) -> State:
-    """The state to plan from. Raises Refused if its unfinished run is still at work."""
+    """Read the server's state for a plan. Raise Refused if an unfinished run still holds its lock.
+
+    The state is read again after the lock was checked, because that run may have finished meanwhile.
+    """
     state = read_state(context, client)
-    if not state.open:
+    if not state.open_runs:
         return state
     require_free(context, client, state.listing)
     return read_state(context, client)
@@ -149,9 +174,12 @@ def read_idle(context: EngineContext, client: Client) -> State:
 def exclusive(
     context: EngineContext, client: Client, rights: Rights, home: str, planned: State | None = None
 ) -> Iterator[Session]:
-    """Take the lock in `home`. Raises Refused if another run is at work, or was since it was `planned`."""
+    """Take the lock in the database `home`, and yield a session.
+
+    Raise Refused if another run holds a lock, or has changed the journal since the `planned` state was read.
+    """
     client = replace(client, home=home)
-    with locked(context, client, oplog=rights.renames) as guarded:
+    with locked(context, client, oplog=rights.can_rename) as guarded:
         require_free(guarded, client, client.listing(guarded), but=home)
         end_orphans(guarded, client.place)
         session = Session(guarded, client, rights)

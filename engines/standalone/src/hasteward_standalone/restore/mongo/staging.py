@@ -17,49 +17,65 @@ _VIEWS = "system.views"
 
 
 class Staging:
-    """Collections are loaded beside the live ones in the same database, where a rename copies nothing. Time
-    series cannot be renamed and keep their names. Views wait in `views` for the swap.
+    """The names under which a restore loads an archive.
+
+    Collections are loaded beside the live collections in the same database, where a rename copies nothing.
+    Time series cannot be renamed and keep their names. Views wait in `views` for the swap.
 
     `names` are the staged collections by their live names. `left_out` are time series that were created
-    during the dump: no plan has named them, and they could overwrite live ones.
+    during the dump: no plan has named them, and they could overwrite live time series.
     """
 
     def __init__(self, stored: Prelude, databases: Sequence[str], job: str, *, accounts: bool) -> None:
-        self._databases, self._prefix, self._accounts = databases, NEW + job, accounts
-        chosen = [one for one in stored.collections if one.name.database in databases and is_live(one.name)]
-        self._stored_views = {one.name for one in chosen if one.kind is Kind.VIEW}
+        self._databases = databases
+        self._prefix = NEW + job
+        self._accounts = accounts
+        chosen = [
+            entry for entry in stored.collections if entry.name.database in databases and is_live(entry.name)
+        ]
+        self._stored_views = {entry.name for entry in chosen if entry.kind is Kind.VIEW}
         self._taken: set[Name] = set()
-        self._lasting = {collection.name for collection in chosen if collection.kind is not Kind.VIEW}
+        self._expected_names = {collection.name for collection in chosen if collection.kind is not Kind.VIEW}
         #: If a database is dropped during the load, mongorestore just goes on. Only these would be missing.
         self.canaries = [Name(database, f"{self._prefix}_") for database in databases]
-        self.time_series = {one.name for one in chosen if one.kind is Kind.TIME_SERIES}
+        self.time_series = {entry.name for entry in chosen if entry.kind is Kind.TIME_SERIES}
         self.views = views_of(chosen)
         self.names: dict[Name, Name] = {}
         self.left_out: set[Name] = set()
 
     @property
     def expected(self) -> set[Name]:
-        """What must exist once the whole archive is loaded."""
-        return {*self.canaries, *(self.names.get(name, name) for name in self._lasting)}
+        """The names of the collections that must exist once the whole archive is loaded."""
+        return {*self.canaries, *(self.names.get(name, name) for name in self._expected_names)}
 
     def stored(self, name: Name) -> Name | None:
-        """Where a collection of the archive goes. mongorestore adds the accounts that are missing."""
+        """Return the name under which a collection of the archive is loaded, or None to leave it out.
+
+        Views are created by the swap. Accounts keep their names, and mongorestore adds the missing accounts.
+        """
         if name in _ACCOUNTS:
             return name if self._accounts else None
-        return None if name in self._stored_views else self._staged(name)
+        return None if name in self._stored_views else self._staging_name(name)
 
     def written(self, operation: Operation) -> Name | None:
-        """Where a write of the oplog goes."""
+        """Return the collection on which an oplog write is replayed, or None to leave the write out.
+
+        A change to a view is applied to `views` instead. A dropped collection is no longer expected.
+        """
         name = operation.name
         if operation.verb == "drop":
-            self._lasting.discard(name.owner)
+            self._expected_names.discard(name.owner)
         if name.collection != _VIEWS:
-            return self._staged(name)
+            return self._staging_name(name)
         if name.database in self._databases:
             self._change_view(operation)
         return None
 
-    def _staged(self, name: Name) -> Name | None:
+    def _staging_name(self, name: Name) -> Name | None:
+        """Return a collection's staging name, choosing it on first use; None if it is not restored.
+
+        A time series keeps its name. If it was created during the dump, it is added to `left_out` instead.
+        """
         if name.database not in self._databases or not is_live(name):
             return None
         series = name.owner
@@ -73,14 +89,20 @@ class Staging:
         return self.names[name]
 
     def _change_view(self, operation: Operation) -> None:
+        """Apply an oplog write on ``system.views`` to the definitions that the swap will create.
+
+        The internal views of time series are ignored.
+        """
         definition = json.loads(
             json_util.dumps(operation.body, json_options=json_util.CANONICAL_JSON_OPTIONS)
         )
         # with --as, the key still names the original database
-        here = f"{operation.name.database}."
-        view = here + Name.of(definition.pop("_id", "")).collection
+        prefix = f"{operation.name.database}."
+        view = prefix + Name.of(definition.pop("_id", "")).collection
         if operation.verb == "drop":
-            self.views = {name: one for name, one in self.views.items() if not name.startswith(here)}
+            self.views = {
+                name: options for name, options in self.views.items() if not name.startswith(prefix)
+            }
         elif operation.verb == "d":
             self.views.pop(view, None)
         elif not definition.get("viewOn", BUCKETS).startswith(BUCKETS):

@@ -22,7 +22,7 @@ from hasteward_standalone.restore.mongo.session import Session
 
 Entry = Mapping[str, Any]
 #: bytes of a namespace, less room for a number
-_LONGEST = 250
+_MAX_NAMESPACE_BYTES = 250
 #: what the server calls a collection that was in the way of a rename
 _DISPLACED = re.compile(r"tmp\w{5}\.renameCollection")
 #: how mongorestore quotes the answer of the server
@@ -40,10 +40,14 @@ _RENAME_NOTE = (
 
 
 def swap_notes(state: State, record: Record) -> list[str]:
-    """What applications notice of the swap."""
+    """Return the plan's notes on how the swap affects applications and other logins."""
     if not record.copies:
         return [_RENAME_NOTE]
-    functions = (one.name for one in state.live(record.databases) if one.name.collection == FUNCTIONS)
+    functions = (
+        collection.name
+        for collection in state.live(record.databases)
+        if collection.name.collection == FUNCTIONS
+    )
     notes = [_COPY_NOTE, *(f"{name} only gains the functions that it lacks" for name in functions)]
     if record.home != JOURNAL.database:
         notes.append(
@@ -53,60 +57,79 @@ def swap_notes(state: State, record: Record) -> list[str]:
 
 
 def free_name(prefix: str, name: Name, taken: set[Name]) -> Name:
-    """`name` behind `prefix`, cut or numbered if necessary; it is added to `taken`."""
-    room = _LONGEST - len(name.database.encode()) - 1
-    wanted = f"{prefix}_{name.collection}".encode()[:room].decode(errors="ignore").rstrip(".")
-    found, number = Name(name.database, wanted), 1
-    while found in taken:
+    """Return an unused name ``PREFIX_COLLECTION``, shortened or numbered if necessary, and add it to
+    `taken`.
+    """
+    max_bytes = _MAX_NAMESPACE_BYTES - len(name.database.encode()) - 1
+    base = f"{prefix}_{name.collection}".encode()[:max_bytes].decode(errors="ignore").rstrip(".")
+    candidate = Name(name.database, base)
+    number = 1
+    while candidate in taken:
         number += 1
-        found = Name(name.database, f"{wanted}_{number}")
-    taken.add(found)
-    return found
+        candidate = Name(name.database, f"{base}_{number}")
+    taken.add(candidate)
+    return candidate
 
 
 def views_of(collections: Sequence[Collection]) -> dict[str, Any]:
-    """The definitions of the views among these."""
-    return {str(one.name): one.options for one in collections if one.kind is Kind.VIEW}
+    """Return the definitions of the views among these collections, by namespace."""
+    return {
+        str(collection.name): collection.options for collection in collections if collection.kind is Kind.VIEW
+    }
 
 
 def _outgoing(state: State, record: Record) -> list[Collection]:
-    """What is live in the databases of `record`, and is not to be."""
+    """Return the live plain collections that the swap of `record` still has to set aside."""
     plain = (collection for collection in state.live(record.databases) if collection.kind is Kind.COLLECTION)
     return [collection for collection in plain if collection.uuid not in record.incoming]
 
 
-def _misnamed(state: State, record: Record) -> dict[Name, Name]:
-    """The present names of incoming collections, by the names that they are to get."""
-    found = (one for one in state.listing.collections if one.uuid in record.incoming)
-    names = {Name(one.name.database, record.incoming[one.uuid]): one.name for one in found}
-    return {wanted: name for wanted, name in names.items() if wanted != name}
+def _pending_renames(state: State, record: Record) -> dict[Name, Name]:
+    """Return the incoming collections that lack their live name yet, as {live name: current name}."""
+    current_names = {}
+    for collection in state.listing.collections:
+        if collection.uuid in record.incoming:
+            live_name = Name(collection.name.database, record.incoming[collection.uuid])
+            current_names[live_name] = collection.name
+    return {live_name: name for live_name, name in current_names.items() if live_name != name}
 
 
-def _rename(name: Name, to: Name) -> Entry:
+def _rename_command(name: Name, to: Name) -> Entry:
+    """Return the oplog entry that renames a collection."""
     return command(name.database, renameCollection=str(name), to=str(to))
 
 
-def _entries(state: State, record: Record) -> Iterator[Entry]:
-    """What is left to do. Views cannot be renamed, but hold no data."""
-    views, incoming = views_of(state.live(record.databases)), _misnamed(state, record)
+def _remaining_commands(state: State, record: Record) -> Iterator[Entry]:
+    """Yield the oplog entries that bring the server from `state` to the goal of `record`.
+
+    Each live collection is renamed aside, directly followed by its replacement. Views cannot be renamed, but
+    hold no data, so changed views are dropped and created again.
+    """
+    views = views_of(state.live(record.databases))
+    incoming = _pending_renames(state, record)
     taken = set(state.listing.names)
     # as text, because the order of keys matters in a pipeline
-    same = {name for name in views if json.dumps(views[name]) == json.dumps(record.views.get(name))}
-    yield from (drop(Name.of(name)) for name in views if name not in same)
-    for one in _outgoing(state, record):
-        yield _rename(one.name, free_name(OLD + record.job, one.name, taken))
-        if one.name in incoming:
-            yield _rename(incoming.pop(one.name), one.name)
-    yield from (_rename(name, wanted) for wanted, name in incoming.items())
-    for text, definition in record.views.items():
-        if text not in same:
-            name = Name.of(text)
+    unchanged_views = {
+        name for name in views if json.dumps(views[name]) == json.dumps(record.views.get(name))
+    }
+    yield from (drop(Name.of(name)) for name in views if name not in unchanged_views)
+    for collection in _outgoing(state, record):
+        yield _rename_command(collection.name, free_name(OLD + record.job, collection.name, taken))
+        if collection.name in incoming:
+            yield _rename_command(incoming.pop(collection.name), collection.name)
+    yield from (_rename_command(name, wanted) for wanted, name in incoming.items())
+    for namespace, definition in record.views.items():
+        if namespace not in unchanged_views:
+            name = Name.of(namespace)
             yield command(name.database, create=name.collection, **json_util.loads(json.dumps(definition)))
 
 
 def bystanders(state: State, swapped: Record) -> dict[str, str]:
-    """The names, by UUID, of what others have created and is not in the way of taking `swapped` back."""
-    needed = _misnamed(state, replace(swapped, incoming=swapped.outgoing))
+    """Return the live collections that others have created since a swap, as names by UUID.
+
+    A collection is left out if reverting the swap needs its name.
+    """
+    needed = _pending_renames(state, replace(swapped, incoming=swapped.outgoing))
     others = (
         collection for collection in _outgoing(state, swapped) if collection.uuid not in swapped.outgoing
     )
@@ -114,8 +137,8 @@ def bystanders(state: State, swapped: Record) -> dict[str, str]:
 
 
 def require_renamable(state: State, record: Record) -> None:
-    """Raises Refused if a time series has a name that `record` needs."""
-    if taken := state.time_series & {*_misnamed(state, record), *map(Name.of, record.views)}:
+    """Raise Refused if a time series, which cannot be renamed aside, has a name that the swap needs."""
+    if taken := state.time_series & {*_pending_renames(state, record), *map(Name.of, record.views)}:
         raise Refused(
             f"{', '.join(sorted(map(str, taken)))}: a time series has taken the name of a collection or view",
             hint="drop it in the server: MongoDB cannot rename it",
@@ -124,16 +147,18 @@ def require_renamable(state: State, record: Record) -> None:
 
 
 def swap(session: Session, record: Record) -> Record:
-    """Note what `record` replaces, and reach its goal. Returns it as it is in the journal. It may be that
-    of an interrupted run, which has noted its collections already.
+    """Make the incoming collections and views of `record` live, and keep what they replace.
+
+    Return the record with what it has replaced. `record` may belong to an interrupted run: then the
+    collections that it has recorded still count, and its possibly partial copies are dropped first.
     """
     if spare := [name for name in session.state.spare_copies if job_of(name) == record.job]:
         session.drop(spare)
-        session.look()
+        session.reread()
     return _swap_by_copies(session, record) if record.copies else _swap_by_renames(session, record)
 
 
-def _half_done(error: RunFailed) -> RunFailed:
+def _half_done_error(error: RunFailed) -> RunFailed:
     return RunFailed(
         f"the swap is half done, and nothing is lost: {error.message}",
         hint="hasteward undo",
@@ -142,13 +167,17 @@ def _half_done(error: RunFailed) -> RunFailed:
 
 
 def _swap_by_copies(session: Session, record: Record) -> Record:
-    """Nothing live is touched until all of it has a copy, and no source is dropped before the end."""
+    """Swap without renaming: copy the live collections aside, then refill them from the incoming collections.
+
+    Nothing live is touched until all of it has a copy, and no source is dropped before the end.
+    """
     state = session.state
     with session.loading(replace(record, phase=Phase.SWAPPING if state.half_swapped else Phase.LOADING)):
         kept = _copy_aside(session, record)
     state = session.state
-    views, incoming = views_of(state.live(record.databases)), _misnamed(state, record)
-    outgoing = {one.name for one in _outgoing(state, record) if one.name.collection != FUNCTIONS}
+    views = views_of(state.live(record.databases))
+    incoming = _pending_renames(state, record)
+    outgoing = {live.name for live in _outgoing(state, record) if live.name.collection != FUNCTIONS}
     by_name = {collection.name: collection for collection in state.listing.collections}
     old_views = {**views, **record.old_views}
     record = replace(record, phase=Phase.SWAPPING, outgoing=record.outgoing or kept, old_views=old_views)
@@ -158,48 +187,62 @@ def _swap_by_copies(session: Session, record: Record) -> Record:
         for name, source in incoming.items():
             copy(session, by_name[source], name, drop=name in outgoing)
         session.create({Name.of(name): definition for name, definition in record.views.items()})
-        _require_options(session.look(), {name: by_name[source] for name, source in incoming.items()})
-        record = replace(record, incoming=_uuids(session.state, {name: name for name in incoming}))
+        _require_options(session.reread(), {name: by_name[source] for name, source in incoming.items()})
+        record = replace(
+            record, incoming=_live_names_by_uuid(session.state, {name: name for name in incoming})
+        )
         session.write(replace(record, phase=Phase.DONE))
     except RunFailed as error:
-        raise _half_done(error) from error
+        raise _half_done_error(error) from error
     session.drop(incoming.values())
     return record
 
 
 def _copy_aside(session: Session, record: Record) -> dict[str, str]:
-    """Copy what `record` replaces. Returns the live names, by the UUIDs of the copies."""
+    """Copy the live collections that `record` replaces, and return their names by the copies' UUIDs.
+
+    Raise RunFailed if meanwhile a live collection has appeared, or an incoming collection has vanished.
+    """
     outgoing = _outgoing(session.state, record)
     taken = set(session.state.listing.names)
-    names = {}
+    live_names = {}
     for collection in outgoing:
-        copy(session, collection, aside := free_name(OLD + record.job, collection.name, taken))
-        names[aside] = collection.name
-    state = session.look()
-    new = {(one.name, one.uuid) for one in _outgoing(state, record)} - {
-        (one.name, one.uuid) for one in outgoing
-    }
-    if new or record.incoming.keys() - state.listing.uuids:
-        raise _changed()
-    return _uuids(state, names)
+        copy_name = free_name(OLD + record.job, collection.name, taken)
+        copy(session, collection, copy_name)
+        live_names[copy_name] = collection.name
+    state = session.reread()
+    copied = {(collection.name, collection.uuid) for collection in outgoing}
+    live_now = {(collection.name, collection.uuid) for collection in _outgoing(state, record)}
+    if live_now - copied or record.incoming.keys() - state.listing.uuids:
+        raise _changed_by_others_error()
+    return _live_names_by_uuid(state, live_names)
 
 
 def _require_options(state: State, sources: Mapping[Name, Collection]) -> None:
-    """If an application has just created a collection, mongorestore fills it, but gives it no options."""
-    for one in state.listing.collections:
-        if one.name in sources and _DEFINING.intersection(sources[one.name].options) - one.options.keys():
-            raise _changed()
+    """Raise RunFailed if a copied collection lacks an essential option of its source, such as a validator.
+
+    If an application has just created the collection, mongorestore fills it, but gives it no options.
+    """
+    for collection in state.listing.collections:
+        if collection.name in sources:
+            required = _DEFINING.intersection(sources[collection.name].options)
+            if required - collection.options.keys():
+                raise _changed_by_others_error()
 
 
-def _uuids(state: State, names: Mapping[Name, Name]) -> dict[str, str]:
-    """The values of `names`, by the UUIDs of its keys. Raises RunFailed if one is missing."""
-    found = {one.uuid: names[one.name].collection for one in state.listing.collections if one.name in names}
-    if len(found) != len(names):
-        raise _changed()
-    return found
+def _live_names_by_uuid(state: State, names: Mapping[Name, Name]) -> dict[str, str]:
+    """Turn {current name: live name} into {UUID: live name}. Raise RunFailed if a collection is missing."""
+    by_uuid = {
+        collection.uuid: names[collection.name].collection
+        for collection in state.listing.collections
+        if collection.name in names
+    }
+    if len(by_uuid) != len(names):
+        raise _changed_by_others_error()
+    return by_uuid
 
 
-def _changed() -> RunFailed:
+def _changed_by_others_error() -> RunFailed:
     return RunFailed(
         "collections were created, renamed or dropped by others meanwhile",
         hint="run the same command again",
@@ -208,55 +251,68 @@ def _changed() -> RunFailed:
 
 
 def _swap_by_renames(session: Session, record: Record) -> Record:
-    """If it fails, it goes back."""
+    """Write the swap's goal to the journal, rename the collections, and return the record.
+
+    A failed swap is rolled back, unless it continues an interrupted swap or a rename may still be running.
+    """
     state = session.state
     outgoing = {collection.uuid: collection.name.collection for collection in _outgoing(state, record)}
     old_views = {**views_of(state.live(record.databases)), **record.old_views}
     record = replace(record, phase=Phase.SWAPPING, outgoing=record.outgoing or outgoing, old_views=old_views)
     session.write(record)
     try:
-        _reach(session, record)
+        _rename_to_goal(session, record)
         session.write(replace(record, phase=Phase.DONE))
     except RunFailed as error:
-        if not state.half_swapped and _has_ended(error) and _roll_back(session, record):
+        if not state.half_swapped and _is_rollback_safe(error) and _roll_back(session, record):
             raise RunFailed(
                 f"the swap has failed and was rolled back, so the same collections are live: {error.message}",
                 hint=error.hint or "run the same command again",
                 code="restore.swap",
             ) from error
-        raise _half_done(error) from error
+        raise _half_done_error(error) from error
     return record
 
 
-def _reach(session: Session, goal: Record) -> None:
-    session.apply(list(_entries(session.state, goal)), what="the swap")
-    state = session.look()
-    if _misnamed(state, goal) or goal.incoming.keys() - state.listing.uuids:
-        raise _changed()
+def _rename_to_goal(session: Session, goal: Record) -> None:
+    """Rename collections and define views until the server matches `goal`. Raise RunFailed if it does not.
+
+    A collection that the server displaced during a rename is kept with the replaced collections.
+    """
+    session.apply(list(_remaining_commands(session.state, goal)), what="the swap")
+    state = session.reread()
+    if _pending_renames(state, goal) or goal.incoming.keys() - state.listing.uuids:
+        raise _changed_by_others_error()
     # an application that wrote while a name was free has created a collection of that name
     taken = set(state.listing.names)
     others = (collection.name for collection in _outgoing(state, goal))
     displaced = (name for name in others if _DISPLACED.fullmatch(name.collection))
     session.apply(
-        [_rename(name, free_name(OLD + goal.job, name, taken)) for name in displaced], what="the swap"
+        [_rename_command(name, free_name(OLD + goal.job, name, taken)) for name in displaced], what="the swap"
     )
 
 
-def _has_ended(error: RunFailed) -> bool:
-    """After a broken connection a rename may still wait in the server, and come after the rollback."""
+def _is_rollback_safe(error: RunFailed) -> bool:
+    """Return whether the error proves that no rename is still running, so that a rollback is safe.
+
+    After a broken connection, a rename may still wait in the server and take effect after the rollback.
+    """
     return error.code == "restore.changed" or bool(_SERVER_ERROR.search(error.message))
 
 
 def _roll_back(session: Session, record: Record) -> bool:
-    """Whether it has worked. What was live for a moment may have been written to, so it is kept."""
+    """Make the collections and views from before a failed swap live again, and return whether that worked.
+
+    A collection that was live for a moment may have been written to, so it is kept.
+    """
     try:
-        state = session.look()
+        state = session.reread()
         if not state.half_swapped:
             return False
         live = views_of(state.live(record.databases))
         views = {name: view for name, view in live.items() if name not in record.views}
         incoming = {**bystanders(state, record), **record.outgoing}
-        _reach(session, replace(record, incoming=incoming, views={**views, **record.old_views}))
+        _rename_to_goal(session, replace(record, incoming=incoming, views={**views, **record.old_views}))
         session.clean_up()
     except HastewardError:
         return False
@@ -264,5 +320,5 @@ def _roll_back(session: Session, record: Record) -> bool:
 
 
 def kept_names(record: Record) -> tuple[str, ...]:
-    """Where the replaced collections are."""
+    """Return the text that tells the user where the replaced collections are; empty if there are none."""
     return (f"collections {OLD}{record.job}_* in {', '.join(record.databases)}",) if record.outgoing else ()

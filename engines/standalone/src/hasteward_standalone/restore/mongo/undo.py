@@ -33,22 +33,23 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, client: Client, ru
     An interrupted undo is finished, not reverted.
     """
     state = read_idle(context, client)
-    died = state.unfinished
-    if died and run not in {"", died.run, died.undoes}:
-        raise refuse_unfinished(died, client)
-    if (record := died or _chosen(state, run)) is None:
+    interrupted = state.unfinished
+    if interrupted and run not in {"", interrupted.run, interrupted.undoes}:
+        raise refuse_unfinished(interrupted, client)
+    record = interrupted or _record_to_undo(state, run)
+    if record is None:
         return PutBack()
     context.share.require_undoable(record.run, record.databases, record.subject, named=bool(run))
     rights = Rights(context, client, state.listing)
     rights.require(sorted({record.home, *record.databases}))
-    if not rights.renames:
+    if not rights.can_rename:
         require_none(state.foreign, record.databases)
     # an undo that has changed nothing yet is given up if it can no longer be whole
-    there = state.listing.uuids
-    if record.phase is Phase.LOADING and (not record.undoes or record.incoming.keys() - there):
-        return _remove(context, cluster, client, state, record, rights=rights)
-    record = replace(record, copies=not rights.renames)
-    goal, exceptions = _goal(context, state, record)
+    existing_uuids = state.listing.uuids
+    if record.phase is Phase.LOADING and (not record.undoes or record.incoming.keys() - existing_uuids):
+        return _remove_leftovers(context, cluster, client, state, record, rights=rights)
+    record = replace(record, copies=not rights.can_rename)
+    goal, exceptions = _undo_goal(context, state, record)
     steps = [Step(f"swap the collections and views of {', '.join(goal.databases)} back", Reversal.REVERSIBLE)]
     if state.staged:
         steps.append(Step("drop the collections that were loaded and never live", Reversal.FORWARD_ONLY))
@@ -62,7 +63,7 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, client: Client, ru
     if not context.approve(plan):
         return PutBack(goal.undoes, planned_only=True)
     with exclusive(context, client, rights, goal.home, state) as session:
-        if _goal(context, session.state, record) != (goal, exceptions):
+        if _undo_goal(context, session.state, record) != (goal, exceptions):
             raise outdated("collections were dropped or created")
         goal = swap(session, goal)
         session.clean_up()
@@ -72,10 +73,14 @@ def undo_restore(context: EngineContext, cluster: ClusterRef, client: Client, ru
     return PutBack(goal.undoes, done, kept_names(goal))
 
 
-def _goal(context: EngineContext, state: State, record: Record) -> tuple[Record, list[str]]:
-    """The swap that takes `record` back or finishes it, and what will not be as it was."""
+def _undo_goal(context: EngineContext, state: State, record: Record) -> tuple[Record, list[str]]:
+    """Return the goal of the undo's swap, and notes on what will not be as before the restore.
+
+    The swap reverts `record`, or finishes it if it is an interrupted undo. Kept collections that were dropped
+    meanwhile are left out of the goal.
+    """
     if not state.unfinished:  # a half swap must end, whatever is missing
-        _check_kept(state, record)
+        _require_undoable(state, record)
     if state.unfinished and record.undoes:
         goal = record
     else:
@@ -92,9 +97,9 @@ def _goal(context: EngineContext, state: State, record: Record) -> tuple[Record,
             cluster=context.share.cluster,
             claimed=context.share.subject(record.databases).claimed,
         )
-    there = state.listing.uuids
-    lost = sorted(name for uuid, name in goal.incoming.items() if uuid not in there)
-    incoming = {uuid: name for uuid, name in goal.incoming.items() if uuid in there}
+    existing_uuids = state.listing.uuids
+    lost = sorted(name for uuid, name in goal.incoming.items() if uuid not in existing_uuids)
+    incoming = {uuid: name for uuid, name in goal.incoming.items() if uuid in existing_uuids}
     # what a person has loaded in the place of a lost collection stays
     known = replace(record, incoming={**record.incoming, **record.outgoing}, outgoing=incoming)
     incoming |= {uuid: name for uuid, name in bystanders(state, known).items() if name in lost}
@@ -105,7 +110,11 @@ def _goal(context: EngineContext, state: State, record: Record) -> tuple[Record,
     return goal, [*exceptions, *(f"time series {name} stays as it is" for name in series)]
 
 
-def _chosen(state: State, run: str) -> Record | None:
+def _record_to_undo(state: State, run: str) -> Record | None:
+    """Return the record of `run`, or of the cluster's last restore if `run` is ""; None if there is none.
+
+    Raise Refused if that run has not completed a swap.
+    """
     done = {record.run: record for record in state.runs if record.phase is Phase.DONE}
     run = run or state.restores.within(state.share).to_undo()
     if run and run not in done:
@@ -117,9 +126,9 @@ def _chosen(state: State, run: str) -> Record | None:
     return done.get(run)
 
 
-def _check_kept(state: State, undone: Record) -> None:
-    """Raises Refused unless all that `undone` has replaced can take the place of what it has loaded."""
-    names = {one.uuid: one.name for one in state.listing.collections}
+def _require_undoable(state: State, undone: Record) -> None:
+    """Raise Refused if collections that a run replaced were dropped, or what it loaded is no longer live."""
+    names = {collection.uuid: collection.name for collection in state.listing.collections}
     if missing := sorted(name for uuid, name in undone.outgoing.items() if uuid not in names):
         raise Refused(
             f"collections that run {undone.run} replaced were dropped (--no-keep-old, discard, or by hand):"
@@ -128,7 +137,9 @@ def _check_kept(state: State, undone: Record) -> None:
             code="undo.nothing_kept",
         )
     loaded = [names[uuid] for uuid in undone.incoming if uuid in names]
-    if (undone.incoming and not loaded and not _copied_back(state, undone)) or any(map(is_ours, loaded)):
+    is_gone = undone.incoming and not loaded and not _was_copied_back(state, undone)
+    is_set_aside = any(is_ours(name) for name in loaded)
+    if is_gone or is_set_aside:
         raise Refused(
             f"what run {undone.run} loaded is no longer live: a later restore or undo has replaced it",
             hint="hasteward get backups   # restore from a backup instead",
@@ -136,26 +147,39 @@ def _check_kept(state: State, undone: Record) -> None:
         )
 
 
-def _copied_back(state: State, undone: Record) -> bool:
-    """Whether what it has loaded is live under other UUIDs: later restores were undone, some by copies."""
-    after = state.runs[[record.run for record in state.runs].index(undone.run) + 1 :]
-    swaps = (record for record in after if record.phase is not Phase.ABANDONED)
+def _was_copied_back(state: State, undone: Record) -> bool:
+    """Return whether the collections that a run loaded are live again under new UUIDs.
+
+    That is so if every later restore of its databases was undone, and some later run worked by copying.
+    """
+    position = [record.run for record in state.runs].index(undone.run)
+    swaps = (record for record in state.runs[position + 1 :] if record.phase is not Phase.ABANDONED)
     later = [record for record in swaps if set(record.databases) & set(undone.databases)]
     restores = {record.run for record in later if not record.undoes}
-    return any(record.copies for record in later) and restores == {record.undoes for record in later} - {""}
+    reverted = {record.undoes for record in later if record.undoes}
+    return any(record.copies for record in later) and restores == reverted
 
 
-def _remove(
-    context: EngineContext, cluster: ClusterRef, client: Client, state: State, died: Record, *, rights: Rights
+def _remove_leftovers(
+    context: EngineContext,
+    cluster: ClusterRef,
+    client: Client,
+    state: State,
+    record: Record,
+    *,
+    rights: Rights,
 ) -> PutBack:
-    title = f"remove what an unfinished {'undo' if died.undoes else 'restore'} of {cluster} was loading"
-    step = Step(f"drop what run {died.run} has loaded in {', '.join(died.databases)}", Reversal.FORWARD_ONLY)
+    """Show a plan, and drop what a run was loading when it was interrupted before its swap."""
+    title = f"remove what an unfinished {'undo' if record.undoes else 'restore'} of {cluster} was loading"
+    step = Step(
+        f"drop what run {record.run} has loaded in {', '.join(record.databases)}", Reversal.FORWARD_ONLY
+    )
     limits = [f"time series {name} stays, and may be incomplete" for name in state.incomplete]
-    if died.undoes:
-        limits.append(f"the restore of run {died.undoes} is NOT undone: what it had replaced was dropped")
+    if record.undoes:
+        limits.append(f"the restore of run {record.undoes} is NOT undone: what it had replaced was dropped")
     notes = ("the live collections stay as they are", *limits)
     if not context.approve(Plan(title, (step,), (), notes, after=state.restores.last)):
-        return PutBack(died.run, planned_only=True)
-    with exclusive(context, client, rights, died.home, state) as session:
+        return PutBack(record.run, planned_only=True)
+    with exclusive(context, client, rights, record.home, state) as session:
         session.clean_up()
-    return PutBack(died.run, (f"dropped what run {died.run} was loading", *limits))
+    return PutBack(record.run, (f"dropped what run {record.run} was loading", *limits))
