@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import json
 import re
 import shlex
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
@@ -98,8 +97,24 @@ def toml_of(document: Document, shown: Callable[[str, Value], Value]) -> str:
 
 
 def literal(value: Value) -> str:
-    """TOML reads what JSON writes, except for DEL."""
-    return json.dumps(value, ensure_ascii=False).replace("\x7f", "\\u007f")
+    """Return a value as TOML on one line, such as ``["a", "b"]``. Raise InvalidInput if TOML has no such value."""
+    import tomlkit  # late, because ``get status`` imports this module too
+
+    try:
+        # only as an array's element is every value written inline
+        array = tomlkit.array()
+        array.append(value)
+    except TypeError:
+        raise InvalidInput(
+            "a saved value contains null, which TOML cannot hold", code="setting.invalid"
+        ) from None
+    text = array.as_string().removeprefix("[").removesuffix("]")
+    return re.sub(r"\\.", _portable_escape, text)
+
+
+def _portable_escape(escape: re.Match[str]) -> str:
+    r"""Replace tomlkit's ``\e``, which is TOML 1.1 and would make the file unreadable for `tomllib`."""
+    return r"\u001b" if escape[0] == r"\e" else escape[0]
 
 
 def assignments(values: Mapping[str, Value]) -> Iterator[str]:

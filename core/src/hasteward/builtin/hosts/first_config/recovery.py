@@ -85,6 +85,8 @@ class Recovery:
         """Our output hides what looks like a password, so nobody could agree to a command in its place."""
         for _, values in sections(self.document):
             for key in values.keys() - {*TABLES, *ADDRESSES, "backups_path"}:
+                if values[key] is None:
+                    continue
                 text = _PLAIN_PASSWORD.sub(rf"\1:{HIDDEN}@", literal(values[key]))
                 if without_passwords(text) != text:
                     values[key] = None
