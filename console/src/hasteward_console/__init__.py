@@ -11,7 +11,7 @@ from hasteward import CommandSpec, hookimpl
 
 @hookimpl
 def commands() -> tuple[CommandSpec, ...]:
-    """Its commands. Every start of hasteward imports this module, so it imports nothing else."""
+    """Declare the commands. Every start of hasteward imports this module, so it imports nothing else."""
     return (
         CommandSpec(
             "console",

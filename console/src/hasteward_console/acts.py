@@ -1,4 +1,4 @@
-"""The pages of an act: its form, a plan, and its confirmation."""
+"""The pages of an action, such as a restore: its form, its plan, and the confirmation."""
 
 from fastapi import APIRouter, Request, Response
 from pydantic import ValidationError
@@ -12,22 +12,22 @@ from hasteward_console.rendering import form_fields, page, see
 from hasteward_console.restore_form import restore_form
 from hasteward_console.site import Site
 
-_LISTS = {"database", "gap"}
+_LIST_FIELDS = {"database", "gap"}
 
 
-def _from_query(request: Request, *names: str) -> dict[str, str]:
+def _query_fields(request: Request, *names: str) -> dict[str, str]:
     return {name: request.query_params.get(name, "") for name in names}
 
 
 def acts(site: Site, plans: Plans, declarations: Declarations) -> APIRouter:
-    """The forms of a restore and of a comparison, and the two steps of every act."""
+    """Return the routes of the restore and compare forms, and those that plan and confirm an action."""
     routes = APIRouter(include_in_schema=False)
-    _add_forms(routes, site, declarations)
-    _add_plans(routes, site, plans, declarations)
+    _add_form_routes(routes, site, declarations)
+    _add_plan_routes(routes, site, plans, declarations)
     return routes
 
 
-def _add_forms(routes: APIRouter, site: Site, declarations: Declarations) -> None:
+def _add_form_routes(routes: APIRouter, site: Site, declarations: Declarations) -> None:
     @routes.get("/restore")
     async def restore(
         request: Request, source: str, snapshot: str = "", repository: str = "", entry: str = ""
@@ -41,32 +41,35 @@ def _add_forms(routes: APIRouter, site: Site, declarations: Declarations) -> Non
 
     @routes.get("/compare")
     async def compare(request: Request, source: str) -> Response:
-        fields = _from_query(request, "repository", "snapshot", "database", "table")
+        fields = _query_fields(request, "repository", "snapshot", "database", "table")
         return await compare_form(request, site, declarations, {"cluster": source, **fields})
 
     @routes.get("/compare/time")
     async def compare_with_a_time(request: Request, source: str) -> Response:
-        fields = _from_query(request, "database", "table")
+        fields = _query_fields(request, "database", "table")
         return await compare_form(request, site, declarations, {"cluster": source, "zone": "UTC", **fields})
 
 
-def _add_plans(routes: APIRouter, site: Site, plans: Plans, declarations: Declarations) -> None:
+def _add_plan_routes(routes: APIRouter, site: Site, plans: Plans, declarations: Declarations) -> None:
+    """Add the routes that make, show and confirm a plan. A refused form is shown again with the error."""
+
     @routes.post("/plans")
     async def make(request: Request) -> Response:
         fields = await form_fields(request)
-        if (command := fields.pop("command", "")) not in site.acts:
+        command = fields.pop("command", "")
+        if command not in site.acts:
             raise unknown("command", command)
-        values = {name: [text] if name in _LISTS else text for name, text in fields.items()}
+        values = {name: [text] if name in _LIST_FIELDS else text for name, text in fields.items()}
         try:
-            asked = declarations.requests[command].model_validate(values)
-            made = await plans.make(command, asked, request.state.user)
+            validated = declarations.requests[command].model_validate(values)
+            new_plan = await plans.make(command, validated, request.state.user)
         except (Denied, ValidationError, hw.HastewardError) as error:
             if command == "restore" and "fromCluster" in fields:
                 return await restore_form(request, site, declarations, fields, denial(error))
             if command == "compare" and "cluster" in fields:
                 return await compare_form(request, site, declarations, fields, denial(error))
             raise
-        return see(f"/plans/{made.id}")
+        return see(f"/plans/{new_plan.id}")
 
     @routes.get("/plans/{plan}")
     async def show(request: Request, plan: str) -> Response:
@@ -74,10 +77,12 @@ def _add_plans(routes: APIRouter, site: Site, plans: Plans, declarations: Declar
 
     @routes.post("/plans/{plan}")
     async def confirm(request: Request, plan: str) -> Response:
-        found = plans.get(plan, request.state.user)
+        pending_plan = plans.get(plan, request.state.user)
         typed = (await form_fields(request)).get("name", "")
         try:
             run = await plans.confirm(plan, typed, request.state.user)
         except Denied as denied:
-            return page(request, "plan", denied.status, plan=found, problem=denied.problem, typed=typed)
+            return page(
+                request, "plan", denied.status, plan=pending_plan, problem=denied.problem, typed=typed
+            )
         return see(f"/runs/{run.id}")

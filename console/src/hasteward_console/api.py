@@ -28,7 +28,7 @@ RunId = Annotated[str, Path(pattern=r"^[0-9a-z][0-9a-z.-]{7,330}$")]
 _camel = functools.cache(to_camel)
 _Offset = Field(ge=0, lt=2**40)
 #: a proxy closes a stream that is silent for a minute
-_SILENT_POLLS = 30
+_POLLS_PER_KEEPALIVE = 30
 _REFUSALS = {
     400: "The body is not JSON.",
     401: "There is no valid login.",
@@ -57,19 +57,20 @@ class Confirmation(BaseModel):
     name: str = Field("", max_length=512, description="Its `nameToType`, if it has one.")
 
 
-def _plain(value: Any) -> Any:
+def _serialisable(value: Any) -> Any:
+    """Convert what `json` cannot serialise: a time to ISO text, a dataclass to a camelCase dict."""
     if isinstance(value, datetime):
         return value.isoformat()
     return {_camel(field.name): getattr(value, field.name) for field in dataclasses.fields(value)}
 
 
 def as_json(value: Any, status: int = HTTPStatus.OK, **headers: str) -> Response:
-    """An answer in ASCII, which no character of a name can break."""
-    return Response(json.dumps(value, default=_plain), status, headers, "application/json")
+    """Return a JSON response. It is pure ASCII, so no character of a name can break the encoding."""
+    return Response(json.dumps(value, default=_serialisable), status, headers, "application/json")
 
 
 def router(site: Site, plans: Plans, declarations: Declarations) -> APIRouter:
-    """The routes of the API."""
+    """Return the routes of the API."""
     api = APIRouter(
         prefix=PREFIX,
         # only for the OpenAPI document: the guard has checked the login
@@ -84,43 +85,48 @@ def router(site: Site, plans: Plans, declarations: Declarations) -> APIRouter:
         return as_json(site.overview)
 
     for command in site.reads:
-        _add_read(api, command, site, declarations)
+        _add_read_route(api, command, site, declarations)
     for command in site.acts:
-        _add_plan(api, command, plans, declarations)
-    _add_runs(api, site, plans, declarations)
+        _add_plan_route(api, command, plans, declarations)
+    _add_run_routes(api, site, plans, declarations)
     return api
 
 
-def _add_read(api: APIRouter, command: str, site: Site, declarations: Declarations) -> None:
-    name, model = command.rsplit(maxsplit=1)[-1], declarations.requests[command]
-    answer = create_model(
+def _add_read_route(api: APIRouter, command: str, site: Site, declarations: Declarations) -> None:
+    """Add the GET route that runs a read-only command, such as ``/backups`` for ``get backups``."""
+    name = command.rsplit(maxsplit=1)[-1]
+    model = declarations.requests[command]
+    answer_model = create_model(
         f"{name.title()}Answer", time=datetime, commandLine=str, data=declarations.result(command)
     )
 
-    @api.get(f"/{name}", name=name, response_model=answer, description=declarations.details(command))
+    @api.get(f"/{name}", name=name, response_model=answer_model, description=declarations.details(command))
     async def read(query: Annotated[model, Query()]) -> Response:  # type: ignore[valid-type]
         values: dict[str, Any] = dict(query)
         site.require_repository(repository := values.get("repository") or "")
         cluster = site.cluster(values["cluster"]) if "cluster" in values else None
         if command == "ls" and cluster:
             given = {name: value for name, value in values.items() if value and name != "cluster"}
-            found = await Contents(site, cluster, **given).read()
+            answer = await Contents(site, cluster, **given).read()
         else:
-            found = await site.read(command, cluster, repository)
-        if found.problem:
-            raise refused(found.problem.code, found.problem.message, found.problem.hint)
-        return as_json({"time": found.time, "commandLine": found.command, "data": found.data})
+            answer = await site.read(command, cluster, repository)
+        if answer.problem:
+            raise refused(answer.problem.code, answer.problem.message, answer.problem.hint)
+        return as_json({"time": answer.time, "commandLine": answer.command, "data": answer.data})
 
 
-def _add_plan(api: APIRouter, command: str, plans: Plans, declarations: Declarations) -> None:
-    model, text = declarations.requests[command], declarations.details(command)
+def _add_plan_route(api: APIRouter, command: str, plans: Plans, declarations: Declarations) -> None:
+    """Add the POST route that plans `command` without running it."""
+    model = declarations.requests[command]
+    text = declarations.details(command)
 
     @api.post(f"/plans/{command}", name=f"plan_{command}", response_model=Plan, description=text)
     async def plan(body: model, request: Request) -> Response:  # type: ignore[valid-type]
         return as_json(await plans.make(command, body, request.state.user))
 
 
-def _add_runs(api: APIRouter, site: Site, plans: Plans, declarations: Declarations) -> None:
+def _add_run_routes(api: APIRouter, site: Site, plans: Plans, declarations: Declarations) -> None:
+    """Add the routes that start, list, show, cancel and follow runs."""
     results: Any = Union[(*map(declarations.result, site.acts), dict[str, Any], None)]
     with_result = create_model("RunAnswer", run=hw.RunRecord, data=results)
     streams: set[Response] = set()
@@ -163,27 +169,36 @@ def _add_runs(api: APIRouter, site: Site, plans: Plans, declarations: Declaratio
         await plans.run(run)
         if len(streams) >= STREAMS:
             raise busy(f"{STREAMS} streams are open already")
-        streams.add(response := _Stream(_events(plans, run, max(after, last_event_id)), streams.discard))
+        offset = max(after, last_event_id)
+        response = _EventStream(_server_sent_events(plans, run, offset), ended=streams.discard)
+        streams.add(response)
         return response
 
 
-async def _events(plans: Plans, run: str, offset: int) -> AsyncIterator[str]:
-    silent = 0
+async def _server_sent_events(plans: Plans, run: str, offset: int) -> AsyncIterator[str]:
+    """Yield the run's output lines from `offset` on as server-sent events, and finally an `end` event.
+
+    The last event of each batch has the next offset as its id, so that a client can resume there.
+    """
+    silent_polls = 0
     try:
-        async for lines, following in plans.follow(run, offset):
-            silent = 0 if lines else silent + 1
+        async for lines, next_offset in plans.follow(run, offset):
             if lines:
-                *earlier, last = (f"data: {json.dumps(line)}\n\n" for line in lines)
-                yield "".join((*earlier, f"id: {following}\n{last}"))
-            elif silent % _SILENT_POLLS == 0:
-                yield ":\n\n"
+                silent_polls = 0
+                events = [f"data: {json.dumps(line)}\n\n" for line in lines]
+                events[-1] = f"id: {next_offset}\n{events[-1]}"
+                yield "".join(events)
+                continue
+            silent_polls += 1
+            if silent_polls % _POLLS_PER_KEEPALIVE == 0:
+                yield ":\n\n"  # a comment, as keep-alive
     except (Denied, hw.HastewardError):
-        return  # the client asks again, and is told why
+        return  # the client reconnects, and then gets the error
     yield "event: end\ndata: {}\n\n"
 
 
-class _Stream(StreamingResponse):
-    """Calls `ended` however it ends, also if the client has gone before the first event."""
+class _EventStream(StreamingResponse):
+    """An event stream that always calls `ended`, even if the client leaves before the first event."""
 
     def __init__(self, events: AsyncIterator[str], ended: Callable[[Response], None]) -> None:
         super().__init__(events, media_type="text/event-stream", headers={"X-Accel-Buffering": "no"})

@@ -19,11 +19,11 @@ from hasteward_console.problem import Denied, denial
 from hasteward_console.rendering import page
 from hasteward_console.site import Site
 
-_TYPES = {"css": "text/css", "js": "text/javascript", "svg": "image/svg+xml"}
+_MEDIA_TYPES = {"css": "text/css", "js": "text/javascript", "svg": "image/svg+xml"}
 
 
 def application(site: Site, declarations: Declarations, logins: Logins, public_url: str) -> Guard:
-    """The whole console. The guard is outside of the framework, so no route can be reached around it."""
+    """Return the console as an ASGI application. The guard wraps FastAPI, so no route can bypass it."""
     app = FastAPI(
         title="hasteward",
         version=hw.__version__,
@@ -43,7 +43,7 @@ def application(site: Site, declarations: Declarations, logins: Logins, public_u
     app.include_router(acts(site, plans, declarations))
     app.include_router(browsing.router(site, declarations))
     for name in STATIC:
-        _add_file(app, name)
+        _add_static_file(app, name)
     for kind in (
         Denied,
         hw.HastewardError,
@@ -52,38 +52,44 @@ def application(site: Site, declarations: Declarations, logins: Logins, public_u
         ValidationError,
         Exception,
     ):
-        app.add_exception_handler(kind, _refuse_error)
-    return Guard(app, logins, public_url, _refuse)
+        app.add_exception_handler(kind, _handle_exception)
+    return Guard(app, logins, public_url, _denial_response)
 
 
-def _add_file(app: FastAPI, name: str) -> None:
-    content = (files(__package__) / "static" / name).read_bytes()
+def _add_static_file(app: FastAPI, name: str) -> None:
+    content = (files("hasteward_console") / "static" / name).read_bytes()
 
     @app.get(f"/static/{name}", include_in_schema=False)
     async def file() -> Response:
+        extension = name.split(".")[1]
         return Response(
-            content, headers={"Cache-Control": "max-age=3600"}, media_type=_TYPES[name.split(".")[1]]
+            content, headers={"Cache-Control": "max-age=3600"}, media_type=_MEDIA_TYPES[extension]
         )
 
 
-async def _refuse_error(request: Request, error: Exception) -> Response:
+async def _handle_exception(request: Request, error: Exception) -> Response:
+    """Turn an exception of a route into an error response. An unexpected one reveals no details."""
     match error:
         case Denied() | hw.HastewardError() | RequestValidationError() | ValidationError():
-            return _refuse(request, denial(error))
+            return _denial_response(request, denial(error))
         case HTTPException():
             status = HTTPStatus(error.status_code)
-            response = _refuse(request, Denied(status, f"http.{status.value}", status.phrase.lower()))
+            response = _denial_response(
+                request, Denied(status, f"http.{status.value}", status.phrase.lower())
+            )
             response.headers.update(error.headers or {})
             return response
         case _:
             hint = "the console has printed the cause; please report it"
-            return _refuse(
+            return _denial_response(
                 request, Denied(HTTPStatus.INTERNAL_SERVER_ERROR, "internal", "internal error", hint)
             )
 
 
-def _refuse(request: Request, denied: Denied) -> Response:
-    path, query = request.scope["path"], request.scope["query_string"].decode(errors="replace")
+def _denial_response(request: Request, denied: Denied) -> Response:
+    """Return the response to a denied request: JSON for the API, else the login page or an error page."""
+    path = request.scope["path"]
+    query = request.scope["query_string"].decode(errors="replace")
     if path.startswith("/api/"):
         response = api.as_json(api.Failure(denied.problem), denied.status)
     elif denied.status is HTTPStatus.UNAUTHORIZED:

@@ -8,6 +8,7 @@ import hasteward as hw
 
 
 def _setting(name: str, kind: hw.Kind, text: str, metavar: str, default: hw.Value = None) -> hw.Setting:
+    """Return a setting that can also be given as the variable HASTEWARD_<NAME>."""
     variable = f"HASTEWARD_{name.upper()}"
     return hw.Setting(name, kind, text, env=(variable,), default=default, metavar=metavar)
 
@@ -57,8 +58,8 @@ SETTINGS = (
         in_file=False,
     ),
 )
-_SHARED = {one.name: one for one in hw.CLUSTER}
-#: without flags: the commands that it starts, and those that it shows, must mean the same Kubernetes
+_SHARED = {setting.name: setting for setting in hw.CLUSTER}
+#: These have no flags, because the commands that the console starts or shows must reach the same Kubernetes.
 _ACCESS = tuple(replace(_SHARED[name], has_flag=False) for name in ("kubeconfig", "context"))
 
 
@@ -70,7 +71,7 @@ class Serve:
     command = "console"
 
     def perform(self, run: hw.Execution) -> hw.Result:
-        """Serve."""
+        """Run the web server until a signal stops it."""
         from hasteward_console.server import serve
 
         serve(self.inputs, run)

@@ -4,12 +4,13 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from typing import NamedTuple
 
 import hasteward as hw
 from hasteward_console.overview import Backup
 
 #: the most points of the chart; a phone has no more pixels
-_POINTS = 120
+_MAX_POINTS = 120
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,58 +29,84 @@ class Lane:
 
 
 def lanes(triage: hw.Json) -> list[Lane]:
-    """One lane for each branch that triage has found. Members share a lane only if the engine says so.
+    """Group the members of a triage report into lanes: the shared history, each branch, unknown members.
 
-    Engines may give two details of a member: `follows` names the member that has all its commits, and
-    `fork` the position at which its branch begins.
+    Members share a lane only if the engine says so. Engines may give two details of a member: `follows`
+    names the member that has all its commits, and `fork` the position at which its branch begins.
     """
-    members = triage["members"]
-    heads = [one for one in members if one["branch"]]
-    rest = [one for one in members if not one["branch"]]
-    found = []
+    heads = [member for member in triage["members"] if member["branch"]]
+    remaining = [member for member in triage["members"] if not member["branch"]]
+    result = []
     for head in heads:
-        behind = [one for one in rest if one["details"].get("follows") == head["member"]]
-        rest = [one for one in rest if one not in behind]
-        branch, fork = head["branch"], head["details"].get("fork") or ""
-        found.append(Lane("branch", (head, *behind), branch["text"], branch["commits"], fork))
-    # without a verdict, a member that has no branch may just not have been read
-    proven = triage["authority"] == "provable"
-    shared = [
-        one for one in rest if proven or one["details"].get("follows") or one["member"] in triage["newest"]
-    ]
+        followers = [member for member in remaining if member["details"].get("follows") == head["member"]]
+        remaining = [member for member in remaining if member not in followers]
+        branch = head["branch"]
+        fork = head["details"].get("fork") or ""
+        result.append(Lane("branch", (head, *followers), branch["text"], branch["commits"], fork))
+    shared = [member for member in remaining if _is_on_shared_history(member, triage)]
     if shared:
-        found.insert(0, Lane("shared", tuple(sorted(shared, key=lambda one: one["role"] != "primary"))))
-    return found + [Lane("unknown", (one,)) for one in rest if one not in shared]
+        primary_first = sorted(shared, key=lambda member: member["role"] != "primary")
+        result.insert(0, Lane("shared", tuple(primary_first)))
+    return result + [Lane("unknown", (member,)) for member in remaining if member not in shared]
+
+
+def _is_on_shared_history(member: hw.Json, triage: hw.Json) -> bool:
+    """Whether a member without a branch is known not to have diverged. It may just not have been read."""
+    if triage["authority"] == "provable" or member["details"].get("follows"):
+        return True
+    return member["member"] in triage["newest"]
+
+
+class ChartPoint(NamedTuple):
+    """A backup and its position in the chart. As in SVG, `y` grows downwards."""
+
+    x: float
+    y: float
+    backup: Backup
 
 
 @dataclass(frozen=True, slots=True)
 class Chart:
     """Backups, oldest first, each with its place in a square of 100 by 100. `top` is the size at its top."""
 
-    points: tuple[tuple[float, float, Backup], ...]
+    points: tuple[ChartPoint, ...]
     top: int
 
 
 def chart(backups: Sequence[Backup]) -> Chart | None:
-    """The sizes of ordinary backups, which are given newest first; None if there are fewer than two."""
-    shown = comparable(backups)[:_POINTS][::-1]
-    if not shown or not (span := shown[-1].time - shown[0].time):
+    """Return the chart of size over time, or None with fewer than two comparable backups.
+
+    `backups` are given newest first.
+    """
+    shown = comparable(backups)[:_MAX_POINTS]
+    if not shown:
         return None
-    top = max(one.size or 0 for one in shown) or 1
-    points = (
-        (
-            round(100 * ((one.time - shown[0].time) / span), 2),
-            round(100 - 100 * (one.size or 0) / top, 2),
-            one,
-        )
-        for one in shown
-    )
+    oldest_time = shown[-1].time
+    span = shown[0].time - oldest_time
+    if not span:
+        return None
+    top = max(backup.size or 0 for backup in shown) or 1
+    points = []
+    for backup in reversed(shown):
+        x = 100 * ((backup.time - oldest_time) / span)
+        y = 100 - 100 * (backup.size or 0) / top
+        points.append(ChartPoint(round(x, 2), round(y, 2), backup))
     return Chart(tuple(points), top)
 
 
 def comparable(backups: Sequence[Backup]) -> list[Backup]:
-    """Those that are like the newest one that is proven: in the same repository, with the same selection."""
-    backups = [backup for backup in backups if not backup.expires]
-    good = [one for one in backups if one.size is not None and one.state in {"proven", "verified"}]
-    whole = [one for one in good if not one.note] or good
-    return [one for one in whole if (one.repository, one.note) == (whole[0].repository, whole[0].note)]
+    """Return the proven backups whose sizes can be compared: same repository and selection as the newest.
+
+    Whole backups, which have no note, are preferred. Recovered snapshots are left out.
+    """
+    sized = [backup for backup in backups if not backup.expires and backup.size is not None]
+    proven = [backup for backup in sized if backup.state in {"proven", "verified"}]
+    candidates = [backup for backup in proven if not backup.note] or proven
+    if not candidates:
+        return []
+    newest = candidates[0]
+    return [
+        backup
+        for backup in candidates
+        if (backup.repository, backup.note) == (newest.repository, newest.note)
+    ]

@@ -15,7 +15,7 @@ from hasteward_console.problem import Denied
 from hasteward_console.site import Site
 
 #: seconds after which the form is sent without its lists
-_PATIENCE = 30
+_TIMEOUT = 30
 
 
 @dataclass(slots=True)
@@ -31,19 +31,22 @@ class FormLists:
 async def read_form_lists(
     site: Site, declarations: Declarations, source: Cluster, fields: dict[str, str]
 ) -> FormLists:
-    """Return the lists that could be read in time."""
+    """Return the backups, databases and tables for a form's pickers. What fails or is slow stays empty."""
     lists = FormLists(fields.get("repository", ""))
     # names can be typed too, and the plan tells what is wrong with them
     with contextlib.suppress(Denied, ValidationError, TimeoutError):
         contents = asked_for(site, declarations, source.key, fields)
         lists.repository = contents.repository
-        async with asyncio.timeout(_PATIENCE):
-            await _fill(lists, contents, fields.get("database", ""))
+        async with asyncio.timeout(_TIMEOUT):
+            await _fill_lists(lists, contents, fields.get("database", ""))
     return lists
 
 
-async def _fill(lists: FormLists, contents: Contents, database: str) -> None:
-    """Fill `lists` one by one, so that a failure leaves the lists that were read."""
+async def _fill_lists(lists: FormLists, contents: Contents, database: str) -> None:
+    """Read the backups, the chosen backup's listing, and the tables of the named or only database.
+
+    `lists` is filled in place, so that a failure or timeout keeps what was read until then.
+    """
     lists.series = await contents.series()
     if not contents.repository:  # no repository has a backup of the cluster
         return

@@ -11,9 +11,9 @@ from typing import ClassVar
 import hasteward as hw
 
 #: restic renews a lock every five minutes, and calls it stale after thirty
-_STALE = timedelta(minutes=30)
+_STALE_AFTER = timedelta(minutes=30)
 #: reading a lock takes a restic process
-_MOST = 10
+_MAX_LOCKS_READ = 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -45,14 +45,15 @@ class ListLocks:
     command: ClassVar[str] = "get locks"
 
     def perform(self, run: hw.Execution) -> LocksData:
-        """List them, without taking one."""
+        """Count the repository's locks and read the first ten, without taking a lock."""
         restic = run.launcher(self.repository)
 
         def listed() -> list[str]:
             return restic.run(["list", "locks", "--no-lock"], doing="listing locks").decode().split()
 
-        names, locks = listed(), []
-        for name in names[:_MOST]:
+        names = listed()
+        locks = []
+        for name in names[:_MAX_LOCKS_READ]:
             try:
                 lock = json.loads(restic.run(["cat", "lock", name, "--no-lock"], doing="reading a lock"))
             except hw.HastewardError:
@@ -61,14 +62,16 @@ class ListLocks:
                 names.remove(name)  # released meanwhile
                 continue
             time = datetime.fromisoformat(lock["time"])
-            stale = run.clock.now() - time > _STALE
+            stale = run.clock.now() - time > _STALE_AFTER
             locks.append(LockData(time, lock["exclusive"], stale, lock["hostname"], lock["pid"]))
         return LocksData(len(names), tuple(locks))
 
 
 def _text(data: LocksData, _paint: hw.Paint) -> Iterable[str]:
     for lock in data.locks:
-        kind = ("stale, " if lock.stale else "") + ("exclusive" if lock.exclusive else "shared")
+        kind = "exclusive" if lock.exclusive else "shared"
+        if lock.stale:
+            kind = f"stale, {kind}"
         yield f"{kind}: process {lock.pid} on {lock.host}, renewed {lock.time.isoformat(timespec='seconds')}"
     if data.count > len(data.locks):
         yield f"and {data.count - len(data.locks)} more"

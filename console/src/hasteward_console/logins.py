@@ -1,4 +1,4 @@
-"""Who a request is from: by a token, by the session that a token has opened, or by the word of a proxy."""
+"""Authentication: by a token, by a session that a token has opened, or by the header of a trusted proxy."""
 
 from __future__ import annotations
 
@@ -16,8 +16,8 @@ from pathlib import Path
 import hasteward as hw
 
 SESSION_SECONDS = 12 * 3600
-#: of one token; its oldest session ends when it opens another
-_SESSIONS = 50
+#: at this limit, a new session ends the token's oldest session
+_MAX_SESSIONS_PER_TOKEN = 50
 _TOKEN = re.compile(r"[!-~]{24,}")
 _NAME = re.compile(r"[!-~]{1,128}")
 
@@ -38,12 +38,12 @@ class User:
 
     @property
     def operates(self) -> bool:
-        """Whether they may plan and start runs."""
+        """Whether the user may plan and start runs."""
         return self.role is Role.OPERATE
 
 
 def digest(token: str) -> bytes:
-    """Tokens are looked up by their digest, so the time of a comparison tells nothing about them."""
+    """Return the SHA-256 by which a token is looked up, so that timing reveals nothing about the token."""
     return hashlib.sha256(token.encode(errors="replace")).digest()
 
 
@@ -52,7 +52,10 @@ def _invalid(message: str, hint: str) -> hw.InvalidInput:
 
 
 def read_tokens(path: Path) -> dict[bytes, User]:
-    """The users by the digests of their tokens. Errors never quote the file."""
+    """Parse a file of ``NAME ROLE TOKEN`` lines, and return the users by the digests of their tokens.
+
+    Errors never quote the file, because it holds secrets.
+    """
     form = "write a line NAME ROLE TOKEN for each login; ROLE is view or operate"
     try:
         text = hw.text_of(hw.read_small(path))
@@ -72,8 +75,9 @@ def read_tokens(path: Path) -> dict[bytes, User]:
                 if not _TOKEN.fullmatch(token):
                     make = "make one with: head -c 24 /dev/urandom | base64"
                     raise _invalid(f"{where}: a token needs at least 24 ASCII characters", make)
-                if users.setdefault(digest(token), user := User(name, Role(role))) is not user:
+                if digest(token) in users:
                     raise _invalid(f"{where}: an earlier line has the same token", "give each its own")
+                users[digest(token)] = User(name, Role(role))
             case _:
                 raise _invalid(f"{where} is not a login", form)
     if not users:
@@ -85,13 +89,15 @@ class TokensFile:
     """The tokens of a file as it is now. While it is invalid, nobody has a token."""
 
     def __init__(self, path: Path, warn: Callable[[str, str], None]) -> None:
-        self._path, self._warn = path, warn
+        """Raise InvalidInput if the file is invalid at the start, and warn if other users can access it."""
+        self._path = path
+        self._warn = warn
         read_tokens(path)
         if path.stat().st_mode & 0o006:
             warn("console.tokens_mode", f"others may read or write the tokens in {path}; chmod 600 {path}")
 
     def __call__(self) -> dict[bytes, User]:
-        """Read it again, so that a token that was removed is refused at once."""
+        """Return the users by token digest. The file is read each time, so a removed token fails at once."""
         try:
             return read_tokens(self._path)
         except hw.InvalidInput as error:
@@ -109,32 +115,35 @@ class Proxy:
 
     @classmethod
     def of(cls, addresses: Sequence[str], header: str, users: Sequence[str]) -> Proxy:
-        """Check the settings. Raises InvalidInput."""
+        """Build the proxy from --proxy, --proxy-header and --proxy-user, or raise InvalidInput."""
         example = "give --proxy 127.0.0.1 --proxy-user 'view:*@example.org'"
         if not addresses or not users:
             raise _invalid("--proxy and --proxy-user need each other", example)
         try:
-            networks = tuple(ip_network(one) for one in addresses)
+            networks = tuple(ip_network(address) for address in addresses)
         except ValueError as error:
             raise _invalid(f"--proxy: {error}", example) from None
-        if any(one.prefixlen == 0 for one in networks):
+        if any(network.prefixlen == 0 for network in networks):
             raise _invalid("--proxy names every address, so anybody could be anybody", example)
-        if wrong := [one for one in users if not re.fullmatch(r"(view|operate):.+", one)]:
+        if wrong := [rule for rule in users if not re.fullmatch(r"(view|operate):.+", rule)]:
             raise _invalid(f"--proxy-user {wrong[0]!r} is not view:PATTERN or operate:PATTERN", example)
-        pairs = (one.split(":", 1) for one in users)
+        pairs = (rule.split(":", 1) for rule in users)
         return cls(networks, header, tuple((Role(role), pattern) for role, pattern in pairs))
 
     def named(self, peer: str, values: Sequence[str]) -> str:
-        """The name in the header if the request comes from the proxy, else ""."""
+        """Return the user name in the header's `values` if `peer` is the proxy's address, otherwise ""."""
         # of two headers, one may be the client's own
         if len(values) != 1 or not _NAME.fullmatch(values[0]) or "," in values[0]:
             return ""
-        return values[0] if any(ip_address(peer) in one for one in self.networks) else ""
+        return values[0] if any(ip_address(peer) in network for network in self.networks) else ""
 
     def user(self, name: str) -> User | None:
-        """The user with the highest role that matches; None if none does."""
+        """Return the user with the highest role that matches; None if none does."""
         roles = {role for role, pattern in self.roles if fnmatchcase(name, pattern)}
-        return next((User(name, role) for role in (Role.OPERATE, Role.VIEW) if role in roles), None)
+        for role in (Role.OPERATE, Role.VIEW):
+            if role in roles:
+                return User(name, role)
+        return None
 
 
 class Logins:
@@ -143,25 +152,25 @@ class Logins:
     def __init__(self, tokens: Callable[[], dict[bytes, User]], proxy: Proxy | None = None) -> None:
         self.proxy = proxy
         self._tokens = tokens
-        #: the digest of its token and its end, by the digest of the session's secret
+        #: the token's digest and the expiry time, by the digest of the session's secret
         self._sessions: dict[bytes, tuple[bytes, float]] = {}
 
     def by_token(self, token: str) -> User | None:
-        """The owner of a token."""
+        """Return the owner of a token."""
         return self._tokens().get(digest(token))
 
     def by_session(self, secret: str) -> User | None:
-        """The user of a session that has not ended."""
+        """Return the session's user, or None if the session is unknown or expired, or its token removed."""
         token, end = self._sessions.get(digest(secret), (b"", 0.0))
         return self._tokens().get(token) if time.time() < end else None
 
     def open(self, token: str) -> str:
-        """The secret of a new session; "" if the token is not valid."""
+        """Open a session and return its secret, or "" if the token is not valid."""
         if self.by_token(token) is None:
             return ""
-        own = [key for key, (owner, _) in self._sessions.items() if owner == digest(token)]
-        if len(own) >= _SESSIONS:
-            del self._sessions[own[0]]
+        sessions_of_token = [key for key, (owner, _) in self._sessions.items() if owner == digest(token)]
+        if len(sessions_of_token) >= _MAX_SESSIONS_PER_TOKEN:
+            del self._sessions[sessions_of_token[0]]
         secret = secrets.token_urlsafe(32)
         self._sessions[digest(secret)] = digest(token), time.time() + SESSION_SECONDS
         return secret

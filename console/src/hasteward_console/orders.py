@@ -41,7 +41,7 @@ READS: dict[str, tuple[str, ...]] = {
 }
 #: the console does without these if their plugins are switched off
 OPTIONAL = frozenset({"accept", "discard", "get kept", "ls"})
-_OWN = {
+_DESCRIPTIONS = {
     "cluster": "The key of a cluster, from `/api/v1/overview`.",
     "repository": "The name of a repository, from `/api/v1/overview`. Default: the cluster's first.",
     "from_cluster": "Restore a backup of the cluster with this key.",
@@ -52,14 +52,14 @@ _OWN = {
     " each percent-encoded, joined by commas. For example `shop,public.orders` or `/srv/www/a%2Cb.txt`.",
     "run": "The id of the run to undo. Default: the last restore.",
 }
-_OWN_OF_COMPARE = {
+_COMPARE_DESCRIPTIONS = {
     "snapshot": "The id of a backup or a diverged snapshot, `latest` (the default) or `latest-verified`.",
     "at": "Compare a past moment, such as 14:31, instead of a snapshot.",
     "before": "Compare the moment just before this transaction of `hasteward get changes`.",
     "database": "The databases to compare. Default: all that have tables.",
     "table": "Only this table and its children.",
 }
-_FORMS = {
+_PATTERNS = {
     "gap": r"^[0-9a-f]{1,64}$",
     # it is an argument, which must not be taken for a flag
     "name": r"^[^-\x00-\x1f\x7f][^\x00-\x1f\x7f]*$",
@@ -68,12 +68,12 @@ _FORMS = {
 }
 #: the longest path, percent-encoded
 _ENTRY_LENGTH = 3 * 4096
-_TEXT = r"^[^\x00-\x1f\x7f]+$"
+_TEXT_PATTERN = r"^[^\x00-\x1f\x7f]+$"
 
 
 @dataclass(frozen=True, slots=True)
 class Order:
-    """An act whose names were looked up. `values` are by the names of the command's settings."""
+    """A validated request for an action. `values` are keyed by the names of the command's settings."""
 
     command: str
     cluster: Cluster
@@ -82,6 +82,7 @@ class Order:
 
 
 def _imported(target: Any) -> Any:
+    """Import `target` if it is a ``module:name`` string, otherwise return it unchanged."""
     return resolve_name(target) if isinstance(target, str) else target
 
 
@@ -89,7 +90,9 @@ class Declarations:
     """The commands that the console offers, as their plugins declare them."""
 
     def __init__(self, specs: Iterable[hw.CommandSpec]) -> None:
-        self.specs = {one.name: one for one in specs if one.name in ACTS or one.name in READS}
+        self.specs = {
+            declared.name: declared for declared in specs if declared.name in ACTS or declared.name in READS
+        }
         self._commands: dict[str, hw.Command] = {}
         for name, spec in self.specs.items():
             command = _imported(spec.target)
@@ -97,35 +100,45 @@ class Declarations:
         for act, (name, _flag) in FLAGGED.items():
             self.specs[act] = self.specs[name]
             self._commands[act] = _imported(self.specs[name].target)
-        self.requests = {name: self._request(name, (ACTS | READS)[name]) for name in self.specs}
+        self.requests = {name: self._request_model(name, (ACTS | READS)[name]) for name in self.specs}
 
     def settings(self, command: str) -> dict[str, hw.Setting]:
-        """The settings of a command, by name."""
-        return {one.name: one for one in self._commands[command].settings}
+        """Return the settings of a command, by name."""
+        return {setting.name: setting for setting in self._commands[command].settings}
 
     def details(self, command: str) -> str:
-        """The text of its ``--help``."""
+        """Return the description from the command's ``--help``."""
         return f"{self.specs[command].help} {self._commands[command].details}"
 
     def result(self, command: str) -> Any:
-        """The type of its `data`."""
+        """Return the type of `data` in the command's JSON answer."""
         return _imported(self._commands[command].data)
 
-    def _request(self, command: str, names: Iterable[str]) -> type[BaseModel]:
+    def _request_model(self, command: str, names: Iterable[str]) -> type[BaseModel]:
+        """Build the model that validates a request for `command`. It accepts only the fields in `names`."""
         settings = self.settings(command)
-        descriptions = _OWN | _OWN_OF_COMPARE if command == "compare" else _OWN
+        descriptions = _DESCRIPTIONS | _COMPARE_DESCRIPTIONS if command == "compare" else _DESCRIPTIONS
         fields: dict[str, Any] = {}
         for name in names:
-            longest = _ENTRY_LENGTH if name == "entry" else 512
-            text: Any = Annotated[str, StringConstraints(pattern=_FORMS.get(name, _TEXT), max_length=longest)]
-            if name == "offset":
-                text = Annotated[int, Field(ge=0, lt=2**31)]
-            if name in settings and settings[name].kind is hw.Kind.BOOLEAN:
-                text = bool
-            if name in settings and settings[name].kind is hw.Kind.LIST:
-                text = Annotated[list[text], Field(max_length=100)]
-            described = descriptions.get(name) or settings[name].help
-            required = name == "cluster" or "cluster" not in names
-            fields[name] = (text, Field(... if required else None, description=described))
+            description = descriptions.get(name) or settings[name].help
+            is_required = name == "cluster" or "cluster" not in names
+            field = Field(... if is_required else None, description=description)
+            fields[name] = (_field_type(name, settings.get(name)), field)
         config = ConfigDict(extra="forbid", alias_generator=to_camel)
-        return create_model(f"{command.rsplit(maxsplit=1)[-1].title()}Request", __config__=config, **fields)
+        last_word = command.rsplit(maxsplit=1)[-1]
+        return create_model(f"{last_word.title()}Request", __config__=config, **fields)
+
+
+def _field_type(name: str, setting: hw.Setting | None) -> Any:
+    """Return the type of a request's field, with its limits. `setting` is None if the command has none."""
+    if setting and setting.kind is hw.Kind.BOOLEAN:
+        return bool
+    max_length = _ENTRY_LENGTH if name == "entry" else 512
+    scalar: Any = Annotated[
+        str, StringConstraints(pattern=_PATTERNS.get(name, _TEXT_PATTERN), max_length=max_length)
+    ]
+    if name == "offset":
+        scalar = Annotated[int, Field(ge=0, lt=2**31)]
+    if setting and setting.kind is hw.Kind.LIST:
+        return Annotated[list[scalar], Field(max_length=100)]
+    return scalar

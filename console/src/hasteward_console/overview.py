@@ -34,12 +34,12 @@ class Reason(hw.Result):
 
     @property
     def of_health(self) -> bool:
-        """Whether it is the result of a cluster's triage."""
+        """Whether the reason comes from a cluster's triage."""
         return self.about == "health" and bool(self.cluster)
 
     @property
     def needs_triage(self) -> bool:
-        """Whether a status without a triage may miss it."""
+        """Whether a status that was read without a triage may lack this reason."""
         return self.of_health or self.about == "repair"
 
 
@@ -97,6 +97,11 @@ class Protection(hw.Result):
     repositories: tuple[str, ...] = ()
     last_native_verified: datetime | None = None
 
+    @property
+    def first_repository(self) -> str:
+        """The name of the repository with the newest backup, or "" if there is none."""
+        return self.repositories[0] if self.repositories else ""
+
 
 @dataclass(frozen=True, slots=True)
 class ScheduledTask(hw.Result):
@@ -132,29 +137,30 @@ class Cluster(hw.Result):
     tasks: tuple[ScheduledTask, ...] = ()
 
     def has_run(self, run: hw.RunRecord) -> bool:
-        """Whether the run is about it, alone or among others."""
+        """Whether the run worked on this cluster, alone or among others."""
         is_named = (run.namespace, run.cluster) == (self.namespace, self.name)
         return self.full_name in run.clusters or (is_named and run.engine in {"", self.engine})
 
     @property
     def full_name(self) -> str:
-        """As ``--from-cluster`` takes it."""
+        """ENGINE/NAMESPACE/NAME, as ``--from-cluster`` takes it."""
         return f"{self.engine}/{self.namespace}/{self.name}"
 
     @property
     def title(self) -> str:
-        """What people call it, and type to confirm."""
+        """The name that pages show and users type to confirm: the table's name, else the cluster's."""
         return self.name if self.key == self.full_name else self.key
 
     @property
     def retired(self) -> bool:
-        """Whether it is gone on purpose."""
+        """Whether the cluster was removed on purpose."""
         return self.protection.state == "retired"
 
     @property
     def unverified(self) -> bool:
-        """Whether none of its backups of 30 days was restored and compared."""
-        proven, verified = self.protection.last_proven, self.protection.last_verified
+        """Whether the cluster has backups, but passed no restore test in the 30 days before the newest."""
+        proven = self.protection.last_proven
+        verified = self.protection.last_verified
         if proven is None or self.retired:
             return False
         return verified is None or (proven - verified).days >= DAYS
@@ -189,28 +195,28 @@ class Overview(hw.Result):
 
     @property
     def other_problems(self) -> list[Problem]:
-        """Those that repeat none of `reasons`."""
-        told = tuple(reason.message for reason in self.reasons if reason.message)
-        return [problem for problem in self.problems if not problem.message.endswith(told)]
+        """The problems that do not just repeat one of `reasons`."""
+        messages = tuple(reason.message for reason in self.reasons if reason.message)
+        return [problem for problem in self.problems if not problem.message.endswith(messages)]
 
 
 def when(stamp: str | None) -> datetime | None:
-    """A time of the JSON."""
+    """Parse an ISO timestamp from a command's JSON; None if it is null or empty."""
     return datetime.fromisoformat(stamp) if stamp else None
 
 
 def parts(cluster: Mapping[str, str]) -> tuple[str, str, str]:
-    """Engine, namespace and name of a cluster of the JSON."""
+    """Return engine, namespace and name of a cluster of the JSON."""
     return cluster["engine"], cluster["namespace"], cluster["name"]
 
 
 def full_name(cluster: Mapping[str, str]) -> str:
-    """The same as one name."""
+    """Return ENGINE/NAMESPACE/NAME for a cluster in a command's JSON."""
     return "/".join(parts(cluster))
 
 
 def repository(row: hw.Json, name: str) -> Repository:
-    """A repository of ``get status --fleet`` or ``get repositories``."""
+    """Convert a repository's row of ``get status --fleet`` or ``get repositories``."""
     state = "damaged" if row["damageFound"] else row["state"]
     return Repository(
         name, row["location"], state, row["reason"], row["backups"], row["size"], when(row["checked"])
@@ -218,37 +224,43 @@ def repository(row: hw.Json, name: str) -> Repository:
 
 
 def protection(rows: Sequence[hw.Json]) -> Protection:
-    """Join the rows that ``get status --fleet`` has for one cluster, one for each repository."""
+    """Merge a cluster's rows of ``get status --fleet``, one for each repository. The worst state counts."""
     # backups that are made by hand cannot be late
-    by_hand = (one["state"] == "unknown" and one["lastProven"] and not one["schedule"] for one in rows)
-    rows = [
-        row | {"state": "unscheduled"} if is_so else row for row, is_so in zip(rows, by_hand, strict=True)
-    ]
+    rows = [row | {"state": "unscheduled"} if _is_backed_up_by_hand(row) else row for row in rows]
     worst = min(rows, key=lambda row: _STATES.index(row["state"]))
-    strips = [[day["state"] for day in row["days"]] for row in rows if row["days"]]
-    days = tuple(min(states, key=_DAY_STATES.index) for states in zip(*strips, strict=True))
-
-    def last(field: str) -> datetime | None:
-        return max(filter(None, (when(row[field]) for row in rows)), default=None)
-
-    def freshness(row: hw.Json) -> tuple[datetime, bool]:
-        # of two that are level, the original gets the next backup first
-        return when(row["lastProven"]) or datetime.min.replace(tzinfo=UTC), not row.get("copied")
-
-    rows = sorted(rows, key=freshness, reverse=True)
+    days_by_repository = [[day["state"] for day in row["days"]] for row in rows if row["days"]]
+    days = tuple(min(states, key=_DAY_STATES.index) for states in zip(*days_by_repository, strict=True))
+    if not days:
+        day_state = "none" if worst["state"] == "missing" else "unknown"
+        days = (day_state,) * DAYS
+    rows = sorted(rows, key=_freshness, reverse=True)
     return Protection(
         state=worst["state"],
         reason=worst["reason"],
-        last_proven=last("lastProven"),
-        last_verified=last("lastVerified"),
-        days=days or ("none" if worst["state"] == "missing" else "unknown",) * DAYS,
-        due=min(filter(None, (when(row["due"]) for row in rows)), default=None),
+        last_proven=max(_times_in(rows, "lastProven"), default=None),
+        last_verified=max(_times_in(rows, "lastVerified"), default=None),
+        days=days,
+        due=min(_times_in(rows, "due"), default=None),
         repositories=tuple(dict.fromkeys(row["repository"] for row in rows if row["repository"])),
     )
 
 
+def _is_backed_up_by_hand(row: hw.Json) -> bool:
+    return row["state"] == "unknown" and bool(row["lastProven"]) and not row["schedule"]
+
+
+def _times_in(rows: Sequence[hw.Json], field: str) -> list[datetime]:
+    return [datetime.fromisoformat(row[field]) for row in rows if row[field]]
+
+
+def _freshness(row: hw.Json) -> tuple[datetime, bool]:
+    """Return a sort key by the last backup. In a tie the original beats a copy: it gets new backups first."""
+    last_proven = when(row["lastProven"]) or datetime.min.replace(tzinfo=UTC)
+    return last_proven, not row.get("copied")
+
+
 def policy_tasks(policy: hw.Json | None) -> tuple[ScheduledTask, ...]:
-    """Those of a `policy` in ``get status``."""
+    """Return the scheduled tasks of a cluster's `policy` in ``get status``."""
     if policy is None:
         return ()
     source = f"policy {policy['name']}"
@@ -256,8 +268,8 @@ def policy_tasks(policy: hw.Json | None) -> tuple[ScheduledTask, ...]:
 
 
 def job_task(job: hw.ScheduledJob) -> ScheduledTask:
-    """That of a job of the configuration file."""
-    # one that has never run here may be another machine's, and its backups tell their schedule
+    """Return the scheduled task for a job of the configuration file."""
+    # a job that has never run here may be another machine's, and its backups tell their schedule
     due = job.next if job.last else None
     return ScheduledTask(
         f"job {job.name}", job.command, job.repository, job.schedule, job.zone, due, job.keeps
@@ -265,7 +277,10 @@ def job_task(job: hw.ScheduledJob) -> ScheduledTask:
 
 
 def recorded_tasks(rows: Sequence[hw.Json]) -> list[ScheduledTask]:
-    """The backups that something else schedules, by a cluster's rows of ``get status --fleet``."""
+    """Return the schedules that a cluster's backups have recorded, from its ``get status --fleet`` rows.
+
+    They show backups that are scheduled elsewhere. Copies and retired clusters are left out.
+    """
     return [
         ScheduledTask(
             "as its last backup says", "backup", row["repository"], row["schedule"], "", when(row["due"])
@@ -276,31 +291,32 @@ def recorded_tasks(rows: Sequence[hw.Json]) -> list[ScheduledTask]:
 
 
 def listed(data: hw.Json, repository: str) -> list[Backup]:
-    """The backups in an answer of ``get backups``."""
-
-    def state(one: hw.Json) -> str:
-        if one["damaged"]:
-            return "damaged"
-        if one["verdict"] in {"verified", "differs"}:
-            return str(one["verdict"])
-        return "proven" if one["proven"] else "unproven"
-
-    def note(one: hw.Json) -> str:
-        flagged = (f"{name} is incomplete" for name in one["incomplete"])
-        return ", ".join(
-            filter(None, (one["type"].removeprefix("backup"), one["reason"], *one["selection"], *flagged))
-        )
-
+    """Return the backups in an answer of ``get backups``."""
     return [
         Backup(
-            one["id"],
-            datetime.fromisoformat(one["time"]),
-            one["size"],
-            state(one),
-            repository,
-            note(one),
-            tuple(one["gaps"]),
-            when(one["expires"]),
+            id=row["id"],
+            time=datetime.fromisoformat(row["time"]),
+            size=row["size"],
+            state=_backup_state(row),
+            repository=repository,
+            note=_backup_note(row),
+            gaps=tuple(row["gaps"]),
+            expires=when(row["expires"]),
         )
-        for one in data["backups"]
+        for row in data["backups"]
     ]
+
+
+def _backup_state(row: hw.Json) -> str:
+    if row["damaged"]:
+        return "damaged"
+    if row["verdict"] in {"verified", "differs"}:
+        return str(row["verdict"])
+    return "proven" if row["proven"] else "unproven"
+
+
+def _backup_note(row: hw.Json) -> str:
+    """Describe how a snapshot differs from an ordinary, whole backup; "" if it does not."""
+    remarks = [row["type"].removeprefix("backup"), row["reason"], *row["selection"]]
+    remarks += [f"{name} is incomplete" for name in row["incomplete"]]
+    return ", ".join(remark for remark in remarks if remark)

@@ -19,17 +19,17 @@ from hasteward_console.site import Site
 
 __all__ = ["acts", "login", "views"]
 
-_PAGE = 100
-_RUNS = 100
-#: the runs among which those of one cluster are looked for
-_SEARCHED = 300
-_MEASURED = 8
+_CLUSTERS_PER_PAGE = 100
+_RUNS_SHOWN = 100
+#: how many recent runs are searched for the runs of one cluster
+_RUNS_SEARCHED = 300
+_MAX_MEASURED_REPOSITORIES = 8
 #: a browser would take ``//host`` and ``/\host`` for another site
 _OWN_PATH = re.compile(r"/(?![/\\])[!-~]*")
 
 
 def login(logins: Logins) -> APIRouter:
-    """The routes that exchange a token for a session, and end it."""
+    """Return the routes that exchange a token for a session, and end it."""
     routes = APIRouter(include_in_schema=False)
 
     @routes.get("/login")
@@ -38,11 +38,16 @@ def login(logins: Logins) -> APIRouter:
 
     @routes.post("/login")
     async def log_in(request: Request) -> Response:
+        """Exchange a token for a session cookie, and redirect to the wanted page if it is one of ours."""
         fields = await form_fields(request)
-        target = given if _OWN_PATH.fullmatch(given := fields.get("target", "")) else "/"
-        if not (secret := logins.open(fields.get("token", "").strip())):
+        target = fields.get("target", "")
+        if not _OWN_PATH.fullmatch(target):
+            target = "/"
+        secret = logins.open(fields.get("token", "").strip())
+        if not secret:
             return page(request, "login", HTTPStatus.UNAUTHORIZED, target=target, wrong=True)
-        response, secure = see(target), request.headers.get("origin", "").startswith("https:")
+        response = see(target)
+        secure = request.headers.get("origin", "").startswith("https:")
         response.set_cookie(cookie_name(request), secret, SESSION_SECONDS, secure=secure, httponly=True)
         return response
 
@@ -57,65 +62,55 @@ def login(logins: Logins) -> APIRouter:
 
 
 def views(site: Site, plans: Plans) -> APIRouter:
-    """The pages that show clusters, repositories and runs."""
+    """Return the pages that show clusters, repositories and runs."""
     routes = APIRouter(include_in_schema=False)
 
     @routes.get("/")
     async def overview(
         request: Request, q: str = "", only: str = "", start: Annotated[int, Query(ge=0)] = 0
     ) -> Response:
-        every = site.overview.clusters
+        """List the clusters that match the search text `q`, limited to the group `only`."""
+        clusters = site.overview.clusters
         groups = {
-            "trouble": [one for one in every if one.reasons],
-            "unverified": [one for one in every if one.unverified],
+            "trouble": [cluster for cluster in clusters if cluster.reasons],
+            "unverified": [cluster for cluster in clusters if cluster.unverified],
         }
-        found = [
-            one
-            for one in groups.get(only, every)
-            if q.lower() in f"{one.key} {one.full_name} {one.kind}".lower()
+        matching = [
+            cluster
+            for cluster in groups.get(only, clusters)
+            if q.lower() in f"{cluster.key} {cluster.full_name} {cluster.kind}".lower()
         ]
         commands = [site.processes.line(words) for words in site.surveys]
         values = {
             "q": q,
             "only": only,
             "start": start,
-            "step": _PAGE,
-            "pending": bool(site.outdated) or any(cluster.health.state == "pending" for cluster in every),
+            "step": _CLUSTERS_PER_PAGE,
+            "pending": bool(site.outdated) or any(cluster.health.state == "pending" for cluster in clusters),
             "local": bool(site.reads),
             "commands": commands,
         }
-        return page(request, "overview", overview=site.overview, groups=groups, found=found, **values)
+        return page(request, "overview", overview=site.overview, groups=groups, found=matching, **values)
 
     @routes.get("/cluster")
     async def cluster(request: Request, name: str, shown: Annotated[int, Query(ge=0)] = 10) -> Response:
-        found = site.cluster(name)
-        return page(request, "cluster", shown=shown, **await _runs_of(site, found), **_cluster(site, found))
+        selected = site.cluster(name)
+        return page(
+            request,
+            "cluster",
+            shown=shown,
+            **await _runs_of(site, selected),
+            **_cluster_page_values(site, selected),
+        )
 
     @routes.get("/repositories")
     async def repositories(request: Request, name: str = "") -> Response:
-        every = [one for one in site.overview.repositories if name in {"", one.name}]
-        # each takes two commands, so of many the user chooses one
-        measured = [one for one in ("stats", "get locks") if one in site.reads and len(every) <= _MEASURED]
-        found = [
-            (one, {each: site.peek(site.words(each, None, one.name)) for each in measured if one.backups})
-            for one in every
-        ]
-        # those for the first repository stand for all
-        asked = [site.words(command, None, one.name) for one, own in found[:1] for command in own]
-        commands = [site.processes.line(words) for words in (("get", "repositories"), *asked)]
-        return page(
-            request,
-            "repositories",
-            overview=site.overview,
-            found=found,
-            commands=commands,
-            local=bool(site.reads),
-        )
+        return _repositories_page(request, site, name)
 
     @routes.get("/runs")
     async def runs(request: Request) -> Response:
-        found = [(one, _cluster_of(site, one)) for one in await site.runs(_RUNS)]
-        return page(request, "runs", runs=found, command=site.runs_command())
+        rows = [(record, _cluster_of(site, record)) for record in await site.runs(_RUNS_SHOWN)]
+        return page(request, "runs", runs=rows, command=site.runs_command())
 
     @routes.get("/runs/{run}")
     async def run(request: Request, run: RunId) -> Response:
@@ -127,21 +122,46 @@ def views(site: Site, plans: Plans) -> APIRouter:
 
     @routes.post("/runs/{run}/cancel")
     async def cancel(request: Request, run: RunId) -> Response:
-        return see(f"/runs/{(await plans.cancel(run, request.state.user)).id}")
+        record = await plans.cancel(run, request.state.user)
+        return see(f"/runs/{record.id}")
 
     return routes
 
 
+def _repositories_page(request: Request, site: Site, name: str) -> Response:
+    """Render the repository called `name`, or all for "", and start reading their sizes and locks."""
+    repositories = [repository for repository in site.overview.repositories if name in {"", repository.name}]
+    queries = [command for command in ("stats", "get locks") if command in site.reads]
+    if len(repositories) > _MAX_MEASURED_REPOSITORIES:
+        queries = []  # each repository takes two commands, so among many the user has to choose one
+    rows = []
+    for repository in repositories:
+        answers = {}
+        if repository.backups:
+            answers = {query: site.peek(site.words(query, None, repository.name)) for query in queries}
+        rows.append((repository, answers))
+    commands = [site.processes.line(("get", "repositories"))]
+    if rows:
+        # the commands for the first repository serve as examples for all
+        first, answers = rows[0]
+        commands += [site.processes.line(site.words(query, None, first.name)) for query in answers]
+    return page(
+        request, "repositories", overview=site.overview, found=rows, commands=commands, local=bool(site.reads)
+    )
+
+
 async def _runs_of(site: Site, cluster: Cluster) -> dict[str, Any]:
-    """The rest of its page is of use also if the runs cannot be listed."""
+    """Return the template values for a cluster's runs. A failure to list them does not fail the page."""
     try:
-        return {"runs": list(filter(cluster.has_run, await site.runs(_SEARCHED))), "runs_problem": None}
+        return {"runs": list(filter(cluster.has_run, await site.runs(_RUNS_SEARCHED))), "runs_problem": None}
     except hw.HastewardError as error:
         return {"runs": [], "runs_problem": error}
 
 
-def _cluster(site: Site, cluster: Cluster) -> dict[str, Any]:
-    triage, listing = site.triage(cluster), site.backups(cluster)
+def _cluster_page_values(site: Site, cluster: Cluster) -> dict[str, Any]:
+    """Return the template values for a cluster's page. Commands are started, but not waited for."""
+    triage = site.triage(cluster)
+    listing = site.backups(cluster)
     chart = figures.chart(listing.backups)
     values = {
         "cluster": cluster,
@@ -152,7 +172,8 @@ def _cluster(site: Site, cluster: Cluster) -> dict[str, Any]:
         "compares_rows": site.compares_rows(cluster),
         "hint": site.hint,
         "commands": {
-            one: site.processes.line(site.words(one, cluster)) for one in ("triage", "repair", "discard")
+            command: site.processes.line(site.words(command, cluster))
+            for command in ("triage", "repair", "discard")
         },
         "triage": triage,
         "lanes": figures.lanes(triage.data) if triage and triage.data else [],
@@ -162,7 +183,8 @@ def _cluster(site: Site, cluster: Cluster) -> dict[str, Any]:
         "chart": chart,
     }
     if chart and "diff" in site.reads and all(listing.answers):
-        older, newer = chart.points[0][2], chart.points[-1][2]
+        older = chart.points[0].backup
+        newer = chart.points[-1].backup
         values["growth"] = site.peek(
             (*site.words("diff", cluster, newer.repository), older.id[:8], newer.id[:8])
         )
@@ -170,8 +192,8 @@ def _cluster(site: Site, cluster: Cluster) -> dict[str, Any]:
 
 
 def _cluster_of(site: Site, run: hw.RunRecord) -> Cluster | None:
-    """None if it is about several, or several tables could be meant."""
+    """Return the cluster that a run worked on, or None unless exactly one cluster matches."""
     if len(run.clusters) > 1:
         return None
-    found = [cluster for cluster in site.overview.clusters if cluster.has_run(run)]
-    return found[0] if len(found) == 1 else None
+    matching = [cluster for cluster in site.overview.clusters if cluster.has_run(run)]
+    return matching[0] if len(matching) == 1 else None

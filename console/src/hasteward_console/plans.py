@@ -1,4 +1,4 @@
-"""The two steps of an act: a plan, and the confirmation of exactly that plan."""
+"""The two steps of an action: a plan, and the confirmation of exactly that plan."""
 
 from __future__ import annotations
 
@@ -23,9 +23,9 @@ from hasteward_console.site import Draft, Site, require_reachable
 PLANS = 100
 RUNS = 4
 STREAMS = 32
-_VALID = timedelta(minutes=15)
+_PLAN_LIFETIME = timedelta(minutes=15)
 _POLL_SECONDS = 0.5
-_LINES = 2000
+_MAX_LINES = 2000
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,7 +59,9 @@ class Plan(hw.Result):
 
 
 @dataclass(frozen=True, slots=True)
-class _Open:
+class _PendingPlan:
+    """A plan that waits for its author's confirmation. The task `expiry` discards it when its time is up."""
+
     plan: Plan
     order: Order
     draft: Draft
@@ -72,62 +74,69 @@ class Plans:
 
     def __init__(self, site: Site) -> None:
         self._site = site
-        self._open: dict[str, _Open] = {}
+        self._pending: dict[str, _PendingPlan] = {}
         self._running: dict[str, asyncio.Task[None]] = {}
         self._drafting = 0
         self._starting = asyncio.Lock()
 
     async def make(self, command: str, request: BaseModel, user: User) -> Plan:
-        """Plan an act."""
-        order = await self._order(command, request)
-        if len(self._open) + self._drafting >= PLANS:
+        """Plan an action, and keep the plan until `user` confirms it or it expires."""
+        order = await self._resolve_request(command, request)
+        if len(self._pending) + self._drafting >= PLANS:
             raise busy(f"{PLANS} plans wait for a confirmation already")
         self._drafting += 1
         try:
-            draft = await self._site.draft(order, _who(user))
+            draft = await self._site.draft(order, _requester_name(user))
         finally:
             self._drafting -= 1
-        made = draft.plan
+        plan_json = draft.plan
         # a repair overwrites members also if no commit is lost by that
-        replaces = made["givesUp"] or command == "repair"
+        replaces_data = plan_json["givesUp"] or command == "repair"
         plan = Plan(
             id=secrets.token_hex(16),
             command=command,
             cluster=order.cluster.key,
-            title=made["title"],
-            steps=tuple(Step(one["text"], one["reversal"]) for one in made["steps"]),
-            gives_up=tuple(made["givesUp"]),
-            notes=tuple(made["notes"]),
+            title=plan_json["title"],
+            steps=tuple(Step(step["text"], step["reversal"]) for step in plan_json["steps"]),
+            gives_up=tuple(plan_json["givesUp"]),
+            notes=tuple(plan_json["notes"]),
             warnings=draft.warnings,
-            name_to_type=order.cluster.title if replaces else "",
+            name_to_type=order.cluster.title if replaces_data else "",
             command_line=draft.command_line,
-            expires=datetime.now(UTC) + _VALID,
+            expires=datetime.now(UTC) + _PLAN_LIFETIME,
             at=when(order.values.get("at")),
         )
-        self._open[plan.id] = _Open(plan, order, draft, user, asyncio.create_task(self._expire(plan.id)))
+        self._pending[plan.id] = _PendingPlan(
+            plan, order, draft, user, asyncio.create_task(self._expire(plan.id))
+        )
         return plan
 
     async def _expire(self, plan: str) -> None:
+        """Wait until the plan expires, then discard it unless it was confirmed."""
         try:
-            await asyncio.sleep(_VALID.total_seconds())
+            await asyncio.sleep(_PLAN_LIFETIME.total_seconds())
         finally:  # also when the console ends
-            if found := self._open.pop(plan, None):
-                await self._site.discard(found.draft)
+            if pending := self._pending.pop(plan, None):
+                await self._site.discard(pending.draft)
 
-    async def _order(self, command: str, request: BaseModel) -> Order:
+    async def _resolve_request(self, command: str, request: BaseModel) -> Order:
+        """Resolve the clusters, repository, point in time and entry of a request, or raise Denied."""
         values = request.model_dump(exclude_none=True)
-        cluster, repository = self._site.cluster(values.pop("cluster")), values.pop("repository", "")
+        cluster = self._site.cluster(values.pop("cluster"))
+        repository = values.pop("repository", "")
         if command != "accept":  # which only needs the repository
             require_reachable(cluster)
         self._site.require_repository(repository)
         source = self._site.cluster(values.pop("from_cluster", cluster.key))
         if source.key != cluster.key:
             values["from_cluster"] = source.full_name
-            repository = repository or next(iter(source.protection.repositories), "")
+            repository = repository or source.protection.first_repository
         zone = values.pop("zone", "")
         if "at" in values:
-            # once: `10 minutes ago` is another moment by the time of the confirmation
-            values["at"] = hw.parse_moment(values["at"], datetime.now(UTC), _zone(zone), "--at").isoformat()
+            # resolve it now: `10 minutes ago` is another moment by the time of the confirmation
+            values["at"] = hw.parse_moment(
+                values["at"], datetime.now(UTC), _parse_zone(zone), "--at"
+            ).isoformat()
         elif zone and "before" not in values:  # an empty form must not restore the latest backup
             raise refused("setting.missing", "no point in time was given")
         if entry := values.pop("entry", ""):
@@ -138,24 +147,25 @@ class Plans:
         return Order(command, cluster, repository, values)
 
     def get(self, plan: str, user: User) -> Plan:
-        """A plan of this user that is still valid."""
-        found = self._open.get(plan)
-        if found is None or found.author != user or found.plan.expires <= datetime.now(UTC):
+        """Return the pending plan with this id. Raise Denied if it is gone, expired or another user's."""
+        pending = self._pending.get(plan)
+        if pending is None or pending.author != user or pending.plan.expires <= datetime.now(UTC):
             message = "this plan was carried out already, has expired, or is not yours"
             raise Denied(HTTPStatus.NOT_FOUND, "console.no_plan", message, "look at the runs, or plan again")
-        return found.plan
+        return pending.plan
 
     async def confirm(self, plan: str, name: str, user: User) -> hw.RunRecord:
         """Start the run of a plan. A second confirmation starts nothing."""
         async with self._starting:
-            if (wanted := self.get(plan, user).name_to_type) and name != wanted:
+            wanted = self.get(plan, user).name_to_type
+            if wanted and name != wanted:
                 message = f"this plan is confirmed by the name of the cluster: {wanted}"
                 raise refused("console.name", message)
             if len(self._running) >= RUNS:
                 raise busy(f"{RUNS} runs that the console has started are not finished yet")
-            found = self._open.pop(plan)
-            found.expiry.cancel()
-            run = await self._site.start(found.order, found.draft, _who(user))
+            pending = self._pending.pop(plan)
+            pending.expiry.cancel()
+            run = await self._site.start(pending.order, pending.draft, _requester_name(user))
             self._running[run.id] = asyncio.create_task(self._await_end(run.id))
             return run
 
@@ -163,12 +173,13 @@ class Plans:
         """Ask a run to stop, unless it has ended."""
         record = await self.run(run)
         if record.state == "running":
-            record = await self._site.cancel(record, _who(user))
+            record = await self._site.cancel(record, _requester_name(user))
             if record.id not in self._running:  # so that the pages show what it has left
                 self._running[record.id] = asyncio.create_task(self._await_end(record.id))
         return record
 
     async def _await_end(self, run: str) -> None:
+        """Poll a run until it ends, so that its slot is freed and the pages are refreshed."""
         try:
             while (await self.run(run)).state == "running":  # noqa: ASYNC110  another process ends it
                 await asyncio.sleep(4 * _POLL_SECONDS)
@@ -176,7 +187,9 @@ class Plans:
             self._running.pop(run, None)
 
     async def run(self, run: str) -> hw.RunRecord:
-        """A run. Whoever learns that it has ended is shown nothing from before it."""
+        """Return a run's record. If the run has just ended, drop cached answers, so no page shows stale
+        data.
+        """
         record = await self._site.run(run)
         if record.state != "running" and run in self._running:
             del self._running[run]
@@ -184,13 +197,13 @@ class Plans:
         return record
 
     async def so_far(self, run: str) -> tuple[hw.RunRecord, list[hw.Json], int]:
-        """A run, its last lines, and the offset of the next one."""
+        """Return a run's record, its last output lines, and the offset of the next line."""
         record = await self.run(run)
         lines, offset = await self._site.lines(run, 0)
-        return record, lines[-_LINES:], offset
+        return record, lines[-_MAX_LINES:], offset
 
     async def follow(self, run: str, offset: int) -> AsyncIterator[tuple[list[hw.Json], int]]:
-        """The new lines of a run with the next offset, until it has ended. They may be none."""
+        """Yield batches of new output lines with the next offset until the run ends. A batch may be empty."""
         while True:
             # in this order, so that no line is written between the last reading and the end
             ended = (await self.run(run)).state != "running"
@@ -201,12 +214,12 @@ class Plans:
             await asyncio.sleep(0 if ended else _POLL_SECONDS)
 
 
-def _zone(name: str) -> ZoneInfo:
+def _parse_zone(name: str) -> ZoneInfo:
     try:
         return ZoneInfo(name.strip() or "UTC")
     except (KeyError, ValueError, OSError):
         raise refused("time.invalid", f"{name!r} is no time zone", "write UTC or Europe/Berlin") from None
 
 
-def _who(user: User) -> str:
+def _requester_name(user: User) -> str:
     return f"{user.name} (console)"

@@ -30,26 +30,30 @@ class Denied(Exception):
 
 
 def refused(code: str, message: str, hint: str = "") -> Denied:
-    """The refusal of something that cannot be done as things are."""
+    """Return the error (409) for something that cannot be done in the present state."""
     return Denied(HTTPStatus.CONFLICT, code, message, hint)
 
 
 def denial(error: Denied | hw.HastewardError | ValidationError | RequestValidationError) -> Denied:
-    """The refusal that an error means."""
+    """Convert an error to Denied: 409 for hasteward's errors, 422 for invalid fields."""
     if isinstance(error, Denied):
         return error
     if isinstance(error, hw.HastewardError):
         return refused(error.code, error.message, error.hint)
     # without the values: one may be a secret that was pasted by mistake
-    why = "; ".join(f"{'.'.join(map(str, fault['loc']))}: {fault['msg']}" for fault in error.errors()[:5])
+    faults = []
+    for fault in error.errors()[:5]:
+        field = ".".join(map(str, fault["loc"]))
+        faults.append(f"{field}: {fault['msg']}")
+    why = "; ".join(faults)
     return Denied(HTTPStatus.UNPROCESSABLE_ENTITY, "console.invalid", why)
 
 
 def busy(what: str) -> Denied:
-    """The refusal at a limit."""
+    """Return the error (429) for a limit that is reached."""
     return Denied(HTTPStatus.TOO_MANY_REQUESTS, "console.busy", what, "try again in a moment")
 
 
 def unknown(kind: str, name: str) -> Denied:
-    """The refusal of a name that the console does not know."""
+    """Return the error (404) for a name that the console does not know."""
     return Denied(HTTPStatus.NOT_FOUND, f"console.no_{kind}", f"there is no {kind} {name!r}")

@@ -18,18 +18,26 @@ AT_ONCE = 4
 WAITING = 64
 PATIENCE = 180.0
 #: how long an answer is shown again, in seconds
-_FRESH = 60.0
-_KEPT = 64
-_CLEANUP = 10.0
+_CACHE_SECONDS = 60.0
+_CACHE_SIZE = 64
+_CLEANUP_SECONDS = 10.0
 
 Words = tuple[str, ...]
 
 
 def flag(name: str, *values: object) -> Words:
-    """The words that set a setting, once for each value. No value can be taken for another flag."""
+    """Return the arguments ``--name value``, once for each value.
+
+    A value that starts with a dash is attached with ``=``, so that it cannot be taken for another flag.
+    """
     option = "--" + name.replace("_", "-")
-    pairs = ((f"{option}={one}",) if str(one).startswith("-") else (option, str(one)) for one in values)
-    return tuple(word for pair in pairs for word in pair)
+    words = []
+    for value in values:
+        if str(value).startswith("-"):
+            words.append(f"{option}={value}")
+        else:
+            words += [option, str(value)]
+    return tuple(words)
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,14 +58,14 @@ class Processes:
         self.common = common
         self._slots = asyncio.Semaphore(AT_ONCE)
         self._active: set[asyncio.Task[Answer]] = set()
-        self._kept: dict[Words, asyncio.Task[Answer]] = {}
+        self._cache: dict[Words, asyncio.Task[Answer]] = {}
 
     def line(self, words: Iterable[str]) -> str:
-        """The command line that a person would type."""
+        """Return the command line that a person would type."""
         return shlex.join(("hasteward", *_with_flags(words, *self.common)))
 
     def start(self, words: Words) -> asyncio.Task[Answer]:
-        """Start a command for a request. Raises Denied if too many wait."""
+        """Queue a command, and return the task with its answer. Raise Denied if too many commands wait."""
         if len(self._active) >= AT_ONCE + WAITING:
             raise busy(f"{WAITING} commands are waiting already")
 
@@ -71,52 +79,57 @@ class Processes:
         return task
 
     def recent(self, words: Words) -> asyncio.Task[Answer]:
-        """The same, unless the command runs already or has answered within the last minute."""
-        task = self._kept.pop(words, None)
-        if task is None or (task.done() and _age(task.result()) > _FRESH):
+        """Return the command's task, reusing one that still runs or has answered within the last minute."""
+        task = self._cache.pop(words, None)
+        if task is None or (task.done() and _age_seconds(task.result()) > _CACHE_SECONDS):
             task = self.start(words)
-        self._kept[words] = task
-        if len(self._kept) > _KEPT:
-            del self._kept[next(iter(self._kept))]
+        self._cache[words] = task
+        if len(self._cache) > _CACHE_SIZE:
+            least_recently_used = next(iter(self._cache))
+            del self._cache[least_recently_used]
         return task
 
     def forget(self) -> None:
-        """Something has changed, so no answer is shown again."""
-        self._kept.clear()
+        """Drop all cached answers, because something has changed."""
+        self._cache.clear()
 
     async def ask(self, words: Words, patience: float) -> Answer:
-        """Run a command now, for at most so many seconds."""
+        """Run a command now, for at most `patience` seconds. A failure becomes the answer's `problem`."""
         line = self.line(words)
         try:
             async with asyncio.timeout(patience):
-                output = await _output(_with_flags(words, *self.common, "--output", "jsonl"))
-            envelope = json.loads(output.rstrip().rpartition(b"\n")[2])
-            data, errors, warnings = envelope["data"], envelope["errors"], envelope["warnings"]
+                output = await _run_hasteward(_with_flags(words, *self.common, "--output", "jsonl"))
+            last_line = output.rstrip().rpartition(b"\n")[2]
+            envelope = json.loads(last_line)
+            data = envelope["data"]
+            errors = envelope["errors"]
+            warnings = envelope["warnings"]
         except TimeoutError:
             problem = Problem("console.timeout", f"no answer within {patience:.0f} s", line)
         except (OSError, ValueError, KeyError):
             problem = Problem("console.no_answer", "the command has ended without an answer", line)
         else:
-            first = (
-                Problem(*(errors[0][key] for key in ("code", "message", "hint"))) if data is None else None
-            )
-            told = tuple(Problem(one["code"], one["message"]) for one in warnings)
-            return Answer(line, datetime.now(UTC), data, first, told)
+            first_error = None
+            if data is None:
+                first_error = Problem(errors[0]["code"], errors[0]["message"], errors[0]["hint"])
+            warnings = tuple(Problem(warning["code"], warning["message"]) for warning in warnings)
+            return Answer(line, datetime.now(UTC), data, first_error, warnings)
         return Answer(line, datetime.now(UTC), problem=problem)
 
 
 def _with_flags(words: Iterable[str], *flags: str) -> Words:
-    """Behind ``--`` they would be arguments."""
+    """Add flags to a command, before any ``--``: behind it they would be positional arguments."""
     words = tuple(words)
     end = words.index("--") if "--" in words else len(words)
     return (*words[:end], *flags, *words[end:])
 
 
-def _age(answer: Answer) -> float:
+def _age_seconds(answer: Answer) -> float:
     return (datetime.now(UTC) - answer.time).total_seconds()
 
 
-async def _output(arguments: Sequence[str]) -> bytes:
+async def _run_hasteward(arguments: Sequence[str]) -> bytes:
+    """Run hasteward in a child process and return its stdout. If we are cancelled, stop the child."""
     # -P: a file in the working directory must not replace one of our modules
     process = await asyncio.create_subprocess_exec(
         *(sys.executable, "-P", "-m", "hasteward.cli.main", *arguments),
@@ -132,5 +145,5 @@ async def _output(arguments: Sequence[str]) -> bytes:
         while process.returncode is None:
             with contextlib.suppress(ProcessLookupError, TimeoutError):
                 process.terminate()
-                await asyncio.wait_for(process.communicate(), _CLEANUP)
+                await asyncio.wait_for(process.communicate(), _CLEANUP_SECONDS)
             await asyncio.sleep(0)

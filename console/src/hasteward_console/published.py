@@ -1,6 +1,6 @@
-"""The console beside the operator: it reads what that has published, and acts by creating its objects.
+"""The console beside the operator: it reads what the operator publishes, and acts by creating its objects.
 
-It needs no right to exec and no password, so whoever takes it over gets no dump.
+It needs neither exec privileges nor a password, so an attacker who takes it over gets no dump.
 """
 
 from __future__ import annotations
@@ -26,7 +26,8 @@ from hasteward_console.problem import Denied, Problem, refused, unknown
 from hasteward_console.processes import PATIENCE, Answer, Processes
 from hasteward_console.site import SURVEY_PATIENCE, Draft, Listing, Site, status_words
 
-_GROUP, _VERSION = "clinic.hasteward.prplanit.com", "v1alpha1"
+_GROUP = "clinic.hasteward.prplanit.com"
+_VERSION = "v1alpha1"
 _KINDS = {"backup": "DatabaseBackup", "restore": "DatabaseRestore"}
 _RESOURCES = {kind: hw.Resource(_GROUP, _VERSION, f"{name.lower()}s") for kind, name in _KINDS.items()}
 _ASKED_BY = f"{_GROUP}/asked-by"
@@ -40,9 +41,10 @@ _NO_POLICY = Protection("no-policy")
 
 
 class Published(Site):
-    """A run is an object; its id is ``KIND.NAMESPACE.NAME``."""
+    """A site whose runs are DatabaseBackup and DatabaseRestore objects, with ids ``KIND.NAMESPACE.NAME``."""
 
-    acts, reads = ("backup", "restore", "undo"), ()
+    acts = ("backup", "restore", "undo")
+    reads = ()
 
     def __init__(self, inputs: hw.Inputs, processes: Processes, declarations: Declarations) -> None:
         super().__init__(inputs, processes, (*status_words(inputs), "--published"), ("get", "repositories"))
@@ -52,12 +54,15 @@ class Published(Site):
         self._annotations: dict[str, dict[str, str]] = {}
 
     async def survey(self, *, whole: bool) -> None:
-        """Both commands only list objects."""
+        """Rebuild the overview from what the operator has published.
+
+        Both commands only list Kubernetes objects, so everything is read, whatever `whole` says.
+        """
         del whole
         status, stores = await asyncio.gather(
-            *(self.processes.ask(one, SURVEY_PATIENCE) for one in self.surveys)
+            *(self.processes.ask(words, SURVEY_PATIENCE) for words in self.surveys)
         )
-        problems = [one.problem for one in (status, stores) if one.problem]
+        problems = [answer.problem for answer in (status, stores) if answer.problem]
         if status.problem:
             # the old figures stay, with their old time
             time = self.overview.time or status.time
@@ -65,17 +70,18 @@ class Published(Site):
             return
         rows = stores.data["repositories"] if stores.data else ()
         repositories = tuple(
-            overview.repository(one, one["name"]) for one in rows if one["name"].startswith(_SCHEME)
+            overview.repository(row, row["name"]) for row in rows if row["name"].startswith(_SCHEME)
         )
         # a cluster that only the configuration file names has no object to act on
         listed = (row for row in status.data["clusters"] if row["annotations"] or not row["table"])
-        found = {overview.full_name(row["cluster"]): row for row in listed}
-        self._annotations = {key: one["annotations"] for key, one in found.items()}
+        cluster_rows = {overview.full_name(row["cluster"]): row for row in listed}
+        self._annotations = {key: row["annotations"] for key, row in cluster_rows.items()}
         reasons = verdict.reasons_in(status.data, self.processes.common)
-        by_cluster, today = verdict.by_cluster(reasons), status.time.date()
+        by_cluster = verdict.by_cluster(reasons)
+        today = status.time.date()
         self.overview = verdict.overview_of(
             status.time,
-            (_cluster(key, row, by_cluster.get(key, ()), today) for key, row in found.items()),
+            (_cluster(key, row, by_cluster.get(key, ()), today) for key, row in cluster_rows.items()),
             reasons,
             repositories=repositories,
             problems=problems,
@@ -83,8 +89,12 @@ class Published(Site):
         )
 
     def triage(self, cluster: Cluster) -> Answer:
-        """The operator publishes the report if the cluster is not healthy."""
-        text, report = self._annotations.get(cluster.key, {}).get("last-triage-report", ""), None
+        """Return the triage report in the cluster's annotation; without data if it is missing or invalid.
+
+        The operator publishes a report only if the cluster is not healthy.
+        """
+        text = self._annotations.get(cluster.key, {}).get("last-triage-report", "")
+        report = None
         with contextlib.suppress(ValueError):  # whoever may edit a cluster can write anything there
             self._report.validate_json(text)
             report = json.loads(text)
@@ -92,20 +102,25 @@ class Published(Site):
         return Answer(self.processes.line(self.words("triage", cluster)), time, report)
 
     def backups(self, cluster: Cluster) -> Listing:
-        """The last few."""
-        return Listing(_recent(self._annotations.get(cluster.key, {})))
+        """Return the few recent backups that the operator lists in the cluster's annotation."""
+        return Listing(_recent_backups(self._annotations.get(cluster.key, {})))
 
     # -- acts ----------------------------------------------------------------------------------------------
 
     async def draft(self, order: Order, asked_by: str) -> Draft:
-        """The operator plans a restore in a Job. A backup has no plan but its object."""
+        """Plan an action through Kubernetes.
+
+        A backup's object is only validated. A restore's object is created unconfirmed, and the operator plans
+        it in a Job; the object is deleted if that fails.
+        """
         kind = "backup" if order.command == "backup" else "restore"
         run = f"{kind}.{order.cluster.namespace}.console-{secrets.token_hex(5)}"
-        (resource, namespace, name), body = _address(run), _body(run, order, asked_by)
+        resource, namespace, name = _address(run)
+        body = _new_object(run, order, asked_by)
         if kind == "backup":
             await asyncio.to_thread(self._api.try_create, resource, namespace, body)
             steps = [f"create the DatabaseBackup {name}", "the operator backs up what the policy selects"]
-            plan = _plan({"title": f"back up {namespace}/{order.cluster.name}", "steps": steps})
+            plan = _plan_json({"title": f"back up {namespace}/{order.cluster.name}", "steps": steps})
             return Draft(plan, f"echo {shlex.quote(json.dumps(body))} | kubectl create -f -", (run, ""))
         created = await asyncio.to_thread(self._api.create, resource, namespace, body)
         try:
@@ -113,35 +128,37 @@ class Published(Site):
             if dropped := body["spec"].keys() - created["spec"].keys():
                 message = f"the installed DatabaseRestore has no field {min(dropped)}"
                 raise refused("console.old_crd", message, "kubectl apply --server-side -k deploy/crds")
-            status = await self._planned(run)
+            status = await self._wait_for_plan(run)
         except BaseException:
             await self._withdraw(run)
             raise
         patch = shlex.quote(json.dumps({"spec": {"confirm": status["token"]}}))
         line = f"kubectl patch databaserestore {name} -n {namespace} --type merge -p {patch}"
         warnings = tuple(Problem("plan.warning", text) for text in status["plan"].get("warnings", ()))
-        return Draft(_plan(status["plan"]), line, (run, status["token"]), warnings)
+        return Draft(_plan_json(status["plan"]), line, (run, status["token"]), warnings)
 
-    async def _planned(self, run: str) -> hw.Json:
+    async def _wait_for_plan(self, run: str) -> hw.Json:
+        """Wait until the operator has planned a restore, and return the object's status, or raise Denied."""
         status: hw.Json = {}
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(PATIENCE):
                 while status.get("phase") != "Failed":
                     await asyncio.sleep(1)
-                    status = (await self._get(run)).get("status", {})
+                    status = (await self._read_object(run)).get("status", {})
                     if status.get("phase") == "AwaitingConfirmation":
                         return status
         why = status.get("message", f"the operator has not answered within {PATIENCE:.0f} s")
         raise refused("console.not_planned", f"there is no plan: {why}")
 
     async def discard(self, draft: Draft) -> None:
-        """Its object must not wait for ever."""
-        await self._withdraw(draft.ticket[0])
+        """Delete the object of an expired plan, which would otherwise wait for ever."""
+        run, _token = draft.ticket
+        await self._withdraw(run)
 
     async def _withdraw(self, run: str) -> None:
         """Delete a plan, unless somebody has confirmed it with kubectl."""
         with contextlib.suppress(Denied, hw.HastewardError):
-            if (await self._get(run))["spec"].get("confirm") == _WAIT:
+            if (await self._read_object(run))["spec"].get("confirm") == _WAIT:
                 await asyncio.to_thread(self._api.delete, *_address(run))
 
     async def start(self, order: Order, draft: Draft, asked_by: str) -> hw.RunRecord:
@@ -150,10 +167,14 @@ class Published(Site):
         if token:
             body = await asyncio.to_thread(self._api.patch, *_address(run), {"spec": {"confirm": token}})
         else:
-            body = await asyncio.to_thread(self._api.create, *_address(run)[:2], _body(run, order, asked_by))
-        return _record(body)
+            resource, namespace, _name = _address(run)
+            body = await asyncio.to_thread(
+                self._api.create, resource, namespace, _new_object(run, order, asked_by)
+            )
+        return _run_record(body)
 
-    async def _get(self, run: str) -> hw.Json:
+    async def _read_object(self, run: str) -> hw.Json:
+        """Return a run's Kubernetes object. Raise Denied if it is missing or outside our namespace."""
         resource, namespace, name = _address(run)
         if self._namespace in {"", namespace}:
             with contextlib.suppress(hw.ApiNotFound):
@@ -163,17 +184,16 @@ class Published(Site):
     # -- runs ----------------------------------------------------------------------------------------------
 
     async def runs(self, last: int) -> list[hw.RunRecord]:
-        """The objects of both kinds, except those that are only a plan."""
-        found = [
-            _record(body)
-            for resource in _RESOURCES.values()
-            for body in await asyncio.to_thread(self._api.list, resource, self._namespace)
-            if body["spec"].get("confirm") != _WAIT and not _waits(body)
-        ]
-        return sorted(found, key=lambda one: one.begun, reverse=True)[:last]
+        """Return the `last` backups and restores, newest first, without unconfirmed plans."""
+        records = []
+        for resource in _RESOURCES.values():
+            for body in await asyncio.to_thread(self._api.list, resource, self._namespace):
+                if body["spec"].get("confirm") != _WAIT and not _awaits_confirmation(body):
+                    records.append(_run_record(body))
+        return sorted(records, key=lambda record: record.begun, reverse=True)[:last]
 
     def runs_command(self, run: str = "") -> str:
-        """Of kubectl."""
+        """Return the kubectl command that describes this run, or lists all runs for ""."""
         if run:
             resource, namespace, name = _address(run)
             return f"kubectl describe {resource.plural} {name} -n {namespace}"
@@ -181,11 +201,14 @@ class Published(Site):
         return f"kubectl get databasebackups,databaserestores {where}"
 
     async def run(self, run: str) -> hw.RunRecord:
-        """Read its object."""
-        return _record(await self._get(run))
+        """Return a run's record, read from its Kubernetes object."""
+        return _run_record(await self._read_object(run))
 
     def cancel_hint(self, run: hw.RunRecord) -> str:
-        """With its object, a run would lose its record, so that is left to a person."""
+        """Explain how to cancel a run by deleting its object.
+
+        That also deletes the run's record, so the console leaves it to a person.
+        """
         resource, namespace, name = _address(run.id)
         if run.command == "backup" and not run.stage:
             return "A backup that has started goes on, also if its object is deleted."
@@ -194,13 +217,17 @@ class Published(Site):
         return f"Deleting its object cancels it, unless it has {limit}:\n{command}"
 
     async def lines(self, run: str, offset: int) -> tuple[list[hw.Json], int]:
-        """What its status tells. The log itself is the Job's, which the console may not read."""
-        body = await self._get(run)
-        lines = _lines(_record(body), body)
+        """Return output lines made from the object's status, and the next offset.
+
+        The real log belongs to the Job, and the console may not read it.
+        """
+        body = await self._read_object(run)
+        lines = _output_lines(_run_record(body), body)
         return lines[offset:], max(offset, len(lines))
 
 
 def _address(run: str) -> tuple[hw.Resource, str, str]:
+    """Split a run id such as ``restore.prod.console-1a2b`` into resource, namespace and name."""
     match run.split(".", 2):
         case [kind, namespace, name] if kind in _RESOURCES and namespace and name.strip("."):
             return _RESOURCES[kind], namespace, name
@@ -208,45 +235,58 @@ def _address(run: str) -> tuple[hw.Resource, str, str]:
             raise unknown("run", run)
 
 
-def _body(run: str, order: Order, asked_by: str) -> hw.Json:
-    cluster, (kind, namespace, name) = order.cluster, run.split(".", 2)
-    fields = {"database": "databases", "run": "undo"}
-    spec: hw.Json = {"cluster": cluster.name, "engine": cluster.engine}
-    spec |= {"repository": order.repository.removeprefix(_SCHEME)} if order.repository else {}
-    spec |= {"undo": "latest"} if order.command == "undo" else {}
-    spec |= {"confirm": _WAIT} if kind == "restore" else {}
-    spec |= {fields.get(key, to_camel(key)): value for key, value in order.values.items()}
-    about = {"name": name, "namespace": namespace, "annotations": {_ASKED_BY: asked_by}}
-    return {"apiVersion": f"{_GROUP}/{_VERSION}", "kind": _KINDS[kind], "metadata": about, "spec": spec}
+def _new_object(run: str, order: Order, asked_by: str) -> hw.Json:
+    """Return the DatabaseBackup or DatabaseRestore for an order. A restore starts unconfirmed."""
+    kind, namespace, name = run.split(".", 2)
+    spec: hw.Json = {"cluster": order.cluster.name, "engine": order.cluster.engine}
+    if order.repository:
+        spec["repository"] = order.repository.removeprefix(_SCHEME)
+    if order.command == "undo":
+        spec["undo"] = "latest"
+    if kind == "restore":
+        spec["confirm"] = _WAIT
+    renamed_fields = {"database": "databases", "run": "undo"}
+    for setting, value in order.values.items():
+        spec[renamed_fields.get(setting, to_camel(setting))] = value
+    metadata = {"name": name, "namespace": namespace, "annotations": {_ASKED_BY: asked_by}}
+    return {"apiVersion": f"{_GROUP}/{_VERSION}", "kind": _KINDS[kind], "metadata": metadata, "spec": spec}
 
 
-def _plan(status: hw.Json) -> hw.Json:
+def _plan_json(status: hw.Json) -> hw.Json:
+    """Convert the plan in an object's status to the JSON that ``--dry-run`` gives."""
     steps = [{"text": text, "reversal": ""} for text in status.get("steps", ())]
-    replaces, notes = status.get("replaces", ()), status.get("notes", ())
+    replaces = status.get("replaces", ())
+    notes = status.get("notes", ())
     return {"title": status.get("title", ""), "steps": steps, "givesUp": replaces, "notes": notes}
 
 
-def _waits(body: hw.Json) -> bool:
-    """Whether it is only a plan. One that we have confirmed is so again if somebody has edited it."""
+def _awaits_confirmation(body: hw.Json) -> bool:
+    """Whether the operator has seen the object's current spec, and waits for a confirmation.
+
+    An object that we have confirmed waits again if somebody edits it.
+    """
     status = body.get("status", {})
     seen = status.get("observedGeneration") == body["metadata"].get("generation")
     return bool(seen and status.get("phase") == "AwaitingConfirmation")
 
 
-def _record(body: hw.Json) -> hw.RunRecord:
+def _run_record(body: hw.Json) -> hw.RunRecord:
+    """Convert a DatabaseBackup or DatabaseRestore to a run record. Awaiting confirmation counts as failed."""
     kind = body["kind"].removeprefix("Database").lower()
-    about, spec, status = body["metadata"], body["spec"], body.get("status", {})
-    phase = "Failed" if _waits(body) else status.get("phase", "Pending")
+    metadata = body["metadata"]
+    spec = body["spec"]
+    status = body.get("status", {})
+    phase = "Failed" if _awaits_confirmation(body) else status.get("phase", "Pending")
     state: Any = {"Succeeded": "done", "Failed": "failed"}.get(phase, "running")
-    begun = datetime.fromisoformat(status.get("startTime") or about["creationTimestamp"])
+    begun = datetime.fromisoformat(status.get("startTime") or metadata["creationTimestamp"])
     ended = when(status.get("completionTime"))
     return hw.RunRecord(
-        id=f"{kind}.{about['namespace']}.{about['name']}",
+        id=f"{kind}.{metadata['namespace']}.{metadata['name']}",
         command="undo" if spec.get("undo") else kind,
         engine=spec.get("engine", ""),
-        namespace=about["namespace"],
+        namespace=metadata["namespace"],
         cluster=spec.get("cluster", ""),
-        asked_by=about.get("annotations", {}).get(_ASKED_BY, ""),
+        asked_by=metadata.get("annotations", {}).get(_ASKED_BY, ""),
         begun=begun,
         state=state,
         stage=_STAGES.get(phase, ""),
@@ -255,9 +295,13 @@ def _record(body: hw.Json) -> hw.RunRecord:
     )
 
 
-def _lines(record: hw.RunRecord, body: hw.Json) -> list[hw.Json]:
-    """Lines are only ever added, so that an offset stays valid."""
-    status, kind = body.get("status", {}), record.command
+def _output_lines(record: hw.RunRecord, body: hw.Json) -> list[hw.Json]:
+    """Imitate ``--output jsonl`` from an object's status: queued, started, and the result.
+
+    Lines are only ever appended, so that a client's offset stays valid.
+    """
+    status = body.get("status", {})
+    kind = record.command
     head = {"type": "step", "command": kind, "run": record.id}
     created = f"{body['kind']} {body['metadata']['name']} waits for the operator"
     lines = [head | {"ts": body["metadata"]["creationTimestamp"], "phase": "queue", "message": created}]
@@ -277,27 +321,28 @@ def _lines(record: hw.RunRecord, body: hw.Json) -> list[hw.Json]:
     return [*lines, {"type": "result", "runId": status.get("run", ""), "errors": errors, "data": data}]
 
 
-def _recent(annotations: dict[str, str]) -> list[Backup]:
-    """None if the annotation is not as the operator writes it."""
+def _recent_backups(annotations: dict[str, str]) -> list[Backup]:
+    """Return the backups in the annotation ``recent-backups``; none if it is missing or malformed."""
     try:
         return [
             Backup(
-                str(one["snapshot"]),
-                datetime.fromisoformat(one["time"]).astimezone(UTC),
-                None if one.get("size") is None else int(one["size"]),
+                str(row["snapshot"]),
+                datetime.fromisoformat(row["time"]).astimezone(UTC),
+                None if row.get("size") is None else int(row["size"]),
                 "proven",
-                _SCHEME + one["repository"],
+                _SCHEME + row["repository"],
             )
-            for one in json.loads(annotations["recent-backups"])
+            for row in json.loads(annotations["recent-backups"])
         ]
     except (AttributeError, KeyError, TypeError, ValueError, OverflowError):
         return []
 
 
 def _cluster(key: str, row: hw.Json, reasons: Sequence[Reason], today: date) -> Cluster:
+    """Convert a row of ``get status --published`` to a cluster of the overview."""
     protection = verdict.promised(row["policy"], reasons) or _NO_POLICY
-    days = _days(row["annotations"].get("backup-days", ""), today)
-    repositories = tuple(dict.fromkeys(one.repository for one in _recent(row["annotations"])))
+    days = _parse_days(row["annotations"].get("backup-days", ""), today)
+    repositories = tuple(dict.fromkeys(backup.repository for backup in _recent_backups(row["annotations"])))
     protection = replace(protection, days=days, repositories=repositories)
     health = Health(row["state"], row["reason"], when(row["triaged"]))
     cluster = Cluster(
@@ -306,8 +351,12 @@ def _cluster(key: str, row: hw.Json, reasons: Sequence[Reason], today: date) -> 
     return replace(cluster, kind=row["kind"] or cluster.engine, tasks=overview.policy_tasks(row["policy"]))
 
 
-def _days(annotation: str, today: date) -> tuple[str, ...]:
-    """Read ``2026-12-27 pp-p``: a letter for each day up to that one."""
+def _parse_days(annotation: str, today: date) -> tuple[str, ...]:
+    """Return the backup state of each of the last 30 days, oldest first.
+
+    The annotation looks like ``2026-12-27 pp-p``: a letter for each day up to that date. Later days had no
+    backup, and earlier days are unknown.
+    """
     last, _, letters = annotation.partition(" ")
     try:
         since = min(DAYS, (today - date.fromisoformat(last)).days)

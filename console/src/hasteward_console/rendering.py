@@ -21,18 +21,19 @@ _UNPRINTABLE = re.compile("[\x00-\x08\x0b-\x1f\x7f-\x9f\u202a-\u202e\u2066-\u206
 
 
 def _printable(value: Any) -> Any:
+    """Replace control and text-direction characters in a string that a template prints."""
     # `type`: what a macro returns is a subclass that must not be escaped again
     return type(value)(_UNPRINTABLE.sub("\ufffd", value)) if isinstance(value, str) else value
 
 
 def legible(name: str) -> str:
-    """A name with escapes for what cannot be seen, so that two files do not look alike."""
+    """Return a name with escapes for what cannot be seen, so that two files do not look alike."""
     text = os.fsencode(name).decode(errors="backslashreplace")
     return "".join(letter if letter.isprintable() else ascii(letter)[1:-1] for letter in text)
 
 
 def span(seconds: float) -> str:
-    """``45 s``, ``12 min``, ``30 h``, ``3 days``."""
+    """Format a duration, as in ``45 s``, ``12 min``, ``30 h`` or ``3 days``."""
     for unit, length, least in (("days", 86400, 2), ("h", 3600, 2), ("min", 60, 1)):
         if seconds >= least * length:
             return f"{seconds // length:.0f} {unit}"
@@ -40,18 +41,20 @@ def span(seconds: float) -> str:
 
 
 def relative(time: datetime) -> str:
-    """``3 h ago``, ``in 12 min``."""
+    """Format a time relative to now, as in ``3 h ago`` or ``in 12 min``."""
     seconds = (datetime.now(UTC) - time).total_seconds()
     return f"{span(max(0, seconds))} ago" if seconds > -1 else f"in {span(-seconds)}"
 
 
 def utc(time: datetime | str, form: str = "%Y-%m-%d %H:%M UTC") -> str:
-    """Always UTC, as in the output of commands."""
-    return (datetime.fromisoformat(time) if isinstance(time, str) else time).astimezone(UTC).strftime(form)
+    """Format a time or an ISO timestamp in UTC, as the output of commands does."""
+    if isinstance(time, str):
+        time = datetime.fromisoformat(time)
+    return time.astimezone(UTC).strftime(form)
 
 
 def link(path: str, **query: object) -> str:
-    """The address of a page, without the values that are empty."""
+    """Return the address of a page, without the values that are empty."""
     given = {name: value for name, value in query.items() if value}
     return f"{path}?{urlencode(given, safe='/', errors='replace')}" if given else path
 
@@ -77,16 +80,16 @@ _TEMPLATES.globals |= {
 
 
 def page(request: Request, name: str, status: int = HTTPStatus.OK, /, **values: Any) -> Response:
-    """A page for the user of this request."""
+    """Render the template `name` with `values`, for the user of this request."""
     template = _TEMPLATES.get_template(f"{name}.html")
-    # whom a proxy has logged in, we cannot log out
+    # only a user with a session cookie can log out here, not one whom a proxy has logged in
     session = any(name.startswith("hasteward") for name in request.cookies)
     text = template.render(user=request.state.user, session=session, path=request.scope["path"], **values)
     return HTMLResponse(text, status)
 
 
 async def form_fields(request: Request) -> dict[str, str]:
-    """The fields that are not empty."""
+    """Return the non-empty fields of a submitted form."""
     return dict(parse_qsl((await request.body()).decode(errors="replace")))
 
 

@@ -12,7 +12,7 @@ from hasteward_console.problem import Denied, refused
 from hasteward_console.rendering import page
 from hasteward_console.site import Site
 
-_FIELDS = {"database": hw.Feature.SELECTION, "table": hw.Feature.TABLE, "as": hw.Feature.RENAME}
+_FEATURE_BY_FIELD = {"database": hw.Feature.SELECTION, "table": hw.Feature.TABLE, "as": hw.Feature.RENAME}
 
 
 async def restore_form(
@@ -22,14 +22,21 @@ async def restore_form(
     fields: dict[str, str],
     denied: Denied | None = None,
 ) -> Response:
-    """The form, filled with `fields`; with a zone, for a point in time. `denied` is why they were refused."""
+    """Return the restore form, filled with `fields`. With a zone, it asks for a point in time.
+
+    `denied` is why the submitted fields were refused.
+    """
     source = site.cluster(fields["fromCluster"])
     if "zone" in fields and not site.recovers(source):
         raise refused("engine.unsupported", f"{source.title} cannot be restored to a point in time")
     lists = await read_form_lists(site, declarations, source, fields)
     layout = site.layout(source)
-    offers = [name for name, feature in _FIELDS.items() if layout is None or feature in layout.features]
-    targets = [cluster for cluster in site.overview.clusters if _takes(site, cluster, source, layout)]
+    offers = [
+        name for name, feature in _FEATURE_BY_FIELD.items() if layout is None or feature in layout.features
+    ]
+    targets = [
+        cluster for cluster in site.overview.clusters if _can_restore_into(site, cluster, source, layout)
+    ]
     return page(
         request,
         "restore",
@@ -47,15 +54,23 @@ async def restore_form(
     )
 
 
-def _takes(site: Site, target: Cluster, source: Cluster, saved: hw.DumpLayout | None) -> bool:
+def _can_restore_into(
+    site: Site, target: Cluster, source: Cluster, source_layout: hw.DumpLayout | None
+) -> bool:
     """Whether `target` may take a backup of `source`. Where that is not known, the plan decides."""
     if not target.reachable or target.key == source.key:
         return target.reachable
-    own = site.layout(target)
-    if any(layout and hw.Feature.FROM_CLUSTER not in layout.features for layout in (own, saved)):
+    target_layout = site.layout(target)
+    if any(
+        layout and hw.Feature.FROM_CLUSTER not in layout.features for layout in (target_layout, source_layout)
+    ):
         return False
-    if own is None or saved is None:
+    if target_layout is None or source_layout is None:
         return True
     # files go back to the path that they had
-    elsewhere = own.selection and saved.selection and set(own.selection).isdisjoint(saved.selection)
-    return own.reads(saved.format) and not elsewhere
+    has_other_paths = (
+        target_layout.selection
+        and source_layout.selection
+        and set(target_layout.selection).isdisjoint(source_layout.selection)
+    )
+    return target_layout.reads(source_layout.format) and not has_other_paths

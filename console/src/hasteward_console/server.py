@@ -31,22 +31,28 @@ CONNECTIONS = 256
 
 
 def serve(inputs: hw.Inputs, run: hw.Execution) -> None:
-    """Raises InvalidInput before it listens."""
+    """Print the console's URL and serve until a signal comes. Invalid settings fail before it listens."""
     settings = inputs.settings
-    host, port = _address(settings.text("listen"))
+    host, port = _parse_listen_address(settings.text("listen"))
     site, guard, token = assemble(inputs, run, loopback=ip_address(host).is_loopback)
-    with _listening(host, port) as listener:
-        # where it listens on all addresses, loopback is the one that passes the guard
-        shown = "localhost" if not ip_address(host).is_loopback else f"[{host}]" if ":" in host else host
-        url = guard.public_url or f"http://{shown}:{listener.getsockname()[1]}"
+    with _listening_socket(host, port) as listener:
+        bound_port = listener.getsockname()[1]
+        url = guard.public_url or f"http://{_host_for_url(host)}:{bound_port}"
         # a browser sends no fragment, so the token is in no log
         sys.stdout.write(f"{url}/login#{token}\n" if token else f"{url}/\n")
         sys.stdout.flush()
         asyncio.run(_serve(guard, site, listener, settings.seconds("refresh")))
 
 
+def _host_for_url(listen_host: str) -> str:
+    """Return the host for the printed URL. Without a public URL, only loopback passes the guard."""
+    if not ip_address(listen_host).is_loopback:
+        return "localhost"
+    return f"[{listen_host}]" if ":" in listen_host else listen_host
+
+
 def assemble(inputs: hw.Inputs, run: hw.Execution, *, loopback: bool) -> tuple[Site, Guard, str]:
-    """The site, the application, and the token of this start; that is "" if logins are configured."""
+    """Return the site, the application, and a generated login token ("" if logins are configured)."""
     settings = inputs.settings
     url = _public_url(settings.text("public_url"))
     logins, token = _logins(inputs, run, loopback=loopback)
@@ -55,14 +61,16 @@ def assemble(inputs: hw.Inputs, run: hw.Execution, *, loopback: bool) -> tuple[S
     for command in sorted({*ACTS, *READS} - OPTIONAL - FLAGGED.keys()):
         run.plugins.require_command(command)
     declarations = Declarations(run.plugins.commands)
-    _drop_variables(declarations, run)
-    named = settings.text("config")
-    processes = Processes(flag("config", Path(named).expanduser().absolute()) if named else ())
-    site = (Published if settings.flag("published") else Local)(inputs, processes, declarations)
+    _drop_per_run_variables(declarations, run)
+    config_file = settings.text("config")
+    processes = Processes(flag("config", Path(config_file).expanduser().absolute()) if config_file else ())
+    site_class = Published if settings.flag("published") else Local
+    site = site_class(inputs, processes, declarations)
     return site, application(site, declarations, logins, url), token
 
 
-def _address(text: str) -> tuple[str, int]:
+def _parse_listen_address(text: str) -> tuple[str, int]:
+    """Split ``127.0.0.1:8095`` or ``[::1]:8095`` into IP address and port, or raise InvalidInput."""
     host, _, port = text.rpartition(":")
     with contextlib.suppress(ValueError):
         if int(port) in range(2**16):
@@ -72,21 +80,28 @@ def _address(text: str) -> tuple[str, int]:
 
 
 def _public_url(text: str) -> str:
-    """As browsers write an origin: in lower case, and without the default port."""
-    found = re.fullmatch(r"(https?)://([a-z0-9.-]+|\[[0-9a-f:]+\])(:\d+)?/?", text.lower())
-    if text and not found:
+    """Validate --public-url, and return it as browsers write an origin: lower case, no default port."""
+    match = re.fullmatch(r"(https?)://([a-z0-9.-]+|\[[0-9a-f:]+\])(:\d+)?/?", text.lower())
+    if text and not match:
         hint = "give scheme and host, such as https://backups.example.org"
         raise hw.InvalidInput(
             "--public-url is not an address without a path", hint=hint, code="setting.invalid"
         )
-    if found is None:
+    if match is None:
         return ""
-    scheme, host, port = found.groups("")
-    return f"{scheme}://{host}{'' if (scheme, port) in {('http', ':80'), ('https', ':443')} else port}"
+    scheme, host, port = match.groups("")
+    if (scheme, port) in {("http", ":80"), ("https", ":443")}:
+        port = ""
+    return f"{scheme}://{host}{port}"
 
 
 def _logins(inputs: hw.Inputs, run: hw.Execution, *, loopback: bool) -> tuple[Logins, str]:
-    settings, proxy = inputs.settings, None
+    """Return the configured logins and "", or else a login for the local user and its generated token.
+
+    Raise InvalidInput if no login is configured although other machines can connect.
+    """
+    settings = inputs.settings
+    proxy = None
     if settings.items("proxy") or settings.items("proxy_user"):
         proxy = Proxy.of(settings.items("proxy"), settings.text("proxy_header"), settings.items("proxy_user"))
     if file := settings.text("tokens_file"):
@@ -99,24 +114,30 @@ def _logins(inputs: hw.Inputs, run: hw.Execution, *, loopback: bool) -> tuple[Lo
             hint="give --tokens-file or --proxy, or listen on 127.0.0.1",
             code="console.login",
         )
-    token, name = secrets.token_urlsafe(32), str(os.getuid())
+    token = secrets.token_urlsafe(32)
+    name = str(os.getuid())
     with contextlib.suppress(KeyError, OSError):  # a container's user may have no name
         name = getpass.getuser()
     users = {digest(token): User(name, Role.OPERATE)}
     return Logins(lambda: users), token
 
 
-def _drop_variables(declarations: Declarations, run: hw.Execution) -> None:
-    """HASTEWARD_FORCE and the like are meant for one run, and all our commands would inherit them."""
-    single = (
-        one for name in declarations.specs for one in declarations.settings(name).values() if not one.in_file
-    )
-    for variable in sorted({variable for one in single for variable in one.env} | {"HASTEWARD_REPORT"}):
+def _drop_per_run_variables(declarations: Declarations, run: hw.Execution) -> None:
+    """Remove variables like HASTEWARD_FORCE from the environment, with a warning.
+
+    They are meant for a single run, but every command that the console starts would inherit them.
+    """
+    variables = {"HASTEWARD_REPORT"}
+    for command in declarations.specs:
+        for setting in declarations.settings(command).values():
+            if not setting.in_file:
+                variables.update(setting.env)
+    for variable in sorted(variables):
         if os.environ.pop(variable, None) is not None:
             run.warn("console.variable", f"{variable} is ignored: it is meant for a single run")
 
 
-def _listening(host: str, port: int) -> socket.socket:
+def _listening_socket(host: str, port: int) -> socket.socket:
     try:
         return socket.create_server((host, port), family=socket.AF_INET6 if ":" in host else socket.AF_INET)
     except OSError as error:
@@ -130,17 +151,18 @@ def _listening(host: str, port: int) -> socket.socket:
 class _Server(uvicorn.Server):
     @contextlib.contextmanager
     def capture_signals(self) -> Iterator[None]:
-        """A signal is the ordinary end. uvicorn would raise it again afterwards."""
+        """Let a signal shut the server down normally. uvicorn's own handler would raise it again."""
         for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
             if signal.getsignal(number) is not signal.SIG_IGN:
-                asyncio.get_running_loop().add_signal_handler(number, self._end)
+                asyncio.get_running_loop().add_signal_handler(number, self._request_exit)
         yield
 
-    def _end(self) -> None:
+    def _request_exit(self) -> None:
         self.should_exit = True
 
 
 async def _serve(guard: Guard, site: Site, listener: socket.socket, refresh: float) -> None:
+    """Run the HTTP server, and refresh the site's overview every `refresh` seconds meanwhile."""
     config = uvicorn.Config(
         guard,
         lifespan="off",

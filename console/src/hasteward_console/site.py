@@ -32,20 +32,24 @@ class Draft:
 
 @dataclass(frozen=True, slots=True)
 class Listing:
-    """The backups of a cluster, newest first, and the answers that they are from; None is still awaited."""
+    """A cluster's backups, newest first, and each repository's answer (None while it is awaited)."""
 
     backups: list[Backup]
     answers: list[Answer | None] = field(default_factory=list)
 
 
 def status_words(inputs: hw.Inputs) -> Words:
-    """The command for the clusters in Kubernetes that the console is to show."""
+    """Return the arguments of ``get status`` for the console's namespace, or for all namespaces."""
     namespace = inputs.settings.text("namespace")
-    return ("get", "status", *(flag("namespace", namespace) if namespace else ("--all-namespaces",)))
+    scope = flag("namespace", namespace) if namespace else ("--all-namespaces",)
+    return ("get", "status", *scope)
 
 
 def require_reachable(cluster: Cluster) -> None:
-    """A command would look for the name in Kubernetes, and might find another cluster."""
+    """Raise Denied if only the cluster's backups are known here.
+
+    A command would look for the name in Kubernetes, and might find another cluster.
+    """
     if not cluster.reachable:
         message = f"only the backups of {cluster.key} are known here, not the way to it"
         raise refused("console.unreachable", message, "add a [clusters.NAME] for it")
@@ -54,12 +58,13 @@ def require_reachable(cluster: Cluster) -> None:
 class Site(ABC):
     """Keeps the overview current. Methods that return an `Answer` never wait: None means "ask again"."""
 
-    #: the commands that it can carry out, and those that it can ask
+    #: the commands that this site can start as runs, and its read-only commands
     acts: tuple[str, ...]
     reads: tuple[str, ...]
 
     def __init__(self, inputs: hw.Inputs, processes: Processes, *surveys: Words) -> None:
-        self._inputs, self.processes = inputs, processes
+        self._inputs = inputs
+        self.processes = processes
         #: the commands that the overview is made from
         self.surveys = surveys
         self.overview = Overview()
@@ -70,7 +75,7 @@ class Site(ABC):
         self._changed = asyncio.Event()
 
     async def watch(self, every: float) -> None:
-        """Read everything again and again, and the backups also after a run."""
+        """Refresh the whole overview each `every` seconds, and in between whenever something has changed."""
         clock = asyncio.get_running_loop().time
         while True:
             await self.survey(whole=True)
@@ -83,29 +88,38 @@ class Site(ABC):
                     self.behind = self._changed.is_set()
 
     def changed(self) -> None:
-        """A run has ended."""
+        """Drop the cached answers and trigger a refresh of the overview, because a run has ended."""
         self.processes.forget()
         self.behind = True
         self._changed.set()
 
     def cluster(self, key: str) -> Cluster:
-        """The cluster that a request names."""
-        if found := next((one for one in self.overview.clusters if one.key == key), None):
-            return found
+        """Return the overview's cluster with this key, or raise Denied."""
+        for cluster in self.overview.clusters:
+            if cluster.key == key:
+                return cluster
         raise unknown("cluster", key)
 
     def layout(self, cluster: Cluster) -> hw.DumpLayout | None:
-        """Format and features of its backups, if they follow from its engine and its kind."""
+        """Return the format and features of the cluster's backups, or None if they are not known.
+
+        The cluster's options are not at hand, so this looks for the engine option that gives its kind.
+        """
         plugins = self._inputs.execution.plugins
         with contextlib.suppress(hw.HastewardError):
             engine = plugins.engine(cluster.engine)
-            choices = ({spec.name: choice} for spec in engine.options for choice in spec.choices)
-            fitting = (choice for choice in choices if plugins.kind(cluster.engine, choice) == cluster.kind)
-            return engine.layout(next(fitting, {}))
+            for spec in engine.options:
+                for choice in spec.choices:
+                    options = {spec.name: choice}
+                    if plugins.kind(cluster.engine, options) == cluster.kind:
+                        return engine.layout(options)
+            return engine.layout({})
         return None
 
     def recovers(self, cluster: Cluster) -> list[str]:
-        """How a point in time can be named for it: by "time", by "before", or not at all."""
+        """Return the cluster's targets for point-in-time recovery: "time", "before" a transaction, or
+        none.
+        """
         layout = self.layout(cluster)
         if not (cluster.reachable and layout and (layout.recovers_in_pods or self._is_on_a_host(cluster))):
             return []
@@ -121,16 +135,17 @@ class Site(ABC):
         return self._inputs.execution.plugins.engine(cluster.engine).supports("compare_rows")
 
     def _is_on_a_host(self, cluster: Cluster) -> bool:
+        """Whether the cluster runs outside Kubernetes. By default, no cluster does."""
         del cluster
         return False
 
     def require_repository(self, name: str) -> None:
         """Refuse a name that is not that of a configured repository."""
-        if name and all(one.name != name for one in self.overview.repositories):
+        if name and all(repository.name != name for repository in self.overview.repositories):
             raise unknown("repository", name)
 
     def words(self, command: str, cluster: Cluster | None = None, repository: str = "") -> Words:
-        """A command for a cluster, a repository or both."""
+        """Return the arguments that run `command` on a cluster, a repository or both."""
         words: Words = FLAGGED.get(command) or tuple(command.split())
         if cluster is not None and cluster.key != cluster.full_name:
             words += flag("cluster", cluster.key)
@@ -140,29 +155,31 @@ class Site(ABC):
         return words + (flag("backups_path", repository) if repository else ())
 
     def command(self, order: Order) -> Words:
-        """The command for an act."""
+        """Return the arguments that carry out an order. Its `run` or `name` is positional."""
         words = self.words(order.command, order.cluster, order.repository)
         for name, value in order.values.items():
             if name in {"run", "name"}:
                 words += (value,)
             elif value is True:
                 words += ("--" + name.replace("_", "-"),)
+            elif isinstance(value, list):
+                words += flag(name, *value)
             elif value is not False:
-                words += flag(name, *(value if isinstance(value, list) else [value]))
+                words += flag(name, value)
         return words
 
     def hint(self, text: str, cluster: Cluster) -> str:
-        """A hint about a cluster, with each command on a line of its own, ready to be pasted."""
+        """Return a hint about a cluster, with each command on a line of its own, ready to be pasted."""
         del cluster
         return "\n".join(hw.pasteable(self._inputs.settings, text))
 
     def peek(self, words: Words) -> Answer | None:
-        """The answer of a command that only reads. It is started if there is no recent one."""
+        """Return a recent answer of a read-only command, or start the command and return None."""
         task = self.processes.recent(words)
         return task.result() if task.done() else None
 
     async def read(self, command: str, cluster: Cluster | None, repository: str) -> Answer:
-        """The same, but wait for it."""
+        """Return a recent answer of a read-only command, or run the command and wait for it."""
         if command in {"triage", "get kept"} and cluster:
             require_reachable(cluster)
         # other requests may wait for the same answer
@@ -174,14 +191,16 @@ class Site(ABC):
 
     @abstractmethod
     def triage(self, cluster: Cluster) -> Answer | None:
-        """The report of triage. It has neither data nor a problem if there is no report."""
+        """Return the report of triage. It has neither data nor a problem if there is no report."""
 
     @abstractmethod
     def backups(self, cluster: Cluster) -> Listing:
-        """The backups of a cluster."""
+        """Return the backups of a cluster."""
 
     def kept(self, cluster: Cluster) -> Answer | None:
-        """What restores have kept in a cluster that is reachable. By default, only the command is known."""
+        """Return the former data that restores have kept. By default, the answer has only the command
+        line.
+        """
         return Answer(self.processes.line(self.words("get kept", cluster)), datetime.now(UTC))
 
     @abstractmethod
@@ -189,7 +208,7 @@ class Site(ABC):
         """Plan an act, and change no data. Raises Denied if it is refused."""
 
     async def discard(self, draft: Draft) -> None:
-        """A plan has expired. Remove what was created for it."""
+        """Remove what was created for a plan that has expired. By default, there is nothing to remove."""
         del draft
 
     @abstractmethod
@@ -198,15 +217,15 @@ class Site(ABC):
 
     @abstractmethod
     async def runs(self, last: int) -> list[hw.RunRecord]:
-        """The last runs, newest first."""
+        """Return the last runs, newest first."""
 
     @abstractmethod
     def runs_command(self, run: str = "") -> str:
-        """The command that shows a run, or lists them."""
+        """Return the command that shows a run, or lists them."""
 
     @abstractmethod
     async def run(self, run: str) -> hw.RunRecord:
-        """One run. Raises Denied if there is none."""
+        """Return the record of the run with this id, or raise Denied if there is none."""
 
     async def cancel(self, run: hw.RunRecord, asked_by: str) -> hw.RunRecord:
         """Ask a run that has not ended to stop. By default, that is refused."""
@@ -215,8 +234,8 @@ class Site(ABC):
 
     @abstractmethod
     def cancel_hint(self, run: hw.RunRecord) -> str:
-        """How a person stops a run that is not `cancellable`."""
+        """Explain how a person stops a run that is not `cancellable`."""
 
     @abstractmethod
     async def lines(self, run: str, offset: int) -> tuple[list[hw.Json], int]:
-        """The lines of ``--output jsonl`` from this offset on, and the offset of the next one."""
+        """Return the lines of ``--output jsonl`` from this offset on, and the offset of the next one."""

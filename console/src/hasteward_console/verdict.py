@@ -1,4 +1,4 @@
-"""The verdict in an answer of ``get status``. The console shows it, and judges nothing itself. No I/O."""
+"""Read the assessment in an answer of ``get status``. The console judges nothing itself. No I/O."""
 
 from __future__ import annotations
 
@@ -22,49 +22,62 @@ from hasteward_console.problem import Problem
 
 
 def reasons_in(status: hw.Json, common: Sequence[str]) -> list[Reason]:
-    """Its reasons. `common` are the flags that all our commands need."""
+    """Return the status's reasons for attention. The `common` flags are added to their next commands."""
     return [
         Reason(
             cluster=full_name(row["cluster"]) if row["cluster"] else "",
-            next=_completed(row["next"], common),
+            next=_with_common_flags(row["next"], common),
             last_good=when(row["lastGood"]),
-            **{
-                key: row[key]
-                for key in ("repository", "about", "code", "summary", "message", "hint", "unread", "gap")
-            },
+            repository=row["repository"],
+            about=row["about"],
+            code=row["code"],
+            summary=row["summary"],
+            message=row["message"],
+            hint=row["hint"],
+            unread=row["unread"],
+            gap=row["gap"],
         )
         for row in status["reasons"]
     ]
 
 
 def uncovered_in(status: hw.Json, common: Sequence[str]) -> list[Uncovered]:
-    """What no backup covers."""
+    """Return the data that no backup covers. The `common` flags are added to the next commands."""
     rows = status["uncovered"]
-    return [Uncovered(row["name"], row["message"], _completed(row["next"], common)) for row in rows]
+    return [Uncovered(row["name"], row["message"], _with_common_flags(row["next"], common)) for row in rows]
 
 
-def _completed(command: str, common: Sequence[str]) -> str:
+def _with_common_flags(command: str, common: Sequence[str]) -> str:
+    """Append the `common` flags to a hasteward command, unless it already names a configuration file."""
     is_lacking = common and command.startswith("hasteward ") and "--config" not in command
     return f"{command} {shlex.join(common)}" if is_lacking else command
 
 
 def by_cluster(reasons: Iterable[Reason]) -> Mapping[str, Sequence[Reason]]:
-    """By the full names of their clusters, each once."""
-    found = defaultdict(list)
+    """Group the reasons by the full name of their cluster, without duplicates."""
+    grouped = defaultdict(list)
     for reason in dict.fromkeys(reasons):
-        found[reason.cluster].append(reason)
-    return dict(found)
+        grouped[reason.cluster].append(reason)
+    return dict(grouped)
 
 
 def promised(policy: hw.Json | None, reasons: Sequence[Reason]) -> Protection | None:
-    """The backups of a cluster by its `policy` in ``get status``; None if none are scheduled."""
-    unkept = next((reason.message for reason in reasons if not reason.of_health), "")
-    if not policy or not (policy["name"] or policy["nextRun"] or unkept):
+    """Return a cluster's backup state by its `policy` in ``get status``; None if nothing is scheduled."""
+    backup_problem = next((reason.message for reason in reasons if not reason.of_health), "")
+    if not policy or not (policy["name"] or policy["nextRun"] or backup_problem):
         return None
     proven = when(policy["lastBackup"] or policy["lastNativeBackup"])
-    state, why = ("on-time", "") if proven else ("missing", "no backup has been made yet")
-    state, why = ("late", unkept) if unkept else (state, why)
-    verified, native = when(policy["lastVerified"]), when(policy.get("lastNativeVerified"))
+    if backup_problem:
+        state = "late"
+        why = backup_problem
+    elif proven:
+        state = "on-time"
+        why = ""
+    else:
+        state = "missing"
+        why = "no backup has been made yet"
+    verified = when(policy["lastVerified"])
+    native = when(policy.get("lastNativeVerified"))
     return Protection(state, why, proven, verified, due=when(policy["nextRun"]), last_native_verified=native)
 
 
@@ -77,20 +90,25 @@ def overview_of(
     problems: Iterable[Problem],
     uncovered: Iterable[Uncovered],
 ) -> Overview:
-    """No reason is lost: those that none of the clusters has are the overview's own."""
+    """Build the overview, worst cluster first. Reasons that no cluster shows are listed separately."""
     clusters = tuple(sorted(clusters, key=_worst_first))
     shown = {reason for cluster in clusters for reason in cluster.reasons}
     # two answers measure the free space of a repository at different moments
-    own = {
+    other_reasons = {
         (reason.cluster, reason.about, reason.code, reason.repository or reason.message): reason
         for reason in reasons
         if reason not in shown
     }.values()
-    problems = tuple(dict.fromkeys((*problems, *(_problem(reason, repositories) for reason in own))))
-    return Overview(time, clusters, repositories, problems, tuple(own), tuple(dict.fromkeys(uncovered)))
+    problems = tuple(
+        dict.fromkeys((*problems, *(_problem(reason, repositories) for reason in other_reasons)))
+    )
+    return Overview(
+        time, clusters, repositories, problems, tuple(other_reasons), tuple(dict.fromkeys(uncovered))
+    )
 
 
 def _worst_first(cluster: Cluster) -> tuple[bool | str, ...]:
+    """Return a sort key that puts the clusters with the most urgent problems first."""
     return (
         not cluster.reasons,
         all(reason.unread for reason in cluster.reasons),
@@ -104,12 +122,21 @@ def _worst_first(cluster: Cluster) -> tuple[bool | str, ...]:
 
 
 def _problem(reason: Reason, repositories: Iterable[Repository]) -> Problem:
-    """The code for a repository that is damaged or cannot be read has its state."""
-    subject = reason.cluster or (f"repository {reason.repository}" if reason.repository else reason.summary)
+    """Convert a reason to a problem. A damaged or failed repository gets the code ``repository.STATE``."""
+    if reason.cluster:
+        subject = reason.cluster
+    elif reason.repository:
+        subject = f"repository {reason.repository}"
+    else:
+        subject = reason.summary
     is_failed = any(
         repository.state == "failed" and repository.name.rpartition(":")[2] == reason.repository
         for repository in repositories
     )
-    state = {"check.damaged": "damaged", "repository.unread": "failed" if is_failed else ""}.get(reason.code)
+    state = ""
+    if reason.code == "check.damaged":
+        state = "damaged"
+    elif reason.code == "repository.unread" and is_failed:
+        state = "failed"
     code = f"repository.{state}" if state else reason.code
     return Problem(code, f"{subject}: {reason.message}", reason.next)
