@@ -43,7 +43,7 @@ def test_jobs_of_a_page_are_understood(tmp_path: Path, monkeypatch: pytest.Monke
         (tmp_path / "config.toml").write_text(block)
         settings = resolve(CATALOG.settings_of("run"), {}, os.environ, BY_NAME)
         file = Jobs(session := Session("run", settings, arguments={}))
-        entries = [file.entry(one, session, by_schedule=True) for one in file.planned()]
+        entries = [file.make_runnable(one, session, by_schedule=True) for one in file.planned()]
         assert [one.job.request for one in entries if isinstance(one.job.request, HastewardError)] == []
 
     assert shown

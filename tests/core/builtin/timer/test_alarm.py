@@ -151,11 +151,11 @@ def test_after_a_kill_it_is_well_only_when_the_job_has_ended(timer: Timer, mailb
     timer.ended(137)
     timer.ended(EXIT_STATUS="KILL", SERVICE_RESULT="oom-kill")
     timer.tick(mailbox.url)
-    assert (subjects(mailbox), timer.alarm.death()) == ([WAS_KILLED], "killed")
+    assert (subjects(mailbox), timer.alarm.recorded_failure()) == ([WAS_KILLED], "killed")
 
     timer.clock.sleep(3600)
     timer.tick(mailbox.url)
-    assert (subjects(mailbox), timer.alarm.death()) == ([WAS_KILLED, WELL], "")
+    assert (subjects(mailbox), timer.alarm.recorded_failure()) == ([WAS_KILLED, WELL], "")
 
 
 def test_a_job_that_runs_for_a_day_is_told_once_while_it_runs(

@@ -1,1 +1,3 @@
-"""The alarm: a shell script after each start of the timer, which tells people what hasteward cannot."""
+"""The alarm: a shell script that runs after each start of the timer, and notifies if hasteward itself
+cannot.
+"""

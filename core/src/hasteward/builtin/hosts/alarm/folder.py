@@ -24,8 +24,9 @@ if TYPE_CHECKING:
 SCRIPT = "alarm.sh"
 #: where sendmail is
 _SBIN = "/usr/sbin"
-_WATCH_SECONDS, _SCRIPT_SECONDS = 3600.0, 600.0
-#: what the script can find, with the subjects of its messages
+_WATCH_SECONDS = 3600.0
+_SCRIPT_SECONDS = 600.0
+#: the failures that the script detects, with the subjects of their notifications
 DEATHS = {"broken": "no backups are made", "stuck": "run has not ended for a day", "killed": "run was killed"}
 
 
@@ -37,17 +38,20 @@ class Alarm:
 
     @classmethod
     def own(cls) -> Alarm | None:
-        """That of this user, installed or not; None without a home."""
+        """Return the current user's alarm, installed or not; None if the user has no home directory."""
         folder = state_folder("alarm")
         return cls(folder) if folder else None
 
     @property
     def script(self) -> Path:
-        """What the timer runs."""
+        """The path of the script that the timer runs."""
         return self.folder / SCRIPT
 
     def install(self, config: Path, search_path: str) -> None:
-        """Write the script. What was told is kept, so that people hear when it is well again."""
+        """Write the script for the configuration file `config`, with `search_path` as its PATH.
+
+        The record of sent notifications is kept, so that the all-clear is still sent.
+        """
         (self.folder / "routes").mkdir(parents=True, exist_ok=True)
         self.folder.chmod(0o700)
         variables = {
@@ -57,21 +61,26 @@ class Alarm:
             "PATH": f"{search_path}:/usr/bin:/bin:{_SBIN}",
         }
         head = "".join(f"{name}={shlex.quote(value)}\n" for name, value in variables.items())
-        self._write(SCRIPT, f"{head}\n{Path(__file__).with_name(SCRIPT).read_text(encoding='utf-8')}")
-        self._write("config", str(config))
+        self._write_if_changed(
+            SCRIPT, f"{head}\n{Path(__file__).with_name(SCRIPT).read_text(encoding='utf-8')}"
+        )
+        self._write_if_changed("config", str(config))
         for name in ("broken", "addresses"):
             (self.folder / name).unlink(missing_ok=True)
 
     def remove(self) -> None:
-        """Delete it, with its copies of the addresses."""
+        """Delete the alarm's folder, including its copies of the notification addresses."""
         shutil.rmtree(self.folder, ignore_errors=True)
 
     def watches(self, config: Path | None) -> bool:
-        """Whether it is installed for this file."""
+        """Whether the alarm is installed for this configuration file."""
         return config is not None and self._read("config") == str(config.absolute())
 
     def set_addresses(self, settings: Settings) -> None:
-        """Follow the settings. Raises InvalidInput for a wrong address, and keeps the former ones."""
+        """Rewrite the script's route files if `notify` or `ping_url` has changed.
+
+        For an invalid address, raise InvalidInput and keep the former routes.
+        """
         notify = settings.items("notify") if "notify" in settings else ()
         ping = settings.text("ping_url") if "ping_url" in settings else ""
         digest = hashlib.sha256(ascii((notify, ping)).encode()).hexdigest()
@@ -81,25 +90,34 @@ class Alarm:
 
         wanted = routes(notify, ping)
         for name, text in wanted.items():
-            self._write(f"routes/{name}", text)
+            self._write_if_changed(f"routes/{name}", text)
         for route in self.folder.glob("routes/*"):
             if route.name not in wanted:
                 route.unlink()
-        self._write("addresses", digest)
+        self._write_if_changed("addresses", digest)
 
     def set_jobs(self, titles: Mapping[str, str]) -> None:
-        """The jobs by the names of their history files. Only backups have a title."""
-        self._write("jobs", "".join(f"{file} {' '.join(title.split())}\n" for file, title in titles.items()))
+        """Write the script's list of jobs. `titles` is keyed by history file; only backups have a title."""
+        self._write_if_changed(
+            "jobs", "".join(f"{file} {' '.join(title.split())}\n" for file, title in titles.items())
+        )
 
     def set_observed(self) -> None:
-        """The observers of this run will hear of its end. If this fails, an error is just told twice."""
+        """Leave a mark for the script that hasteward's own observers will report how this run ends.
+
+        If the mark cannot be written, an error is merely reported twice.
+        """
         with suppress(OSError):
             (self.folder / "observed").touch()
 
     @contextmanager
     def watching(self) -> Iterator[None]:
-        """Run the script each hour during the block, because systemd starts nothing until a run has ended."""
-        ended, argv = threading.Event(), ["/bin/sh", str(self.script), "0", "running"]
+        """Run the script each hour during the block, so that it notices a stuck run.
+
+        systemd starts nothing until the run has ended.
+        """
+        ended = threading.Event()
+        argv = ["/bin/sh", str(self.script), "0", "running"]
 
         def watch() -> None:
             while not ended.wait(_WATCH_SECONDS):
@@ -112,12 +130,15 @@ class Alarm:
         finally:
             ended.set()
 
-    def death(self) -> str:
-        """What the script has found: one of `DEATHS`, or ""."""
+    def recorded_failure(self) -> str:
+        """Return the failure that the script has recorded: a key of `DEATHS`, or ""."""
         return next((state for state in DEATHS if os.access(self.folder / state, os.F_OK)), "")
 
-    def lack(self) -> str:
-        """Why it would reach nobody; "" if it would. A monitor also notices a ping that does not come."""
+    def why_silent(self) -> str:
+        """Return why the alarm could notify nobody, or "" if it can.
+
+        A ping needs no curl, because its monitor also notices a ping that does not come.
+        """
         kinds = {route.suffix for route in self.folder.glob("routes/*")}
         if not kinds:
             return "notify has no address for mail, ntfy or json://"
@@ -131,7 +152,7 @@ class Alarm:
             return os.fsdecode((self.folder / name).read_bytes())
         return None
 
-    def _write(self, name: str, text: str) -> None:
+    def _write_if_changed(self, name: str, text: str) -> None:
         if text != self._read(name):
             with atomic_file(self.folder / name) as file:
                 file.write(os.fsencode(text))

@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 @hookimpl
 def named_clusters(inputs: Inputs) -> list[NamedCluster]:
-    """The labelled containers as they are now, and those that have gone."""
+    """Return a cluster for each labelled container, including those that have gone."""
     from hasteward.cli.clusters import has_containers
 
     if not has_containers(inputs.settings.file):
@@ -25,7 +25,7 @@ def named_clusters(inputs: Inputs) -> list[NamedCluster]:
 
 @hookimpl
 def commands() -> tuple[CommandSpec, ...]:
-    """Its command."""
+    """Declare ``get containers``."""
     return (
         CommandSpec(
             "get containers",

@@ -16,6 +16,7 @@ if TYPE_CHECKING:
 
 
 def _text(data: ContainersData, paint: Paint) -> Iterable[str]:
+    """Yield the table of containers, their errors, and a hint about unlabelled databases."""
     from hasteward.cli.render.hints import hint_lines
     from hasteward.cli.render.units import table
     from hasteward.domain.container import LABEL_PREFIX
@@ -23,27 +24,28 @@ def _text(data: ContainersData, paint: Paint) -> Iterable[str]:
     if not data.containers:
         yield "No container has a label of hasteward or a database."
         return
-    marks = {"running": paint.good, "excluded": paint.dim, "unlabelled": paint.warn}
+    colours = {"running": paint.good, "excluded": paint.dim, "unlabelled": paint.warn}
     rows = [
         (
-            one.name,
-            one.container,
-            one.what or "-",
-            one.policy or "-",
-            marks.get(one.state, paint.bad)(one.state),
+            row.name,
+            row.container,
+            row.what or "-",
+            row.policy or "-",
+            colours.get(row.state, paint.bad)(row.state),
         )
-        for one in data.containers
+        for row in data.containers
     ]
     yield from table(("NAME", "CONTAINER", "DATA", "POLICY", "STATE"), rows)
-    for one in data.containers:
-        if one.error:
-            yield f"{paint.bad(one.name)}: {one.error.message}"
-            yield from (f"  {mark}: {text}" for mark, text in hint_lines(one.error.hint))
-    if any(one.state == "unlabelled" for one in data.containers):
+    for row in data.containers:
+        if row.error:
+            yield f"{paint.bad(row.name)}: {row.error.message}"
+            yield from (f"  {mark}: {text}" for mark, text in hint_lines(row.error.hint))
+    if any(row.state == "unlabelled" for row in data.containers):
         yield f"An unlabelled database is not backed up; give it the label {LABEL_PREFIX}policy=default"
 
 
 def _work(inputs: Inputs) -> Work:
+    """Return the work of ``get containers``. Raise InvalidInput if no container program is configured."""
     from hasteward.builtin.hosts.containers.request import ContainersRequest
 
     if not inputs.settings.items(CONTAINERS.name):

@@ -38,28 +38,28 @@ class ContainersData(Result):
 
     @property
     def status(self) -> ExitCode:
-        """UNHEALTHY if one has an error."""
+        """UNHEALTHY if a container has an error, otherwise OK."""
         return ExitCode.UNHEALTHY if self.errors_within else ExitCode.OK
 
     @property
     def errors_within(self) -> tuple[ErrorData, ...]:
-        """Those of the containers."""
-        return tuple(one.error for one in self.containers if one.error)
+        """The errors of the containers."""
+        return tuple(container.error for container in self.containers if container.error)
 
 
 @dataclass(frozen=True, slots=True)
 class ContainersRequest:
-    """List those of the program that the environment or `file` names."""
+    """List the containers of the program that the environment or `file` names."""
 
     command: ClassVar[str] = "get containers"
     file: ConfigFile
 
     def perform(self, run: Execution) -> ContainersData:
-        """List them."""
-        return ContainersData(tuple(map(_data, Containers(self.file, run).seen())))
+        """Return the labelled containers, those that have gone, and unlabelled databases."""
+        return ContainersData(tuple(map(_container_data, Containers(self.file, run).seen())))
 
 
-def _data(seen: Seen) -> ContainerData:
+def _container_data(seen: Seen) -> ContainerData:
     policy, problem = (seen.table.policy, seen.table.problem) if seen.table else ("", None)
     error = error_data(problem) if problem else None
     return ContainerData(seen.name, seen.container, seen.what, policy, seen.state, error)

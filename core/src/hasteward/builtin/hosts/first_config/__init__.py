@@ -13,7 +13,7 @@ if TYPE_CHECKING:
 
 @hookimpl
 def evidence(inputs: Inputs) -> list[Evidence]:
-    """The servers and the containers' data that no backup covers."""
+    """Report the servers and container data on this machine that no backup covers."""
     from hasteward.builtin.hosts.first_config.uncovered import uncovered
     from hasteward.scheduling.evidence import Evidence
 
@@ -23,7 +23,7 @@ def evidence(inputs: Inputs) -> list[Evidence]:
 
 @hookimpl
 def commands() -> tuple[CommandSpec, ...]:
-    """Its command."""
+    """Declare ``config init``."""
     return (
         CommandSpec(
             "config init",

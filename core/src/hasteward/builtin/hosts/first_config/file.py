@@ -16,8 +16,8 @@ from hasteward.ports.request import ClusterRequest
 #: a parsed file, or one of its tables; None stands for a value that was not saved
 Document = dict[str, Any]
 
-#: without these, a table would take the value at the top of the file, or lead to this machine
-_PLACES = ("via", "backups_path")
+#: never commented out: the table would then inherit the top-level value, or point to this machine
+_LOCATION_KEYS = ("via", "backups_path")
 _LONGEST_NAME = 58  # of the 63 characters, the rest is for a number
 _CONTAINERS = f"""
 # Containers with the label {LABEL_PREFIX}policy are backed up too: hasteward get containers"""
@@ -46,10 +46,15 @@ _CHECK = """
 
 
 def table_name(wanted: str, taken: Collection[str]) -> str:
-    """A cluster's name that resembles `wanted`, and is not taken."""
-    name = re.sub("[^a-z0-9]+", "-", wanted.lower())[-_LONGEST_NAME:].strip("-") or "data"
-    numbered = (f"{name}-{number}" for number in range(2, len(taken) + 2))
-    return next(one for one in (name, *numbered) if one not in taken)
+    """Return a valid cluster name that resembles `wanted`, with ``-2``, ``-3``, ... if it is taken."""
+    slug = re.sub("[^a-z0-9]+", "-", wanted.lower())
+    base = slug[-_LONGEST_NAME:].strip("-") or "data"
+    name = base
+    number = 1
+    while name in taken:
+        number += 1
+        name = f"{base}-{number}"
+    return name
 
 
 def text_of(
@@ -60,44 +65,59 @@ def text_of(
     *,
     append_only: bool = False,
 ) -> str:
-    """The file, with the repository's `values` and a table for each cluster, below its comment."""
+    """Return a first configuration file: the repository's `values`, default jobs, and the clusters.
+
+    Each cluster comes with the comment for its table. An `append_only` repository gets no prune job.
+    """
     lines = ["# Keep a copy of the password elsewhere: without it, no backup can be read."]
     lines += assignments(values)
-    lines += [_CONTAINERS, *assignments({"containers": containers})] if containers else []
-    lines += [_MAIL, *assignments({"notify": (mail,)} if mail else {}), _SCHEDULE]
+    if containers:
+        lines.append(_CONTAINERS)
+        lines += assignments({"containers": containers})
+    lines.append(_MAIL)
+    if mail:
+        lines += assignments({"notify": (mail,)})
+    lines.append(_SCHEDULE)
     lines += [_NO_PRUNE if append_only else _PRUNE, _CHECK]
     for request, comment in clusters:
-        cluster, via = request.cluster, shlex.join(request.via.prefix if request.via else ())
+        cluster = request.cluster
+        via = shlex.join(request.via.prefix if request.via else ())
         # the namespace is written down, so that a new name of the host does not begin a new series
         table = {"engine": cluster.engine, "namespace": cluster.namespace, "via": via, **request.options}
-        printable = "".join(one if one.isprintable() else "?" for one in comment)
+        printable = "".join(character if character.isprintable() else "?" for character in comment)
         lines += ["", f"# {printable}", f"[clusters.{cluster.name}]", *assignments(table)]
     return "\n".join(lines) + "\n"
 
 
 def sections(document: Document) -> Iterator[tuple[str, Document]]:
-    """The top of a file and its tables, each with its heading."""
+    """Yield the top level of a file with the heading "", then each table with one like ``[clusters.db]``."""
     yield "", document
     for kind in TABLES:
         for name, table in document.get(kind, {}).items():
-            yield f"[{kind}.{name if re.fullmatch('[A-Za-z0-9_-]+', name) else literal(name)}]", table
+            key = name if re.fullmatch("[A-Za-z0-9_-]+", name) else literal(name)
+            yield f"[{kind}.{key}]", table
 
 
 def toml_of(document: Document, shown: Callable[[str, Value], Value]) -> str:
-    """The file. A value that was not saved becomes a comment."""
+    """Return a document as TOML, with each value passed through `shown`, which may mask it.
+
+    A value that was not saved gets a placeholder, which is commented out unless it is a location.
+    """
     lines = []
     for heading, values in sections(document):
-        lines += ["", heading] if heading else []
+        if heading:
+            lines += ["", heading]
         for key, value in values.items():
             if value is None:
-                lines.append(f'{"" if key in _PLACES else "# "}{key} = "/not/saved"   # it may hold a secret')
+                placeholder = f'{key} = "/not/saved"   # it may hold a secret'
+                lines.append(placeholder if key in _LOCATION_KEYS else f"# {placeholder}")
             elif heading or key not in TABLES:
                 lines += assignments({key: shown(key, value)})
     return "\n".join(lines) + "\n"
 
 
 def literal(value: Value) -> str:
-    """Return a value as TOML on one line, such as ``["a", "b"]``. Raise InvalidInput if TOML has no such value."""
+    """Return a value as TOML on one line, such as ``["a", "b"]``. Raise InvalidInput if it contains None."""
     import tomlkit  # late, because ``get status`` imports this module too
 
     try:
@@ -118,7 +138,7 @@ def _portable_escape(escape: re.Match[str]) -> str:
 
 
 def assignments(values: Mapping[str, Value]) -> Iterator[str]:
-    """A line of TOML for each value."""
+    """Yield a TOML line ``key = value`` for each value. Raise InvalidInput if one is not UTF-8."""
     for key, value in values.items():
         text = literal(value)
         if re.search("[\ud800-\udfff]", text):

@@ -1,4 +1,4 @@
-"""The configuration that a host had: as its backups have saved it, or as far as they tell."""
+"""The configuration that a host had: as saved in its backups, or else reconstructed from them."""
 
 from __future__ import annotations
 
@@ -31,6 +31,7 @@ if TYPE_CHECKING:
     from hasteward.builtin.hosts.first_config.hosts import BackedUpHost
     from hasteward.domain.manifest import Manifest
     from hasteward.domain.snapshot import Snapshot, SnapshotEntry
+    from hasteward.ports.discovery import LocalCluster
     from hasteward.ports.repository import Repository
 
 
@@ -43,23 +44,23 @@ class LastBackup:
     fuller: Snapshot | None = None
 
     def lacks(self, other: Snapshot) -> tuple[str, ...]:
-        """What this backup leaves out, and the other backup does not."""
+        """Return what this backup leaves out, and the other backup does not."""
         wanted = SnapshotFilter(excluded=other.excluded, selected=Selection.of(other.selection))
         return wanted.misses(self.snapshot)
 
     @property
     def cluster(self) -> ClusterRef:
-        """Whose it is."""
+        """The cluster that was backed up."""
         return ClusterRef(self.manifest.engine, self.manifest.namespace, self.manifest.cluster)
 
     @property
     def saved(self) -> Document:
-        """See `Manifest.configuration`."""
+        """The configuration that was saved with the backup (`Manifest.configuration`); empty if none was."""
         return dict(self.manifest.configuration or {})
 
     @property
     def about(self) -> str:
-        """What has to be installed for it, and how old it is."""
+        """A short description: the server version or the selection, and the time of the backup."""
         version = self.manifest.server_version
         what = f"version {version}" if version else some_of(self.snapshot.selection)
         return f"{what or self.manifest.member}, saved {self.snapshot.time:%Y-%m-%d %H:%M} UTC"
@@ -67,9 +68,11 @@ class LastBackup:
 
 @dataclass(slots=True)
 class FormerConfig:
-    """`backups` are by the name after ``-c``; the `unplaced` ones have no table, for lack of a server.
-    `repository` is the table of the repository that was read, "" for the top of the file, and None if it
-    holds copies.
+    """A host's recovered configuration, with the last backup of each cluster.
+
+    `backups` are keyed by the name after ``-c``. The `unplaced` backups have no table, because no server was
+    found for them. `repository` names the table of the repository that was read: "" for the top of the file,
+    and None if it holds copies.
     """
 
     document: Document
@@ -80,12 +83,12 @@ class FormerConfig:
 
     @property
     def tables(self) -> dict[str, Document]:
-        """Those of the clusters."""
+        """The document's ``[clusters.NAME]`` tables by name. Changing them changes the document."""
         tables: dict[str, Document] = self.document.setdefault("clusters", {})
         return tables
 
     def add(self, backup: LastBackup, values: Document) -> None:
-        """A table for a cluster that had none."""
+        """Add a table with `values` for the backup's cluster, under another name if its own is taken."""
         cluster = backup.cluster
         name = table_name(cluster.name, self.tables) if cluster.name in self.tables else cluster.name
         renamed = {} if name == cluster.name else {"cluster": cluster.name}
@@ -98,27 +101,52 @@ class FormerConfig:
 def former_config(
     run: Execution, repository: Repository, host: BackedUpHost, known: Mapping[str, Setting]
 ) -> FormerConfig:
-    """Starts no program that the repository names."""
-    backups = []
-    for entry, *others in host.clusters:
-        selections = run.plugins.engine(entry.snapshot.tags.engine).info.selections
-        snapshot = with_selection(repository, entry, selections).snapshot
-        manifest = read_manifest(repository, entry)
-        if manifest.configuration and not is_usable(manifest.configuration, known):
-            run.warn("config.broken", f"snapshot {snapshot.short_id} holds an invalid configuration")
-            manifest = replace(manifest, configuration=None)
-        backup = LastBackup(snapshot, manifest)
-        # a backup with gaps is not named by its id, which would skip the checks of ``latest``
-        fuller = None if entry.gaps else _fuller_backup(backup, others)
-        backups.append(replace(backup, fuller=fuller))
+    """Rebuild a host's configuration from its backups, with default jobs if it had none.
+
+    The repository is not trusted, so no program that it names is started.
+    """
+    backups = [_last_backup(run, repository, entries, known) for entries in host.clusters]
     source = next((backup for backup in backups if backup.saved.get("file")), None)
     former = FormerConfig(copy.deepcopy(source.saved["file"]) if source else {})
     if source and ("backups_path" in former.document or "repositories" in former.document):
         former.repository = None if source.snapshot.copied else source.saved["repository"]
+    _assign_backups(run, former, backups, host.name)
+    for entries in host.clusters:
+        former.notes += _other_selections(entries)
+    former.notes += (f"{name} is backed up by {other} now" for name, other in host.moved.items())
+    if not former.document.get("jobs"):
+        if schedule := tag_text(backups[0].snapshot.tags.schedule):
+            former.document["default_schedule"] = schedule
+        former.document["jobs"] = {"backup": {}, "verify": {}, "check": {}}
+    return former
+
+
+def _last_backup(
+    run: Execution, repository: Repository, entries: Sequence[SnapshotEntry], known: Mapping[str, Setting]
+) -> LastBackup:
+    """Read the first of a cluster's backups. An invalid saved configuration is dropped with a warning."""
+    entry, *others = entries
+    selections = run.plugins.engine(entry.snapshot.tags.engine).info.selections
+    snapshot = with_selection(repository, entry, selections).snapshot
+    manifest = read_manifest(repository, entry)
+    if manifest.configuration and not is_usable(manifest.configuration, known):
+        run.warn("config.broken", f"snapshot {snapshot.short_id} holds an invalid configuration")
+        manifest = replace(manifest, configuration=None)
+    backup = LastBackup(snapshot, manifest)
+    if entry.gaps:
+        # a backup with gaps is not named by its id, which would skip the checks of ``latest``
+        return backup
+    return replace(backup, fuller=_fuller_backup(backup, others))
+
+
+def _assign_backups(run: Execution, former: FormerConfig, backups: Sequence[LastBackup], host: str) -> None:
+    """Give each backup its cluster in `former`, adding a table if needed, or note that it has none."""
     has_clusters = bool(former.tables or "containers" in former.document)
-    _match_tables(former, backups, host.name)
+    _match_tables(former, backups, host)
     unknown = []
-    for backup in (backup for backup in backups if backup not in former.backups.values()):
+    for backup in backups:
+        if backup in former.backups.values():
+            continue
         saved = backup.saved
         if saved.get("cluster"):
             former.add(backup, saved["cluster"])
@@ -131,17 +159,10 @@ def former_config(
     if unknown:
         former.notes.append("without a saved configuration, this one is made from what runs here")
         _reconstruct(run, former, unknown)
-    former.notes += (note for own in host.clusters for note in _other_selections(own))
-    former.notes += (f"{name} is backed up by {other} now" for name, other in host.moved.items())
-    if not former.document.get("jobs"):
-        schedule = tag_text(backups[0].snapshot.tags.schedule)
-        former.document |= {"default_schedule": schedule} if schedule else {}
-        former.document["jobs"] = {"backup": {}, "verify": {}, "check": {}}
-    return former
 
 
 def _fuller_backup(newest: LastBackup, older: Sequence[SnapshotEntry]) -> Snapshot | None:
-    """The last backup with rows or files that the newest backup excludes.
+    """Return the last backup with rows or files that the newest backup excludes.
 
     None if the newest backup lacks whole databases or directories: then ``latest`` has to choose.
     """
@@ -156,11 +177,12 @@ def _fuller_backup(newest: LastBackup, older: Sequence[SnapshotEntry]) -> Snapsh
 
 
 def _included(snapshot: Snapshot) -> set[str]:
+    """Return the names that the snapshot's selection includes, without its exclusions."""
     return {name for name in snapshot.selection if not name.startswith(EXCLUDED)}
 
 
 def is_usable(saved: Mapping[str, Any], known: Mapping[str, Setting]) -> bool:
-    """Whether a `Manifest.configuration` has its form, and values that this release can read."""
+    """Whether a `Manifest.configuration` is well-formed, and has only values that this release can read."""
     try:
         for where, values in (*sections(saved["file"]), ("cluster", saved["cluster"])):
             shlex.split(values.get("via") or "")
@@ -176,28 +198,34 @@ def is_usable(saved: Mapping[str, Any], known: Mapping[str, Setting]) -> bool:
 
 
 def _match_tables(former: FormerConfig, backups: Sequence[LastBackup], host: str) -> None:
-    """Find the backup of each table. Its namespace is written down, because the default is the host's
-    name.
+    """Find the backup of each cluster table, and write the engine and the namespace into the table.
+
+    The namespace has to be explicit, because its default is the name of the host, which may differ here.
     """
     for name, table in former.tables.items():
         values = former.document | table
-        named = {
+        by_namespace = {
             backup.cluster.namespace: backup
             for backup in backups
             if backup.cluster.name == table.get("cluster", name)
             if str(values.get("engine") or "").lower() in {"", backup.cluster.engine}
         }
-        used = (namespace for namespace, backup in named.items() if backup.saved.get("table") == name)
+        recorded = (
+            namespace for namespace, backup in by_namespace.items() if backup.saved.get("table") == name
+        )
         default = host_name(shlex.split(table["via"]), host) if table.get("via") is not None else ""
-        if namespace := table.get("namespace") or next(used, "") or values.get("namespace") or default:
+        if namespace := table.get("namespace") or next(recorded, "") or values.get("namespace") or default:
             table["namespace"] = namespace
-        if namespace in named:
-            table["engine"], former.backups[name] = named[namespace].cluster.engine, named[namespace]
+        if namespace in by_namespace:
+            table["engine"] = by_namespace[namespace].cluster.engine
+            former.backups[name] = by_namespace[namespace]
 
 
 def _reconstruct(run: Execution, former: FormerConfig, backups: Sequence[LastBackup]) -> None:
-    """A directory has its old place. A database gets the container or server of its name, or the only
-    server of its kind.
+    """Work out the clusters for backups that have no saved configuration, from what runs on this machine.
+
+    A directory keeps its old path. A database gets the container or server of its name, or the only server of
+    its kind. Other backups are added to `former.unplaced`.
     """
     program, containers = find_program(run)
     servers = {
@@ -206,30 +234,47 @@ def _reconstruct(run: Execution, former: FormerConfig, backups: Sequence[LastBac
     }
     waiting = {}
     for backup in backups:
-        cluster, manifest = backup.cluster, backup.manifest
+        cluster = backup.cluster
+        manifest = backup.manifest
         engine = run.plugins.engine(cluster.engine)
         options = {key: value for key, value in made_with(run, backup.snapshot).items() if value}
         if any(seen.table and seen.name == cluster.name for seen in containers):
-            former.document["containers"], former.backups[cluster.name] = program, backup
+            former.document["containers"] = program
+            former.backups[cluster.name] = backup
         elif options and engine.layout(options).selection and manifest.member == str(HostRef()):
             former.add(backup, {"via": "", **options})
         else:
             waiting[cluster.engine, manifest.format, cluster.name, cluster.namespace] = backup
     for key, backup in waiting.items():
-        # by engine, format and name; then without the name
-        fitting = (
-            [server for kind, server in servers.items() if kind[:length] == key[:length]]
-            for length in (3, 2)
-            if sum(other[:length] == key[:length] for other in waiting) == 1
-        )
-        if server := next((found[0] for found in fitting if len(found) == 1), None):
-            former.add(backup, {"via": shlex.join(server.prefix), **server.options, **_selected(backup)})
+        if server := _unambiguous_server(key, list(waiting), servers):
+            former.add(
+                backup, {"via": shlex.join(server.prefix), **server.options, **_selection_settings(backup)}
+            )
             former.notes.append(f"{backup.cluster.name} is now {server.about}")
         else:
             former.unplaced.append(backup)
 
 
-def _selected(backup: LastBackup) -> dict[str, Any]:
+def _unambiguous_server(
+    backup_key: tuple[str, ...],
+    all_backup_keys: Sequence[tuple[str, ...]],
+    servers: Mapping[tuple[str, str, str], LocalCluster],
+) -> LocalCluster | None:
+    """Return the only server that fits a backup, provided that no other backup fits it as well.
+
+    All keys begin with engine, format and name. They are compared with the name first, then without it.
+    """
+    for length in (3, 2):
+        wanted = backup_key[:length]
+        fitting_backups = [key for key in all_backup_keys if key[:length] == wanted]
+        fitting_servers = [server for key, server in servers.items() if key[:length] == wanted]
+        if len(fitting_backups) == 1 and len(fitting_servers) == 1:
+            return fitting_servers[0]
+    return None
+
+
+def _selection_settings(backup: LastBackup) -> dict[str, Any]:
+    """Return the settings that select the same databases and tables as the backup did."""
     selected = Selection.of(backup.snapshot.selection)
     values = {
         "database": selected.databases,
@@ -240,7 +285,11 @@ def _selected(backup: LastBackup) -> dict[str, Any]:
 
 
 def _other_selections(backups: Sequence[SnapshotEntry]) -> Iterator[str]:
-    """One restore brings back one backup, so the person has to know of the others."""
+    """Yield a note if a cluster's other backups hold data that its first backup does not select.
+
+    One restore brings back one backup, so the user has to know of the others.
+    """
     first, *others = (_included(entry.snapshot) for entry in backups)
-    if first and (rest := sorted({name for names in others for name in names} - first)):
-        yield f"other backups of {backups[0].snapshot.tags.cluster} hold {some_of(rest)}"
+    only_in_others = sorted(set().union(*others) - first)
+    if first and only_in_others:
+        yield f"other backups of {backups[0].snapshot.tags.cluster} hold {some_of(only_in_others)}"

@@ -1,4 +1,4 @@
-"""Whose backups a repository holds."""
+"""Find the hosts whose backups a repository holds."""
 
 from __future__ import annotations
 
@@ -39,15 +39,17 @@ class BackedUpHost:
 
     @property
     def data(self) -> HostData:
-        """For the result."""
+        """The host's summary for the command's result: its clusters, and the time of its last backup."""
         last = max(entry.snapshot.time for backups in self.clusters for entry in backups)
         names = sorted(backups[0].snapshot.tags.cluster for backups in self.clusters)
         return HostData(self.name, tuple(names), f"{last:%Y-%m-%dT%H:%M:%SZ}")
 
 
 def hosts_in(snapshots: Sequence[Snapshot], kubernetes_only: Collection[str]) -> list[BackedUpHost]:
-    """Each cluster belongs to the host that backed it up last. Pods are no hosts, so the backups of
-    policies and of the engines in `kubernetes_only` are left out.
+    """Group the usable backups by host. A cluster belongs to the host that backed it up last.
+
+    Retired clusters are left out. So are the backups of policies and of the engines in `kubernetes_only`,
+    because pods are not hosts.
     """
     clusters: dict[str, list[SnapshotEntry]] = defaultdict(list)
     # a job's backups come first: one by hand may be of a part, or from another machine
@@ -72,7 +74,7 @@ def hosts_in(snapshots: Sequence[Snapshot], kubernetes_only: Collection[str]) ->
 
 
 def offers(hosts: Sequence[HostData]) -> Iterator[str]:
-    """The lines of a hint, for a machine that may be the successor of one of them."""
+    """Yield hint lines that say, for each host, how this machine can take its place."""
     for host in hosts:
         yield f"the repository has backups of {host}"
         command = f"hasteward config init --from-host {shlex.quote(host.name)} --original-is-gone"
@@ -80,13 +82,16 @@ def offers(hosts: Sequence[HostData]) -> Iterator[str]:
 
 
 def named_host(hosts: Sequence[BackedUpHost], name: str) -> BackedUpHost:
-    """The one with this name, with or without its domain; the only one for "". Raises InvalidInput."""
+    """Return the host with this name, with or without its domain; for "", the only host.
+
+    Raises InvalidInput unless exactly one host matches.
+    """
     exact = [host for host in hosts if host.name.lower() == name.lower()]
-    found = exact or [host for host in hosts if name.lower() in {"", host_name((), host.name)}]
-    if len(found) == 1:
-        return found[0]
-    wrong = "several hosts could be meant" if found else f"no backup is of {name or 'a host'}"
-    names = some_of([host.name for host in found or hosts])
+    matching = exact or [host for host in hosts if name.lower() in {"", host_name((), host.name)}]
+    if len(matching) == 1:
+        return matching[0]
+    wrong = "several hosts could be meant" if matching else f"no backup is of {name or 'a host'}"
+    names = some_of([host.name for host in matching or hosts])
     raise InvalidInput(
         f"{wrong}; the repository has backups of {names}" if hosts else f"{wrong} in this repository",
         hint="give one of them after --from-host" if hosts else "hasteward get backups -A",

@@ -26,34 +26,33 @@ _HOST = r"[A-Za-z0-9][A-Za-z0-9.-]*"
 
 
 def request_of(inputs: Inputs) -> FirstConfigRequest:
-    """The request. Raises InvalidInput."""
-    settings, file = inputs.settings, _file(inputs.settings)
+    """Validate the settings of `config init` and return its request, or raise InvalidInput."""
+    settings = inputs.settings
+    file = _config_path(inputs.settings)
     location = settings.required("backups_path")
     if inputs.lookup(location):
         raise InvalidInput(f"{location} is no path or URL of restic", code="setting.invalid")
     folder = local_path(location)
     location = str(_absolute(folder)) if folder else location
-    values = {one.name: _lasting(settings.resolved(one.name)) for one in REPOSITORY}
+    values = {setting.name: _value_for_file(settings.resolved(setting.name)) for setting in REPOSITORY}
     values = {name: value for name, value in values.items() if value and name not in password.WAYS}
     values["backups_path"] = location
 
-    way, new_password = _password(settings, file.with_name("password"))
-    values[way.setting.name] = _lasting(way)
-    now = Resolved(settings.resolved(password.TEXT).setting, new_password, Origin.TABLE, str(way.value))
-    place = Resolved(settings.resolved("backups_path").setting, location, Origin.FLAG, "--backups-path")
-    unset = [Resolved(settings.resolved(name).setting, None, Origin.DEFAULT) for name in password.WAYS]
-    opening = Settings([*settings.all(), *unset, now if new_password else way, place], settings.file)
+    password_source, new_password = _choose_password(settings, file.with_name("password"))
+    values[password_source.setting.name] = _value_for_file(password_source)
+    opening = _settings_for_opening(settings, location, password_source, new_password)
     if backend_of(location) in _NEED_VARIABLES and values.keys().isdisjoint(password.CREDENTIALS):
         text = "a timer has none of this shell's variables: give those of the backend by credentials_file"
         inputs.execution.warn("config.credentials", text)
-    host, gone = "".join(inputs.typed("from_host")), settings.flag("original_is_gone")
+    host = "".join(inputs.typed("from_host"))
+    gone = settings.flag("original_is_gone")
     if (host or gone) and inputs.typed("directory"):
         raise InvalidInput(
             "--directory cannot be added to the configuration of another host",
             hint="omit it: the directories of that host are in its configuration",
             code="setting.conflict",
         )
-    if mail := _mail(settings):
+    if mail := _mail_url(settings):
         warn_of_notify_problems(inputs, [mail])
     console = inputs.console if isinstance(inputs, Session) else None
     return FirstConfigRequest(
@@ -70,33 +69,56 @@ def request_of(inputs: Inputs) -> FirstConfigRequest:
     )
 
 
+def _settings_for_opening(settings: Settings, location: str, source: Resolved, new_password: str) -> Settings:
+    """Return settings that open the repository at `location`, with `source` as the only password setting.
+
+    A `new_password` is passed as text instead, because its file has not been written yet.
+    """
+    if new_password:
+        source = Resolved(
+            settings.resolved(password.TEXT).setting, new_password, Origin.TABLE, str(source.value)
+        )
+    path = Resolved(settings.resolved("backups_path").setting, location, Origin.FLAG, "--backups-path")
+    unset = [Resolved(settings.resolved(name).setting, None, Origin.DEFAULT) for name in password.WAYS]
+    return Settings([*settings.all(), *unset, source, path], settings.file)
+
+
 def _absolute(path: Path | str) -> Path:
-    """Without ``..``; links stay as the user has named them."""
+    """Return an absolute path without ``..``. Symbolic links stay as the user has named them."""
     return Path(os.path.abspath(Path(path).expanduser()))  # noqa: PTH100 (resolve() would follow links)
 
 
-def _lasting(one: Resolved) -> Value:
-    """The value for the file, which is read from any directory; None for a default."""
+def _value_for_file(resolved: Resolved) -> Value:
+    """Return the value to write into the file, or None for a default.
+
+    Paths are made absolute, because the file is read from any directory.
+    """
     # KUBECONFIG may list several files, and the timer keeps it
-    if one.origin is Origin.DEFAULT or one.place == "KUBECONFIG":
+    if resolved.origin is Origin.DEFAULT or resolved.place == "KUBECONFIG":
         return None
-    return str(_absolute(str(one.value))) if one.setting.is_path else one.value
+    return str(_absolute(str(resolved.value))) if resolved.setting.is_path else resolved.value
 
 
-def _file(settings: Settings) -> Path:
+def _config_path(settings: Settings) -> Path:
+    """Return where to write the configuration: --config, else the user's file, or the system's for root."""
     if named := settings.text("config"):
         return _absolute(named)
-    own = default_path(os.environ)
+    user_file = default_path(os.environ)
     # a file of root's own would be read instead of the machine's
-    return own if own and (os.geteuid() != 0 or own.is_file()) else SYSTEM_FILE
+    return user_file if user_file and (os.geteuid() != 0 or user_file.is_file()) else SYSTEM_FILE
 
 
-def _password(settings: Settings, beside: Path) -> tuple[Resolved, str]:
-    """The setting by which the file names the password, and the password if `beside` has to be written."""
+def _choose_password(settings: Settings, default_file: Path) -> tuple[Resolved, str]:
+    """Return the password setting for the new file, and the password to write to `default_file`, or "".
+
+    A password is generated if none is given. An existing `default_file` is never replaced.
+    """
     given = password.strongest(settings, password.WAYS)
     if given and given.setting.name != password.TEXT:
         return given, ""
-    way = Resolved(settings.resolved(password.FILE).setting, str(beside), Origin.TABLE, str(beside))
+    source = Resolved(
+        settings.resolved(password.FILE).setting, str(default_file), Origin.TABLE, str(default_file)
+    )
     text = str(given.value) if given else ""
     if text != text.strip() or "\n" in text:
         raise InvalidInput(
@@ -104,35 +126,37 @@ def _password(settings: Settings, beside: Path) -> tuple[Resolved, str]:
             hint="give another password",
             code="setting.invalid",
         )
-    if not os.path.lexists(beside):
-        return way, text or secrets.token_hex(24)
+    if not os.path.lexists(default_file):
+        return source, text or secrets.token_hex(24)
     # left by a run that was interrupted, and perhaps the only key of a repository
-    if given and from_file(str(beside), str(beside)).strip() != text:
+    if given and from_file(str(default_file), str(default_file)).strip() != text:
         raise InvalidInput(
-            f"{beside} holds another password than {given.place}, and is not replaced",
+            f"{default_file} holds another password than {given.place}, and is not replaced",
             hint="give --restic-password-file, or no password to use that file",
             code="config.exists",
         )
-    return way, ""
+    return source, ""
 
 
 def _directories(inputs: Inputs, repository: Path | None) -> tuple[str, ...]:
-    found = [_absolute(one) for one in inputs.typed("directory")]
-    for one in found:
-        if not os.path.isdir(one) or one == one.parent:  # noqa: PTH112 (Path.is_dir raises without access)
-            raise InvalidInput(f"--directory {one} is no directory below /", code="setting.invalid")
-        if repository and repository.resolve().is_relative_to(one.resolve()):
+    """Return the absolute paths of --directory. Refuse a missing one, /, or one that holds the repository."""
+    directories = [_absolute(directory) for directory in inputs.typed("directory")]
+    for directory in directories:
+        if not os.path.isdir(directory) or directory == directory.parent:  # noqa: PTH112 (Path.is_dir raises without access)
+            raise InvalidInput(f"--directory {directory} is no directory below /", code="setting.invalid")
+        if repository and repository.resolve().is_relative_to(directory.resolve()):
             raise InvalidInput(
-                f"--directory {one} contains the repository, which would back up itself",
+                f"--directory {directory} contains the repository, which would back up itself",
                 hint="choose another --backups-path",
                 code="setting.conflict",
             )
-    return tuple(dict.fromkeys(map(str, found)))
+    return tuple(dict.fromkeys(map(str, directories)))
 
 
-def _mail(settings: Settings) -> str:
-    """The URL for `notify`; "" without an address."""
-    address, server = settings.text("mail_to"), settings.resolved("mail_server")
+def _mail_url(settings: Settings) -> str:
+    """Return the `notify` URL for --mail-to and --mail-server, or "" if neither is given."""
+    address = settings.text("mail_to")
+    server = settings.resolved("mail_server")
     if not address and server.origin is Origin.DEFAULT:
         return ""
     parts = re.fullmatch(rf"[\w.+=-]+@({_HOST})", address, re.ASCII)

@@ -34,7 +34,7 @@ if TYPE_CHECKING:
 @dataclass(frozen=True, slots=True)
 class RecoveredCluster(Result):
     """A cluster of the other host. `restore` is the command for it; "" if its data was on a third machine, or
-    is not in this repository. `problem` is what has to be mended first. `furtherRestores` are the commands
+    is not in this repository. `problem` is what has to be fixed first. `furtherRestores` are the commands
     for directories that need other options. `notes` say what the commands do not put into place.
     """
 
@@ -62,11 +62,14 @@ class RecoveryData(Result):
 def next_steps(
     recovery: Recovery, file: Path, check: Callable[[ClusterRequest], tuple[str, str]]
 ) -> RecoveryData:
-    """Read the written file as other commands will. `check` returns a problem and its hint."""
+    """Return each cluster's restore command or obstacle, and what this machine still lacks.
+
+    The written `file` is read as other commands will read it. `check` returns a cluster's problem and hint.
+    """
     named = named_clusters(Inputs(Settings((), read(str(file), os.environ, recovery.known)), recovery.run))
     former = recovery.former
     clusters = [
-        _cluster(recovery, name, former.backups.get(name), named.get(name), check)
+        _recovered_cluster(recovery, name, former.backups.get(name), named.get(name), check)
         for name in sorted({*former.tables, *former.backups})
     ]
     problem = "nothing that runs here is known to be its server"
@@ -76,16 +79,23 @@ def next_steps(
             f' [clusters.{backup.cluster.name}] with namespace = "{backup.cluster.namespace}"'
         )
         clusters.append(RecoveredCluster(backup.cluster.name, backup.about, "", problem, hint))
-    return RecoveryData(recovery.host, recovery.gone, tuple(clusters), tuple(dict.fromkeys(_lacks(recovery))))
+    return RecoveryData(
+        recovery.host, recovery.gone, tuple(clusters), tuple(dict.fromkeys(_missing_here(recovery)))
+    )
 
 
-def _cluster(
+def _recovered_cluster(
     recovery: Recovery,
     name: str,
     backup: LastBackup | None,
-    own: Inputs | HastewardError | None,
+    inputs: Inputs | HastewardError | None,
     check: Callable[[ClusterRequest], tuple[str, str]],
 ) -> RecoveredCluster:
+    """Return the commands that restore one cluster on this machine, and what prevents that so far.
+
+    `inputs` are the cluster's settings in the new file, the error in them, or None if its container is
+    missing.
+    """
     about = backup.about if backup else "in the configuration"
     restore = f"hasteward restore -c {shlex.quote(name)}"
     if recovery.gone and backup and backup.manifest.server_version:  # in a directory, nothing runs
@@ -100,18 +110,17 @@ def _cluster(
     if backup is None:
         why = f"its newest backup is not by {recovery.host}, or in another repository"
         return RecoveredCluster(name, about, "", why, f"hasteward get backups -c {shlex.quote(name)}")
-    target = recovery.document.get("namespace") or recovery.namespace
+    target_namespace = recovery.document.get("namespace") or recovery.namespace
     problem = "its container is not there", "start it, with its labels"
-    if isinstance(own, HastewardError):
-        problem = own.message, own.hint
-    elif own is not None:
-        request = own.cluster()
-        target = request.cluster.namespace
+    if isinstance(inputs, HastewardError):
+        problem = inputs.message, inputs.hint
+    elif inputs is not None:
+        request = inputs.cluster()
+        target_namespace = request.cluster.namespace
         # directories need not exist before their restore
-        problem = (
-            ("", "") if recovery.run.engine(request).layout(request.options).selection else check(request)
-        )
-    if target != backup.cluster.namespace:
+        is_directory = bool(recovery.run.engine(request).layout(request.options).selection)
+        problem = ("", "") if is_directory else check(request)
+    if target_namespace != backup.cluster.namespace:
         restore += f" --from-cluster {backup.snapshot.cluster}"
     if recovery.repository and without_passwords(recovery.repository) == recovery.repository:
         restore += f" --backups-path {shlex.quote(recovery.repository)}"
@@ -126,7 +135,7 @@ def _cluster(
 def _options_of_restores(
     recovery: Recovery, name: str, backup: LastBackup | None
 ) -> list[Mapping[str, Value]]:
-    """The engine's options for each restore of a cluster. A container, which has no table, needs none."""
+    """Return the engine's options for each restore of a cluster. A container has no table and needs none."""
     former = recovery.former
     if backup is None or name not in former.tables:
         return [{}]
@@ -137,7 +146,7 @@ def _options_of_restores(
 
 
 def _flags(recovery: Recovery, options: Mapping[str, Value]) -> str:
-    """The options as text to append to a command."""
+    """Return the options as text to append to a command."""
     words = []
     for name, value in options.items():
         words += flags(Resolved(recovery.known[name], value, Origin.FLAG))
@@ -145,6 +154,7 @@ def _flags(recovery: Recovery, options: Mapping[str, Value]) -> str:
 
 
 def _notes(backup: LastBackup, restores: list[Mapping[str, Value]]) -> Iterator[str]:
+    """Yield notes about the data that the restores do not put into place."""
     if backup.fuller:
         missing = ", ".join(backup.lacks(backup.fuller))
         yield f"the newest backup leaves out {missing}; the last one with more is {dated(backup.fuller)}"
@@ -153,20 +163,18 @@ def _notes(backup: LastBackup, restores: list[Mapping[str, Value]]) -> Iterator[
             yield f"this machine keeps its system directory; copy what you need from {options['into']}"
 
 
-def _lacks(recovery: Recovery) -> Iterator[str]:
+def _missing_here(recovery: Recovery) -> Iterator[str]:
+    """Yield a line for each secret, repository, program or file that is configured but missing here."""
     for where, values in sections(recovery.document):
         for key, value in values.items():
             setting = key_in(key, where)
             if value is None or (key == "backups_path" and HIDDEN in value):
                 yield f"{setting} may hold a secret, and was not saved"
             elif key == "backups_path":
-                folder = None if value in recovery.document.get("repositories", ()) else local_path(value)
-                if folder and not os.path.lexists(folder.expanduser() / "config"):
-                    name = where.strip('[]"').partition(".")[2].strip('"') or value
-                    create = command_for(name, (), "init")
-                    yield f"the repository {value} is not here; mount it, or if it is lost: {create}"
+                yield from _missing_repository(recovery, value, where)
             elif value and key in recovery.known and recovery.known[key].kind is Kind.COMMAND:
-                if not shutil.which(program := words_of(value)[0]):
+                program = words_of(value)[0]
+                if not shutil.which(program):
                     yield f"{program} is not here ({setting})"
                     if setting == "pre_hook":
                         yield "that refuses restores too: until it is back, put # before pre_hook"
@@ -174,3 +182,14 @@ def _lacks(recovery: Recovery) -> Iterator[str]:
                 paths = named_in([(key, value)])
                 missing = (path for path in paths if not os.path.lexists(Path(path).expanduser()))
                 yield from (f"{path} is not here ({setting})" for path in missing)
+
+
+def _missing_repository(recovery: Recovery, location: str, heading: str) -> Iterator[str]:
+    """Yield a line if `location`, from the table `heading`, is a local path without a repository."""
+    if location in recovery.document.get("repositories", ()):
+        return  # the name of a table, not a path
+    folder = local_path(location)
+    if folder and not os.path.lexists(folder.expanduser() / "config"):
+        _kind, _, table = heading.strip('[]"').partition(".")
+        create = command_for(table.strip('"') or location, (), "init")
+        yield f"the repository {location} is not here; mount it, or if it is lost: {create}"

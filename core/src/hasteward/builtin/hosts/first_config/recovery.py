@@ -34,18 +34,22 @@ if TYPE_CHECKING:
     from hasteward.ports.repository import Repository
 
 #: besides commands and addresses, these decide what runs and where data goes
-_RUNNING = {"via", "restic_option", "programs", "scratch_image", "scratch_setting", "as_superuser"}
-_SENDING = {"kubeconfig", "backups_path", "credentials_file", "to"}
+_KEYS_THAT_RUN = {"via", "restic_option", "programs", "scratch_image", "scratch_setting", "as_superuser"}
+_KEYS_THAT_SEND = {"kubeconfig", "backups_path", "credentials_file", "to"}
 #: a password in a URL, unless it has characters with which it could hide a command
 _PLAIN_PASSWORD = re.compile(r"(://[^/@\s:]*):[\w%.,:~+=!*^#?/@-]*@")
 #: in the URLs of other services, the place of the host can hold a token
 _SERVER = re.compile(r"((?:http|json|form|xml|mailto)s?://)(?:[^/?#]*@)?([\w.-]+(?::\d+)?)(/[^?@]*)?(\?.*)?")
 _PLAIN_SECRET = re.compile(r"[\w%.,:~+=!^#@-]+")
-_OPENING = (password.WAYS, password.CREDENTIALS)
+_ACCESS_SETTINGS = (password.WAYS, password.CREDENTIALS)
 
 
 class Recovery:
-    """`values` are the settings by which this machine has opened the repository."""
+    """Another host's configuration, adapted to this machine.
+
+    If the host is `gone`, this machine takes its place; otherwise it becomes a copy without jobs. `values`
+    are the settings with which this machine has opened the repository.
+    """
 
     def __init__(
         self,
@@ -57,7 +61,11 @@ class Recovery:
         mail: str,
         gone: bool,
     ) -> None:
-        self.run, self.host, self._values, self.gone = run, host.name, values, gone
+        """Read the host's configuration from its backups, and adapt it in memory. Nothing is written."""
+        self.run = run
+        self.host = host.name
+        self._values = values
+        self.gone = gone
         options = [option for own in engine_settings(run.plugins.options).values() for option in own]
         self.known = KnownSettings([*Catalog(lambda: run.plugins).file_settings(), *options])
         self.namespace = host_name((), platform.node()) or "localhost"
@@ -75,14 +83,17 @@ class Recovery:
             self._make_copy()
 
     def _drop_unknown(self) -> None:
-        """They would make the whole file invalid."""
+        """Remove the settings that no plugin here knows, because they would make the whole file invalid."""
         for where, values in sections(self.document):
             for key in values.keys() - {*self.known, *(JOB_KEYS if where else TABLES)}:
                 self.former.notes.append(f"{key_in(key, where)} is left out: no plugin here has that setting")
                 del values[key]
 
     def _drop_hidden(self) -> None:
-        """Our output hides what looks like a password, so nobody could agree to a command in its place."""
+        """Mark as not saved each value of which our output would mask more than a plain password.
+
+        The masked part could hold a command, and the user would agree to it unseen.
+        """
         for _, values in sections(self.document):
             for key in values.keys() - {*TABLES, *ADDRESSES, "backups_path"}:
                 if values[key] is None:
@@ -92,55 +103,69 @@ class Recovery:
                     values[key] = None
 
     def _take_over(self) -> None:
-        top, location = self.document, str(self._values["backups_path"])
-        places = {**top.get("repositories", {}), "": top}
-        same = (
-            name
-            for name, place in places.items()
-            if place.get("backups_path") and canonical(place["backups_path"]) == canonical(location)
-        )
-        name = next(same, self.former.repository)
-        place = places.get(name, {})
-        if "require_mount" not in self._values and place.get("backups_path") != location:
-            place.pop("require_mount", None)
-        for ways in _OPENING:
-            if given := {key: value for key, value in self._values.items() if key in ways}:
-                # a table without a password of its own shares that at the top
-                shared = ways is password.WAYS and place.keys().isdisjoint(ways)
-                for key in ways:
-                    (top if shared else place).pop(key, None)
-                (top if shared else place).update(given)
-        place |= {key: value for key, value in self._values.items() if key not in password.SOURCES}
+        """Keep the host's whole configuration, but open its repository as this machine has opened it."""
+        top = self.document
+        location = str(self._values["backups_path"])
+        tables = {**top.get("repositories", {}), "": top}
+        name = self.former.repository
+        for candidate, values in tables.items():
+            if values.get("backups_path") and canonical(values["backups_path"]) == canonical(location):
+                name = candidate
+                break
+        self._update_repository(tables.get(name, {}), location)
         if name != "":
             self.repository = name or location
-        if len(namespaces := self._namespaces()) == 1 and "containers" in top:
+        namespaces = self._namespaces()
+        if len(namespaces) == 1 and "containers" in top:
             top["namespace"] = namespaces.pop()  # containers have no table to hold it
-        if not any(job.get("command", name) == "prune" for name, job in top["jobs"].items()):
+        if not any(job.get("command", job_name) == "prune" for job_name, job in top["jobs"].items()):
             self.former.notes.append("no job removes old backups until you add a [jobs.prune]")
 
+    def _update_repository(self, table: Document, location: str) -> None:
+        """Replace the location, password and credentials in a repository's table with this machine's."""
+        if "require_mount" not in self._values and table.get("backups_path") != location:
+            table.pop("require_mount", None)
+        for alternatives in _ACCESS_SETTINGS:
+            given = {key: value for key, value in self._values.items() if key in alternatives}
+            if not given:
+                continue
+            # a table without a password of its own shares the password at the top of the file
+            is_shared = alternatives is password.WAYS and table.keys().isdisjoint(alternatives)
+            target = self.document if is_shared else table
+            for key in alternatives:
+                target.pop(key, None)
+            target.update(given)
+        table.update({key: value for key, value in self._values.items() if key not in password.SOURCES})
+
     def _namespaces(self) -> set[str]:
+        """Return the namespaces that the other host's backups and cluster tables use."""
         of_backups = {backup.cluster.namespace for backup in self.former.backups.values()}
         return of_backups | {table.get("namespace", "") for table in self.former.tables.values()}
 
     def _make_copy(self) -> None:
-        """Only the way to this machine's own data. Jobs, hooks and pings would act in the name of the
-        host.
+        """Reduce the configuration to the repository and the local clusters, in a namespace of their own.
+
+        Jobs, hooks and pings are dropped, because they would act in the name of the other host.
         """
-        namespace = self.namespace + "-copy" * (self.namespace in self._namespaces())
-
-        def leading_there(values: Document) -> Document:
-            return {
-                key: value
-                for key, value in values.items()
-                if key in {"engine", "cluster", "via"} or (key in self.known and self.known[key].engine)
-            }
-
-        self.document = {**leading_there(self.document), **self._values, "namespace": namespace}
+        namespace = self.namespace
+        if namespace in self._namespaces():
+            namespace += "-copy"
+        self.document = {**self._connection_settings(self.document), **self._values, "namespace": namespace}
         self.document.pop("cluster", None)
         if "containers" in self.former.document and self.is_here(""):
             self.document["containers"] = self.former.document["containers"]
         self.document["clusters"] = {
-            name: leading_there(table) for name, table in self.former.tables.items() if self.is_here(name)
+            name: self._connection_settings(table)
+            for name, table in self.former.tables.items()
+            if self.is_here(name)
+        }
+
+    def _connection_settings(self, values: Document) -> Document:
+        """Return only the settings that lead to a cluster's data: engine, name, prefix and engine options."""
+        return {
+            key: value
+            for key, value in values.items()
+            if key in {"engine", "cluster", "via"} or (key in self.known and self.known[key].engine)
         }
 
     def is_here(self, name: str) -> bool:
@@ -157,28 +182,38 @@ class Recovery:
         return values["via"] is not None and is_this_machine(words_of(values["via"]))
 
     def text(self, *, shown: bool = False) -> str:
-        """The file. If it is to be `shown`, without addresses and passwords."""
-        text = toml_of(self.document, _shown if shown else lambda _key, value: value)
+        """Return the new configuration file. If it is to be `shown`, addresses and passwords are masked."""
+        text = toml_of(self.document, _masked if shown else lambda _key, value: value)
         head = "The configuration" if self.gone else "A copy of the data"
         text = f"# {head} of {literal(self.host)}, from its backups.\n{text}"
         return without_passwords(text) if shown else text
 
+    def _settings_to_review(self) -> list[str]:
+        """Describe each adopted setting that can run a program or send data away, for the user to confirm."""
+        local_tables = [table for name, table in self.document["clusters"].items() if self.is_here(name)]
+        descriptions = []
+        for where, values in sections(self.document):
+            for key, value in values.items():
+                if not value or value == self._values.get(key) or key not in self.known:
+                    continue
+                setting = self.known[key]
+                runs_or_sends = (
+                    key in _KEYS_THAT_RUN | _KEYS_THAT_SEND | ADDRESSES or setting.kind is Kind.COMMAND
+                )
+                # the options of an engine can name a server, and the file that is sent to it as a password
+                if runs_or_sends or (setting.engine and values not in local_tables):
+                    descriptions.append(f"{key_in(key, where)} ({literal(_masked(key, value))})")
+        return descriptions
+
     def plan(self, file: Path, aside: Path | None) -> Plan:
-        """`aside` is where a file that exists is kept."""
+        """Return the plan that the user confirms before `file` is written. An existing file is kept as
+        `aside`.
+        """
         steps = [f"keep the present {file} as {aside.name}"] if aside else []
         steps.append(f"write {file}, {'with the jobs of that host' if self.gone else 'without jobs'}")
-        # the options of an engine can name a server, and the file that is sent to it as a password
-        here = [table for name, table in self.document["clusters"].items() if self.is_here(name)]
-        powerful = [
-            f"{key_in(key, where)} ({literal(_shown(key, value))})"
-            for where, values in sections(self.document)
-            for key, value in values.items()
-            if value and value != self._values.get(key) and key in self.known
-            if key in _RUNNING | _SENDING | ADDRESSES
-            or self.known[key].kind is Kind.COMMAND
-            or (self.known[key].engine and values not in here)
-        ]
-        host, backups = self.host, self.former.backups
+        to_review = self._settings_to_review()
+        host = self.host
+        backups = self.former.backups
         effect = (
             f"{host} is gone: after the restores its events, jobs and subscriptions run here"
             if self.gone
@@ -187,7 +222,7 @@ class Recovery:
         return Plan(
             f"take the place of {host}" if self.gone else f"prepare a copy of {host}",
             tuple(Step(text, Reversal.REVERSIBLE) for text in steps),
-            (f"the configuration of {host}", *map(without_passwords, powerful)),
+            (f"the configuration of {host}", *map(without_passwords, to_review)),
             (*(f"{name}: {backup.about}" for name, backup in backups.items()), *self.former.notes, effect),
             about=(str(file), self.text()),
             verb="adopts",
@@ -195,28 +230,32 @@ class Recovery:
 
 
 def key_in(key: str, where: str) -> str:
-    """A key with the heading of its table, for messages."""
+    """Return a key with the heading of its table, for messages."""
     return f"{key} of {where}" if where else key
 
 
 def words_of(command: str | list[str]) -> list[str]:
-    """The file has a command as one text, or as its words."""
+    """Return the words of a command, which the file may give as one string or as a list."""
     return shlex.split(command) if isinstance(command, str) else command
 
 
-def _shown(key: str, value: Value) -> Value:
-    """Of an address only where it leads: a token can be in any other part."""
+def _masked(key: str, value: Value) -> Value:
+    """Return a value with its secrets masked, for display.
+
+    An address shows at most its scheme and server, because a token can be in any other part.
+    """
     if key not in ADDRESSES or not value:
         return _without_plain_secrets(value)
     if isinstance(value, list | tuple):
-        return tuple(str(_shown(key, address)) for address in value)
+        return tuple(str(_masked(key, address)) for address in value)
     if server := _SERVER.fullmatch(str(value)):
         return f"{server[1]}{server[2]}/{HIDDEN}"
-    return f"{''.join(str(value).partition('://')[:2])}{HIDDEN}" if "://" in str(value) else HIDDEN
+    scheme, separator, _ = str(value).partition("://")
+    return f"{scheme}{separator}{HIDDEN}" if separator else HIDDEN
 
 
 def _without_plain_secrets(value: Value) -> Value:
-    """Mask the passwords in a command, unless the mask could hide what it runs: the person agrees to that."""
+    """Mask the passwords in a command, unless the mask could hide code that the user is asked to approve."""
     if not isinstance(value, str | list | tuple) or "|" in str(value):
         return value
     secrets = secrets_in(value)

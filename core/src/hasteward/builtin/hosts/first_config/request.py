@@ -114,7 +114,10 @@ class FirstConfigRequest:
     console: Console | None = None
 
     def perform(self, run: Execution) -> FirstConfigData:
-        """Nothing is written unless the repository opens, or is missing."""
+        """Write a new configuration, or adopt that of a host which has backups in the repository.
+
+        Nothing is written unless the repository opens, or does not exist yet.
+        """
         recovers = bool(self.from_host or self.original_is_gone)
         if not (run.dry_run or recovers) and os.path.lexists(self.file):
             raise InvalidInput(
@@ -127,25 +130,25 @@ class FirstConfigRequest:
             repository.open()
         except RepositoryMissing as error:
             if not recovers:
-                return self._first(run, (), missing=True)
+                return self._write_new_config(run, (), missing=True)
             error.hint = "check --backups-path, and whether its disk is mounted"
             raise
         except WrongPassword:
             if not self.generated:
                 raise
-            return self._with_password(run).perform(run)
+            return self._with_typed_password(run).perform(run)
         engines = run.plugins.engines.items()
         hosts = hosts_in(repository.snapshots(), [name for name, engine in engines if not engine.info.via])
         if recovers:
-            return self._recover(run, repository, named_host(hosts, self.from_host))
+            return self._adopt_host_config(run, repository, named_host(hosts, self.from_host))
         hosts = self._without_peers(run, hosts)
         if hosts and self.console:
             self.console.note(["The repository has backups of", *(f"  {host.data}" for host in hosts)])
             if name := self.console.ask("Which of them is to come back here? Its name, or Enter for none: "):
-                return self._recover(run, repository, named_host(hosts, name))
+                return self._adopt_host_config(run, repository, named_host(hosts, name))
             # the backups of this machine would continue those of a namesake
             hosts = [host for host in hosts if host_name((), host.name) == host_name((), platform.node())]
-        return self._first(run, [host.data for host in hosts], missing=False)
+        return self._write_new_config(run, [host.data for host in hosts], missing=False)
 
     def _without_peers(self, run: Execution, hosts: Sequence[BackedUpHost]) -> list[BackedUpHost]:
         """Leave out the hosts that have only backed up clusters of which this machine is a member too."""
@@ -157,11 +160,15 @@ class FirstConfigRequest:
                 others.append(host)
         return others
 
-    def _with_password(self, run: Execution) -> FirstConfigRequest:
-        """The repository exists, so it has a password already."""
+    def _with_typed_password(self, run: Execution) -> FirstConfigRequest:
+        """Ask for the password of an existing repository, and return the request with it.
+
+        Raises WrongPassword if there is no terminal, or nothing is typed.
+        """
         run.password_source = ""
         with suppress(EOFError):
-            if self.console and (typed := getpass.getpass("Password of the repository: ").strip()):
+            typed = getpass.getpass("Password of the repository: ").strip() if self.console else ""
+            if typed:
                 opening = replace(self.repository, password=PasswordText(typed, "the terminal"))
                 return replace(self, repository=opening, new_password=typed, generated=False)
         raise WrongPassword(
@@ -169,13 +176,19 @@ class FirstConfigRequest:
             hint="give --restic-password-file, or set RESTIC_PASSWORD",
         )
 
-    def _recover(self, run: Execution, repository: Repository, host: BackedUpHost) -> FirstConfigData:
+    def _adopt_host_config(
+        self, run: Execution, repository: Repository, host: BackedUpHost
+    ) -> FirstConfigData:
+        """Write the configuration of `host` once its plan is approved, keeping a copy of a differing old
+        file.
+        """
         gone = self.original_is_gone
         if self.console and not gone:
             question = f'Is {host.name} gone for good? "yes" takes its place, Enter prepares a copy: '
             gone = self.console.ask(self.console.clean(question)).lower() in {"y", "yes"}
         recovery = Recovery(run, repository, host, self.values, mail=self.mail, gone=gone)
-        text, outcome = recovery.text(), RecoveryData(host.name, gone)
+        text = recovery.text()
+        outcome = RecoveryData(host.name, gone)
         present = self.file.read_bytes() if os.access(self.file, os.R_OK) and self.file.is_file() else None
         aside = None if present in {None, text.encode()} else Path(f"{self.file}.before-{run.run.job}")
         if self._approve(run, recovery.plan(self.file, aside)):
@@ -183,7 +196,7 @@ class FirstConfigRequest:
             if aside:
                 _write(run, aside, present or b"")
             _write(run, self.file, text.encode(), force=present is not None)
-            outcome = next_steps(recovery, self.file, partial(_problem, run))
+            outcome = next_steps(recovery, self.file, partial(_first_problem, run))
         return FirstConfigData(
             str(self.file),
             recovery.text(shown=True),
@@ -199,7 +212,11 @@ class FirstConfigRequest:
         )
 
     def _approve(self, run: Execution, plan: Plan) -> bool:
-        """``--yes`` must not be suggested after questions: it skips them, and so does something else."""
+        """Ask for approval of the plan, and return whether to carry it out.
+
+        On a terminal, the refusal must not suggest ``--yes``: that skips the earlier questions, and so does
+        something else.
+        """
         try:
             return run.approve(plan)
         except Refused as error:
@@ -211,20 +228,26 @@ class FirstConfigRequest:
                 code="config.declined",
             ) from None
 
-    def _first(self, run: Execution, hosts: Sequence[HostData], *, missing: bool) -> FirstConfigData:
-        """A cluster with a problem is written too: its backup fails every night, and is not forgotten."""
-        found, (program, containers) = self._survey(run), find_program(run)
-        if not (found or containers):
+    def _write_new_config(
+        self, run: Execution, hosts: Sequence[HostData], *, missing: bool
+    ) -> FirstConfigData:
+        """Write a configuration for what runs on this machine, and create the repository if it is `missing`.
+
+        A cluster with a problem is written too, so that its backup fails every night and is not forgotten.
+        """
+        discovered = self._survey(run)
+        program, containers = find_program(run)
+        if not (discovered or containers):
             raise InvalidInput(
                 "no installed engine finds anything to back up on this machine",
                 hint="\n".join(["start the database server, or give --directory", *offers(hosts)]),
                 code="config.nothing_found",
             )
         append_only = self._is_append_only(run)
-        text = text_of(self.values, self.mail, found, program, append_only=append_only)
+        text = text_of(self.values, self.mail, discovered, program, append_only=append_only)
         clusters = tuple(
-            ConfiguredCluster(request.cluster.name, about, *_problem(run, request))
-            for request, about in found
+            ConfiguredCluster(request.cluster.name, about, *_first_problem(run, request))
+            for request, about in discovered
         )
         if not run.dry_run:
             self._prepare(run, force=False)
@@ -233,24 +256,31 @@ class FirstConfigRequest:
             _write(run, self.file, text.encode())
         shown = without_passwords(self.repository.location)
         return FirstConfigData(
-            str(self.file),
-            text_of(
-                {**self.values, "backups_path": shown}, self.mail, found, program, append_only=append_only
+            file=str(self.file),
+            text=text_of(
+                {**self.values, "backups_path": shown},
+                self.mail,
+                discovered,
+                program,
+                append_only=append_only,
             ),
-            shown,
-            missing,
-            self._password_file,
-            clusters,
-            bool(self.mail),
-            run.dry_run,
-            tuple(one.name for one in containers if one.table),
-            tuple(one.name for one in containers if one.state == "unlabelled"),
-            tuple(hosts),
+            repository=shown,
+            created=missing,
+            password_file=self._password_file,
+            clusters=clusters,
+            mail=bool(self.mail),
+            dry_run=run.dry_run,
+            containers=tuple(container.name for container in containers if container.table),
+            unlabelled=tuple(container.name for container in containers if container.state == "unlabelled"),
+            hosts=tuple(hosts),
             append_only=append_only,
         )
 
     def _is_append_only(self, run: Execution) -> bool:
-        """Whether a prune job would fail every night. In doubt there is one, so that its failure is told."""
+        """Whether the credentials may not remove files, so that a prune job would fail every night.
+
+        In doubt the answer is False: the job is then written, and its failure gets reported.
+        """
         if run.dry_run:
             return False  # asking can leave a delete marker in a bucket
         try:
@@ -261,24 +291,26 @@ class FirstConfigRequest:
             return False
 
     def _survey(self, run: Execution) -> list[tuple[ClusterRequest, str]]:
-        """What the engines find, each with its description."""
+        """Return a uniquely named request and a description for each server or directory that engines
+        find.
+        """
         namespace = host_name((), platform.node()) or "localhost"
-        found: dict[str, tuple[ClusterRequest, str]] = {}
+        clusters: dict[str, tuple[ClusterRequest, str]] = {}
         for engine, local in survey(run.plugins, self.directories):
-            name = table_name(local.name, found)
+            name = table_name(local.name, clusters)
             cluster = ClusterRef(engine, local.namespace or namespace, name)
-            found[name] = (
+            clusters[name] = (
                 ClusterRequest(cluster, via=HostRef(local.prefix), options=local.options),
                 local.about,
             )
-        return list(found.values())
+        return list(clusters.values())
 
     @property
     def _password_file(self) -> str:
         return str(self.values.get(password.FILE) or "")
 
     def _prepare(self, run: Execution, *, force: bool) -> None:
-        """Make the folder, and write the password."""
+        """Create the configuration's folder, check that the file can be written, and write a new password."""
         try:
             self.file.parent.mkdir(parents=True, exist_ok=True)
         except OSError as error:
@@ -290,15 +322,16 @@ class FirstConfigRequest:
             _write(run, Path(self._password_file), f"{self.new_password}\n".encode())
 
 
-def _problem(run: Execution, request: ClusterRequest) -> tuple[str, str]:
-    """The first one that the engine's checks find, and its remedy."""
-    defaults = {one.name: one.default for one in run.engine(request).options}
-    checks = check_cluster(run, replace(request, options={**defaults, **request.options}))
-    problems = ((one.what, one.remedy) for one in checks if one.verdict is Verdict.PROBLEM)
-    return next(problems, ("", ""))
+def _first_problem(run: Execution, request: ClusterRequest) -> tuple[str, str]:
+    """Return the first problem that the engine's checks find, and its remedy; two empty strings if none."""
+    defaults = {option.name: option.default for option in run.engine(request).options}
+    for check in check_cluster(run, replace(request, options={**defaults, **request.options})):
+        if check.verdict is Verdict.PROBLEM:
+            return check.what, check.remedy
+    return "", ""
 
 
 def _write(run: Execution, path: Path, content: bytes, *, force: bool = False) -> None:
-    """Complete or not at all, for our eyes alone, and without `force` over no other file."""
+    """Write a file atomically, readable only by its owner. Only `force` replaces an existing file."""
     with output_file.opened(str(path), run.run.id, force=force) as file:
         file.write(memoryview(content))

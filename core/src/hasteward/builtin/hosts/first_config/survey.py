@@ -13,8 +13,14 @@ if TYPE_CHECKING:
 
 
 def survey(plugins: Plugins, directories: tuple[str, ...] = ()) -> Iterator[tuple[str, LocalCluster]]:
-    """What each engine finds, with the engine's name. The scratch servers of drills are left out."""
+    """Yield each cluster that an engine finds on this machine, with the engine's name.
+
+    The scratch servers of restore tests are left out.
+    """
+    scratch_prefix = f"/{TEMPLATE.rstrip('X')}"
     for name, engine in sorted(plugins.engines.items()):
-        for cluster in engine.hooks.survey(directories=directories) if engine.supports("survey") else ():
-            if f"/{TEMPLATE.rstrip('X')}" not in cluster.socket:
+        if not engine.supports("survey"):
+            continue
+        for cluster in engine.hooks.survey(directories=directories):
+            if scratch_prefix not in cluster.socket:
                 yield name, cluster

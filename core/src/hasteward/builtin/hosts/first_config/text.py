@@ -16,20 +16,21 @@ if TYPE_CHECKING:
 
 
 def first_config(data: FirstConfigData, paint: Paint) -> Iterable[str]:
-    """What was written, and what the person has to do."""
+    """Yield the output of `config init`: what was written, and what the user has to do next."""
     if data.dry_run:
         yield from (f"# {data.file}", *data.text.splitlines(), "")
     else:
         yield f"{paint.good('Wrote')} {data.file}"
     if data.recovery is None:
-        yield from _first(data, paint)
+        yield from _new_config_lines(data, paint)
     elif data.dry_run:
         yield from dry_run(data.plan, paint, token=True)
     else:
-        yield from _recovered(data.recovery, paint)
+        yield from _recovery_lines(data.recovery, paint)
 
 
-def _recovered(data: RecoveryData, paint: Paint) -> Iterable[str]:
+def _recovery_lines(data: RecoveryData, paint: Paint) -> Iterable[str]:
+    """Yield the output for an adopted configuration: obstacles, what is missing, and the restore commands."""
     for cluster in data.clusters:
         if cluster.problem:
             head = paint.bad(f"{cluster.name} cannot be restored yet")
@@ -52,20 +53,18 @@ def _recovered(data: RecoveryData, paint: Paint) -> Iterable[str]:
         yield "next: hasteward timer install"
 
 
-def _first(data: FirstConfigData, paint: Paint) -> Iterable[str]:
+def _new_config_lines(data: FirstConfigData, paint: Paint) -> Iterable[str]:
+    """Yield the output for a new configuration: its clusters, their problems, and the next steps."""
     if not data.dry_run:
-        yield from facts(
-            [
-                *((one.name, one.about) for one in data.clusters),
-                *((one, "a container") for one in data.containers),
-            ]
-        )
+        rows = [(cluster.name, cluster.about) for cluster in data.clusters]
+        rows += [(name, "a container") for name in data.containers]
+        yield from facts(rows)
         yield f"Repository {'created' if data.created else 'found'} at {data.repository}"
-    for one in data.clusters:
-        if one.problem:
-            yield f"{paint.bad(f'{one.name} cannot be backed up yet')}: {one.problem}"
-            yield from indented_hint(one.hint)
-            yield f"  hint: options go into [clusters.{one.name}], such as secret_file for --secret-file"
+    for cluster in data.clusters:
+        if cluster.problem:
+            yield f"{paint.bad(f'{cluster.name} cannot be backed up yet')}: {cluster.problem}"
+            yield from indented_hint(cluster.hint)
+            yield f"  hint: options go into [clusters.{cluster.name}], such as secret_file for --secret-file"
     if data.unlabelled:
         yield f"{paint.warn('Not backed up')}, in containers without a label: {', '.join(data.unlabelled)}"
     yield from indented_hint("\n".join(offers(data.hosts)))

@@ -34,7 +34,7 @@ _TEMPORARY = ("/tmp", "/var/tmp", "/dev/shm")  # noqa: S108  nothing is written 
 
 
 @dataclass(frozen=True, slots=True)
-class _Configured:
+class _HostCluster:
     """A cluster outside of Kubernetes. `paths` are its directories; a database has none."""
 
     name: str
@@ -44,6 +44,7 @@ class _Configured:
     paths: tuple[str, ...]
 
     def reaches(self, engine: str, server: LocalCluster) -> bool:
+        """Whether this cluster's settings lead to `server`, which `engine` has found on this machine."""
         if engine != self.engine or not stays_here(self.prefix):
             return False
         if server.is_reached:
@@ -51,60 +52,76 @@ class _Configured:
         return server.options.items() <= self.options.items()
 
     def enters(self, container: Container) -> bool:
-        by_service = any(word.endswith("compose") for word in self.prefix) and container.service
-        return container_name(self.prefix) == (by_service or container.name)
+        """Whether this cluster's command prefix runs in the container. Compose names it by its service."""
+        uses_compose = any(word.endswith("compose") for word in self.prefix)
+        name = container.service if uses_compose and container.service else container.name
+        return container_name(self.prefix) == name
 
 
 def uncovered(inputs: Inputs) -> list[Uncovered]:
-    """Nothing unless the file has clusters of this machine, or containers. A failure is only a warning."""
-    file, run = inputs.settings.file, inputs.execution
-    found: list[Uncovered] = []
+    """Return the servers and container data on this machine that no configured cluster covers.
+
+    Nothing is searched unless the file has clusters of this machine, or containers. A failure is only a
+    warning.
+    """
+    file = inputs.settings.file
+    run = inputs.execution
+    findings: list[Uncovered] = []
     try:
-        clusters = list(_configured(inputs))
+        clusters = list(_host_clusters(inputs))
         if has_containers(file) or any(stays_here(cluster.prefix) for cluster in clusters):
-            found += _servers(inputs, clusters)
+            findings += _uncovered_servers(inputs, clusters)
         if has_containers(file):
-            found += _containers(Containers(file, run), clusters)
+            findings += _uncovered_containers(Containers(file, run), clusters)
     except Exception as error:  # noqa: BLE001  no engine's survey may fail a run that has done its work
         run.warn("uncovered.unread", f"cannot tell what no backup covers: {known(error).message}")
-    return found
+    return findings
 
 
-def _configured(inputs: Inputs) -> Iterator[_Configured]:
-    file, run = inputs.settings.file, inputs.execution
+def _host_clusters(inputs: Inputs) -> Iterator[_HostCluster]:
+    """Yield the valid clusters of the configuration file that are outside Kubernetes."""
+    file = inputs.settings.file
+    run = inputs.execution
     at_top = [Table(file, "clusters")] if NAME.name in file.values else []
     for table in (*at_top, *cluster_tables(file, run).values()):
         # a table that is wrong covers nothing, and its own runs say why
         with contextlib.suppress(HastewardError):
             named = cluster_inputs(table, run)
             if named.via is not None:
-                engine, options = run.plugins.engine(named.settings.text("engine")), named.settings.options()
+                engine = run.plugins.engine(named.settings.text("engine"))
+                options = named.settings.options()
                 paths = engine.layout(options).selection
-                yield _Configured(table.name, engine.info.name, named.via.prefix, options, paths)
+                yield _HostCluster(table.name, engine.info.name, named.via.prefix, options, paths)
 
 
-def _servers(inputs: Inputs, clusters: Sequence[_Configured]) -> Iterator[Uncovered]:
-    """What is in a temporary folder is a trial. Such a server is not missed, and such a file does not speak
-    for the machine, unless the server is beside the file or beside one of its servers.
+def _uncovered_servers(inputs: Inputs, clusters: Sequence[_HostCluster]) -> Iterator[Uncovered]:
+    """Yield the database servers on this machine that none of the `clusters` reaches.
+
+    A server or configuration file in a temporary folder is taken for an experiment. The server is then
+    reported only if its socket is below the file's folder, or beside that of a covered server.
     """
     file = inputs.settings.file.path
     if file is None:
         return
-    others, beside = [], set()
+    unreached = []
+    covered_folders = set()
     for engine, server in survey(inputs.execution.plugins):
         if any(cluster.reaches(engine, server) for cluster in clusters):
-            beside.add(_folder(server.socket))
+            covered_folders.add(_real_parent(server.socket))
         else:
-            others.append((engine, server))
-    home = _folder(str(file))
-    for engine, server in others:
-        folder = _folder(server.socket or "/")
-        if folder in beside or folder.is_relative_to(home) or not any(map(_is_temporary, (folder, home))):
-            yield _server(engine, server, table_name(server.name, [cluster.name for cluster in clusters]))
+            unreached.append((engine, server))
+    config_folder = _real_parent(str(file))
+    for engine, server in unreached:
+        folder = _real_parent(server.socket or "/")
+        is_nearby = folder in covered_folders or folder.is_relative_to(config_folder)
+        if is_nearby or not (_is_temporary(folder) or _is_temporary(config_folder)):
+            yield _describe_server(
+                engine, server, table_name(server.name, [cluster.name for cluster in clusters])
+            )
 
 
-def _server(engine: str, server: LocalCluster, name: str) -> Uncovered:
-    """The text has its table, and the command tries the login."""
+def _describe_server(engine: str, server: LocalCluster, name: str) -> Uncovered:
+    """Describe an uncovered server, with the table to add and a `doctor` command that tries the login."""
     table = {"engine": engine, "via": shlex.join(server.prefix), **server.options}
     if server.namespace:
         table["namespace"] = server.namespace
@@ -117,63 +134,95 @@ def _server(engine: str, server: LocalCluster, name: str) -> Uncovered:
     return Uncovered(server.name, text, shlex.join(("hasteward", "doctor", "-c", name, *flags)))
 
 
-def _folder(path: str) -> PurePosixPath:
+def _real_parent(path: str) -> PurePosixPath:
     return PurePosixPath(os.path.realpath(path)).parent
 
 
 def _is_temporary(folder: PurePosixPath) -> bool:
-    """Not /tmp itself, where many servers have their socket."""
+    """Whether the folder is below a temporary directory. /tmp itself is not: many real sockets are there."""
     roots = map(os.path.realpath, (*_TEMPORARY, tempfile.gettempdir()))
     return any(PurePosixPath(root) in folder.parents for root in roots)
 
 
-def _containers(containers: Containers, clusters: Sequence[_Configured]) -> Iterator[Uncovered]:
-    """A mount may be saved from the host, or through any container that has it."""
+def _uncovered_containers(containers: Containers, clusters: Sequence[_HostCluster]) -> Iterator[Uncovered]:
+    """Yield the mounts and databases of running containers that no backup covers.
+
+    A mount counts as covered if it is saved from the host, or through any container that has it.
+    """
     running = containers.running()
-    saved = [path for cluster in clusters if stays_here(cluster.prefix) for path in cluster.paths]
-    saved += [os.path.realpath(path) for path in saved]
-    saved += [container.mounts[path] for container, _ in running for path in _saved(container, clusters)]
+    saved_on_host = _saved_host_paths([container for container, _ in running], clusters)
     for container, database in running:
-        name, settled = (
-            container.cluster_name,
-            {*_saved(container, clusters), *container.items("exclude-paths")},
-        )
-        left = [
+        name = container.cluster_name
+        handled = {*_saved_mounts(container, clusters), *container.items("exclude-paths")}
+        unsaved = [
             path
             for path, source in container.mounts.items()
-            if not (path in settled or _within(source, saved))
+            if not (path in handled or _is_within(source, saved_on_host))
         ]
-        sizes = shlex.join((*containers.program, "exec", "--user", "0", container.name, "du", "-sh", *left))
-        own = [cluster for cluster in clusters if cluster.enters(container) or cluster.name == name]
-        # a dump stands for all mounts of its container
-        if own and all(cluster.paths for cluster in own):
-            remedy = f"add it to the paths of the cluster {own[0].name}"
-            if container.label("policy") and own[0].enters(container):
-                remedy = f"set the label {LABEL_PREFIX}paths={_label([*own[0].paths, *left])}"
-            for path in left:
-                text = f"no backup covers {path} in container {container.name}; {remedy}"
-                yield Uncovered(f"{name}:{path}", f"{text}, or name it in the label exclude-paths", sizes)
-        elif not (own or container.label("policy")) and (left or (database and not container.mounts)):
-            what = f"the {database} server" if database else ", ".join(left)
-            labels = f"{LABEL_PREFIX}policy=default" + ("" if database else f" and paths={_label(left)}")
+        sizes = shlex.join(
+            (*containers.program, "exec", "--user", "0", container.name, "du", "-sh", *unsaved)
+        )
+        own_clusters = [cluster for cluster in clusters if cluster.enters(container) or cluster.name == name]
+        has_unsaved_data = unsaved or (database and not container.mounts)
+        if own_clusters:
+            # a database's dump stands for all mounts of its container
+            if all(cluster.paths for cluster in own_clusters):
+                yield from _forgotten_mounts(container, own_clusters[0], unsaved, sizes)
+        elif has_unsaved_data and not container.label("policy"):
+            what = f"the {database} server" if database else ", ".join(unsaved)
+            labels = f"{LABEL_PREFIX}policy=default"
+            if not database:
+                labels += f" and paths={_paths_label(unsaved)}"
             text = (
                 f"no backup covers {what} in container {container.name}; label it {labels}, or exclude=true"
             )
             yield Uncovered(name, text, "hasteward get containers" if database else sizes)
 
 
-def _saved(container: Container, clusters: Sequence[_Configured]) -> set[str]:
-    """The mounts whose files are saved through the container: all, or the part that somebody has chosen."""
-    paths = [path for cluster in clusters if cluster.enters(container) for path in cluster.paths]
-    above = ([mount for mount in container.mounts if _within(path, [mount])] for path in paths)
-    in_part = {max(mounts, key=len) for mounts in above if mounts}
-    return in_part | {mount for mount in container.mounts if _within(mount, paths)}
+def _saved_host_paths(running: Sequence[Container], clusters: Sequence[_HostCluster]) -> list[str]:
+    """Return the host's directories that are backed up, directly or as the mount of a container."""
+    paths: list[str] = []
+    for cluster in clusters:
+        if stays_here(cluster.prefix):
+            paths += cluster.paths
+    paths += [os.path.realpath(path) for path in paths]
+    for container in running:
+        paths += [container.mounts[mount] for mount in _saved_mounts(container, clusters)]
+    return paths
 
 
-def _within(path: str, folders: Iterable[str]) -> bool:
-    return any(map(PurePosixPath(path).is_relative_to, filter(None, folders)))
+def _forgotten_mounts(
+    container: Container, cluster: _HostCluster, mounts: Sequence[str], next_command: str
+) -> Iterator[Uncovered]:
+    """Describe the `mounts` that the container's file backup leaves out, and how to add them."""
+    remedy = f"add it to the paths of the cluster {cluster.name}"
+    if container.label("policy") and cluster.enters(container):
+        remedy = f"set the label {LABEL_PREFIX}paths={_paths_label([*cluster.paths, *mounts])}"
+    for path in mounts:
+        text = f"no backup covers {path} in container {container.name}; {remedy}"
+        yield Uncovered(
+            f"{container.cluster_name}:{path}", f"{text}, or name it in the label exclude-paths", next_command
+        )
 
 
-def _label(paths: Sequence[str]) -> str:
-    """The value of the label paths, in which none may be inside another."""
+def _saved_mounts(container: Container, clusters: Sequence[_HostCluster]) -> set[str]:
+    """Return the mounts that are backed up through the container, whole or in a chosen part."""
+    paths: list[str] = []
+    for cluster in clusters:
+        if cluster.enters(container):
+            paths += cluster.paths
+    saved = {mount for mount in container.mounts if _is_within(mount, paths)}
+    for path in paths:
+        enclosing = [mount for mount in container.mounts if _is_within(path, [mount])]
+        if enclosing:
+            saved.add(max(enclosing, key=len))  # the innermost mount holds the path
+    return saved
+
+
+def _is_within(path: str, folders: Iterable[str]) -> bool:
+    return any(PurePosixPath(path).is_relative_to(folder) for folder in folders if folder)
+
+
+def _paths_label(paths: Sequence[str]) -> str:
+    """Join paths for the label `paths`, without those inside another, which the label does not allow."""
     return ",".join(path for path in paths if not any(path.startswith(f"{other}/") for other in paths))

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 @hookimpl
 def commands() -> tuple[CommandSpec, ...]:
-    """Its commands."""
+    """Declare ``run`` and ``get jobs``."""
     return (
         CommandSpec(
             "run",
@@ -35,7 +35,7 @@ def commands() -> tuple[CommandSpec, ...]:
 
 @hookimpl
 def configured_retention(inputs: Inputs) -> tuple[ConfiguredRetention, ...]:
-    """That of the prune jobs."""
+    """Return the retention of the prune jobs for the repository that `inputs` name."""
     from hasteward.builtin.hosts.jobs.retention import retentions
 
     return tuple(retentions(inputs))
@@ -44,7 +44,7 @@ def configured_retention(inputs: Inputs) -> tuple[ConfiguredRetention, ...]:
 # Under the hook's own name, the import of the module `evidence` would replace this function.
 @hookimpl(specname="evidence")
 def evidence_of_jobs(inputs: Inputs, listings: Listings) -> tuple[Evidence, ...]:
-    """Whether the jobs have done what is scheduled."""
+    """Return the evidence for ``get status`` on whether the jobs have done what is scheduled."""
     if not inputs.settings.file.tables.get("jobs"):
         return ()
     from hasteward.builtin.hosts.jobs.evidence import job_evidence

@@ -13,21 +13,24 @@ from hasteward.domain.errors import HastewardError
 
 
 def update_alarm(alarm: Alarm, settings: Settings, planned: Sequence[PlannedJob]) -> None:
-    """If this fails, the alarm goes by what it knew before."""
+    """Give the alarm the scheduled jobs and the addresses to notify. On failure it keeps the old ones."""
     scheduled = (entry for entry in planned if entry.job.schedule)
-    # nor may an apprise that is broken, or has changed, stop the jobs
+    # ImportError and AttributeError: a broken or changed apprise must not stop the jobs
     with suppress(OSError, HastewardError, ImportError, AttributeError):
         alarm.set_jobs({JobHistory(entry.key).file.path().name: _title(entry) for entry in scheduled})
         alarm.set_addresses(settings)
 
 
 def alarm_of(settings: Settings) -> Alarm | None:
-    """The alarm that follows a run with these settings, if it is one as the timer starts it."""
-    alarm = Alarm.own() if settings.flag("due") and not settings.flag("dry_run") else None
+    """Return the alarm that watches this run; None unless it is a real ``--due`` run of the timer's file."""
+    if not settings.flag("due") or settings.flag("dry_run"):
+        return None
+    alarm = Alarm.own()
     return alarm if alarm and alarm.watches(settings.file.path) else None
 
 
 def _title(entry: PlannedJob) -> str:
-    return (
-        " in ".join(filter(None, (entry.cluster, entry.repository))) if entry.job.command == "backup" else ""
-    )
+    """Return "CLUSTER in REPOSITORY" for the alarm's message about a backup job; "" for other jobs."""
+    if entry.job.command != "backup":
+        return ""
+    return " in ".join(name for name in (entry.cluster, entry.repository) if name)

@@ -37,12 +37,13 @@ if TYPE_CHECKING:
 
 #: how long a child may clean up before it is killed
 _GRACE_SECONDS = 120.0
-_LOOK_SECONDS = 0.2
+_POLL_SECONDS = 0.2
 
 
 def packed(job: Job, outer: Execution, *, verbose: bool) -> bytes | None:
-    """The order for a child; None for the request of a plugin that cannot leave this process."""
-    bare, world = replace(job, hooks=None, explain=None, reason_to_skip=None), outer.world
+    """Pickle a job and its context for a child process; None if a plugin's request cannot be pickled."""
+    bare = replace(job, hooks=None, explain=None, reason_to_skip=None)
+    world = outer.world
     try:
         return pickle.dumps((bare, set(world.reserved), world.settings, outer.asked_by, verbose))
     except (pickle.PicklingError, AttributeError, TypeError):
@@ -50,8 +51,11 @@ def packed(job: Job, outer: Execution, *, verbose: bool) -> bytes | None:
 
 
 def in_child(order: bytes, reporter: object, seconds: float | None, stop: Callable[[], bool]) -> Envelope:
-    """The answer of a child, which is stopped after `seconds`, or when `stop` says so. Its calls of `emit`,
-    `hide` and `detail` go to `reporter`. Raises RunFailed if it has no answer, or only that it was too slow.
+    """Run a pickled job in a child process, and return its answer.
+
+    The child is stopped after `seconds` or when `stop` returns True, and killed if its cleanup takes too
+    long. Its calls of `emit`, `hide` and `detail` go to `reporter`. Raises RunFailed if it times out or gives
+    no answer.
     """
     ours, theirs = socket.socketpair()
     with ours, Connection(socket.dup(ours.fileno())) as link:
@@ -63,7 +67,9 @@ def in_child(order: bytes, reporter: object, seconds: float | None, stop: Callab
                 process_group=0,
             )
         deadline = time.monotonic() + (seconds or float("inf"))
-        answer, stopped, late = None, False, False
+        answer = None
+        stopped = False
+        timed_out = False
         try:
             link.send_bytes(order)
             while answer is None:
@@ -71,14 +77,16 @@ def in_child(order: bytes, reporter: object, seconds: float | None, stop: Callab
                 if stopped and expired:
                     break
                 if not stopped and (expired or stop()):
-                    stopped, late, deadline = True, expired, time.monotonic() + _GRACE_SECONDS
-                    ours.shutdown(socket.SHUT_WR)
-                answer = _received(link, reporter)
+                    stopped = True
+                    timed_out = expired
+                    deadline = time.monotonic() + _GRACE_SECONDS
+                    ours.shutdown(socket.SHUT_WR)  # this asks the child to stop
+                answer = _receive(link, reporter)
         except (EOFError, OSError):
             pass
         finally:
-            status = _reaped(child, patience=0 if stopped and answer is None else _GRACE_SECONDS)
-    if late and (answer is None or answer.exit_code == ExitCode.INTERRUPTED):
+            status = _wait_or_kill(child, patience=0 if stopped and answer is None else _GRACE_SECONDS)
+    if timed_out and (answer is None or answer.exit_code == ExitCode.INTERRUPTED):
         raise RunFailed(
             f"it did not end within the job's timeout of {duration(seconds or 0)}, and was stopped",
             hint="its log shows where it waited; if it only needs longer, raise timeout",
@@ -90,14 +98,19 @@ def in_child(order: bytes, reporter: object, seconds: float | None, stop: Callab
 
 
 def _is_inherited(descriptor: int) -> bool:
-    """Whether we were started with it; a password file may be ``/dev/fd/3``."""
+    """Whether this process inherited the descriptor. The child needs it: a password file may be
+    ``/dev/fd/3``.
+    """
     with contextlib.suppress(OSError):
         return os.get_inheritable(descriptor)
     return False
 
 
-def _received(link: Connection, reporter: object) -> Envelope | None:
-    if link.poll(_LOOK_SECONDS):
+def _receive(link: Connection, reporter: object) -> Envelope | None:
+    """Wait briefly for a message of the child. Return its final answer, or forward an event and return
+    None.
+    """
+    if link.poll(_POLL_SECONDS):
         message = link.recv()
         if isinstance(message, Envelope):
             return message
@@ -105,7 +118,8 @@ def _received(link: Connection, reporter: object) -> Envelope | None:
     return None
 
 
-def _reaped(child: subprocess.Popen[bytes], patience: float) -> int:
+def _wait_or_kill(child: subprocess.Popen[bytes], patience: float) -> int:
+    """Wait up to `patience` seconds for the child, kill it if it still runs, and return its exit status."""
     with contextlib.suppress(subprocess.TimeoutExpired):
         child.wait(patience)
     child.kill()
@@ -113,33 +127,39 @@ def _reaped(child: subprocess.Popen[bytes], patience: float) -> int:
 
 
 def _stop(number: int, _frame: FrameType | None) -> None:
-    """Only the first signal counts, because systemd may send one as well as the parent."""
+    """Raise Stopped on the first signal and ignore later ones: systemd and the parent may both send one."""
     signal.signal(number, lambda *_: None)
     raise Stopped(number)
 
 
-def _stop_with(link: Connection) -> None:
+def _stop_when_closed(link: Connection) -> None:
+    """Wait until the parent closes the link or dies, then interrupt the main thread with SIGTERM."""
     with contextlib.suppress(EOFError, OSError):
         link.recv_bytes()
     signal.pthread_kill(threading.main_thread().ident or 0, signal.SIGTERM)
 
 
 def _main() -> None:
+    """As the child: receive a job on the socket named in argv, run it, and send back events and the
+    answer.
+    """
     leave_no_core_dump()
-    link, lock = Connection(int(sys.argv[1])), threading.Lock()
+    link = Connection(int(sys.argv[1]))
+    lock = threading.Lock()
 
     def send(message: object) -> None:
         with lock, contextlib.suppress(OSError):
             link.send(message)
 
     job, reserved, settings, asked_by, verbose = link.recv()
-    parent, world = Relay(send), World(reserved=reserved, settings=settings)
+    parent = Relay(send)
+    world = World(reserved=reserved, settings=settings)
     if verbose:
         from hasteward.cli.trace import traced
 
         world = traced(world, parent.detail, SystemClock())
     signal.signal(signal.SIGTERM, _stop)
-    threading.Thread(target=_stop_with, args=(link,), daemon=True).start()
+    threading.Thread(target=_stop_when_closed, args=(link,), daemon=True).start()
     answer = job.start(world, parent, asked_by=asked_by)
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
     try:

@@ -42,7 +42,10 @@ class JobRecord:
 
     @property
     def done(self) -> datetime | None:
-        """When its last successful run began; when it ended, if others have failed since."""
+        """When the job was last done on this machine; None if never, or if its last run lies in the future.
+
+        That is the start of the last successful run, or its end if later runs have failed or were skipped.
+        """
         last = self.last
         if last is None or last.begun > self.now + PATIENCE:
             return None
@@ -51,8 +54,9 @@ class JobRecord:
         return last.succeeded if last.failures and last.error not in SAVED_WITH_GAP else last.begun
 
     def failure(self) -> Iterator[FailedRun]:
-        """Its last run, if that has failed."""
-        job, last = self.planned.job, self.last
+        """Yield the job's last run as a fact, if it has failed."""
+        job = self.planned.job
+        last = self.last
         if last and last.failures:
             cause = last.message or f"it has ended with exit status {last.status}"
             again = shlex.join(["hasteward", "run", job.name, "--failed"])
@@ -62,8 +66,13 @@ class JobRecord:
             )
 
     def scheduled(self, *times: datetime | None, took: timedelta = timedelta()) -> Iterator[Scheduled]:
-        """That it is due again after the last of `times`, unless it only runs by hand."""
-        job, last = self.planned.job, self.last
+        """Yield the fact that says when the job is due again; nothing if it only runs by hand.
+
+        `times` are when it is known to have been done; the latest counts. The longer it `took`, the longer it
+        may be overdue before it is late.
+        """
+        job = self.planned.job
+        last = self.last
         if job.schedule is None:
             return
         done = max((time for time in times if time and time <= self.now + PATIENCE), default=None)
@@ -79,7 +88,7 @@ class JobRecord:
             job.promise,
             self.repository,
             done,
-            done and job.schedule.next(done),
+            job.schedule.next(done) if done else None,
             shlex.join(["hasteward", "run", job.name]),
             patience,
             hint=hint,
@@ -87,7 +96,7 @@ class JobRecord:
 
 
 @dataclass(frozen=True, slots=True)
-class _Scope:
+class _JobScope:
     """What a job works on. Its own repository comes before the targets of a copy."""
 
     planned: PlannedJob
@@ -97,7 +106,9 @@ class _Scope:
 
 
 def job_evidence(inputs: Inputs, listings: Listings) -> Iterator[Evidence]:
-    """Of all jobs of the file. Asks no database."""
+    """Yield evidence for all configured jobs, from their history and the repositories. No database is
+    asked.
+    """
     scopes = []
     try:
         file = Jobs(inputs)
@@ -109,44 +120,53 @@ def job_evidence(inputs: Inputs, listings: Listings) -> Iterator[Evidence]:
     except HastewardError as error:
         yield _cannot_run("the jobs", error)
     listings.read(request for scope in scopes for request in scope.repositories)
-    survey = _Survey(scopes, listings, inputs.execution.clock.now())
+    survey = _JobSurvey(scopes, listings, inputs.execution.clock.now())
     for scope in scopes:
-        yield from survey.of(scope)
+        yield from survey.evidence_for(scope)
 
 
 def _cannot_run(what: str, error: HastewardError) -> Evidence:
-    said = error.code, f"{what} cannot run", error.message
-    return Evidence("", (Obstacle("configuration", *said, "hasteward run --dry-run"),))
+    """Return the evidence that a configuration error keeps `what` from running."""
+    obstacle = Obstacle(
+        "configuration", error.code, f"{what} cannot run", error.message, "hasteward run --dry-run"
+    )
+    return Evidence("", (obstacle,))
 
 
-def _scope(file: Jobs, planned: PlannedJob, inputs: Inputs) -> _Scope:
-    job, own = planned.job, Inputs(planned.settings, inputs.execution)
+def _scope(file: Jobs, planned: PlannedJob, inputs: Inputs) -> _JobScope:
+    """Return a job's clusters, the repositories to read for it, and the selection if it makes dumps."""
+    job = planned.job
+    job_inputs = Inputs(planned.settings, inputs.execution)
     # a disk for copies by hand is usually not connected
-    repositories = [own.repository()] if planned.repository and job.schedule else []
-    if repositories and job.command == "copy" and own.settings.text("type") != SnapshotType.DIVERGED:
-        repositories += [named_repository(own, name) for name in own.settings.items("to")]
-    is_dump = job.command == "backup" and planned.repository and own.settings.integer("instance") is None
+    repositories = [job_inputs.repository()] if planned.repository and job.schedule else []
+    if repositories and job.command == "copy" and job_inputs.settings.text("type") != SnapshotType.DIVERGED:
+        repositories += [named_repository(job_inputs, name) for name in job_inputs.settings.items("to")]
+    is_dump = (
+        job.command == "backup" and planned.repository and job_inputs.settings.integer("instance") is None
+    )
     selection = file.selection_of(planned) if is_dump and not planned.clusters[0].problem else None
-    return _Scope(planned, list(filter(None, map(file.ref, planned.clusters))), repositories, selection)
+    return _JobScope(planned, file.refs(planned.clusters), repositories, selection)
 
 
-class _Survey:
-    """Compares the jobs with the repositories. Where one cannot be read, the history alone tells."""
+class _JobSurvey:
+    """Compares the jobs with the repositories. If one cannot be read, only the job's history counts."""
 
-    def __init__(self, scopes: Sequence[_Scope], listings: Listings, now: datetime) -> None:
-        self._listings, self._now = listings, now
+    def __init__(self, scopes: Sequence[_JobScope], listings: Listings, now: datetime) -> None:
+        """Collect the selections that the backup jobs save, by cluster and repository location."""
+        self._listings = listings
+        self._now = now
         self._selections: dict[tuple[ClusterRef, str], set[str]] = defaultdict(set)
         for scope in scopes:
             if scope.selection is not None and scope.repositories:
                 self._selections[scope.clusters[0], scope.repositories[0].location].add(scope.selection)
 
-    def of(self, scope: _Scope) -> Iterator[Evidence]:
-        planned, contents = scope.planned, next(iter(self._listings.read(scope.repositories[:1])), None)
+    def evidence_for(self, scope: _JobScope) -> Iterator[Evidence]:
+        """Yield the evidence for one job: its last failure, when it was last done, and when it is due."""
+        planned = scope.planned
+        contents = next(iter(self._listings.read(scope.repositories[:1])), None)
         name = contents.name if contents else planned.repository
-        job, command = (
-            JobRecord(planned, JobHistory(planned.key).last(), name, self._now),
-            planned.job.promise,
-        )
+        job = JobRecord(planned, JobHistory(planned.key).last(), name, self._now)
+        command = planned.job.promise
         subject = scope.clusters[0] if planned.job.verb.about_cluster else name
         facts: list[Fact] = [*job.failure()]
         if contents is None or contents.unread:
@@ -154,33 +174,38 @@ class _Survey:
             facts += (
                 replace(fact, due=self._now) if may_have_run else fact for fact in job.scheduled(job.done)
             )
-            # it is not known that the backups of this cluster can be restored
-            facts += contents.facts(self._now) if contents and command == "backup" else ()
+            if contents and command == "backup":
+                # it is not known that the backups of this cluster can be restored
+                facts += contents.facts(self._now)
         elif scope.selection is not None:
-            facts += self._backups(job, scope.clusters[0], scope.selection, contents)
+            facts += self._backup_facts(job, scope.clusters[0], scope.selection, contents)
         elif command == "verify":
             for series in self._series(scope.clusters[0], contents) or [()]:
                 facts += job.scheduled(job.done, *(entry.verdict.time for entry in series if entry.verdict))
-        elif command == "copy" and (copies := list(self._copies(job, scope, contents))):
+        elif command == "copy":
+            copies = list(self._copy_evidence(job, scope, contents))
             yield from copies
-            facts += job.scheduled(job.done) if job.last else ()
+            if job.last or not copies:
+                facts += job.scheduled(job.done)
         else:
             facts += job.scheduled(job.done, contents.checked if command == "check" else None)
         yield Evidence(subject, tuple(facts))
 
-    def _backups(
+    def _backup_facts(
         self, job: JobRecord, cluster: ClusterRef, selection: str, contents: RepositoryContents
     ) -> Iterator[Fact]:
-        """Only the repository counts: a backup that succeeded may have been removed since."""
+        """Yield when a backup job is due, and whether its series of backups is sound.
+
+        Only the repository counts, not the history: a backup that succeeded may have been removed since.
+        """
         backups = contents.backups.get(str(cluster), ())
-        series, name = (
-            rules.newest_series(backups, selection, self._now),
-            rules.series_name(selection_of(selection)),
-        )
+        series = rules.newest_series(backups, selection, self._now)
+        name = rules.series_name(selection_of(selection))
         if not series:
             yield from (replace(fact, series=name if backups else "") for fact in job.scheduled())
             return
-        newest, is_only = series[0].snapshot, len(self._selections[cluster, contents.location]) == 1
+        newest = series[0].snapshot
+        is_only = len(self._selections[cluster, contents.location]) == 1
         took = newest.ended - newest.made if newest.ended and newest.made else timedelta()
         yield from (
             replace(fact, series="" if is_only else name) for fact in job.scheduled(newest.time, took=took)
@@ -189,15 +214,21 @@ class _Survey:
         yield from rules.soundness(series, naming, current_gaps(series))
 
     def _series(self, cluster: ClusterRef, contents: RepositoryContents) -> list[rules.Series]:
-        """Those that the jobs make, or else those that another machine continues."""
-        backups, retired = contents.backups.get(str(cluster), ()), contents.retired.get(str(cluster), {})
+        """Return the cluster's backup series that our jobs make, or without a job those of other machines."""
+        backups = contents.backups.get(str(cluster), ())
+        retired = contents.retired.get(str(cluster), {})
         selections = sorted(self._selections[cluster, contents.location])
-        found = [rules.newest_series(backups, selection, self._now) for selection in selections]
-        found = found or [judged.series for judged in rules.judge(backups, retired, self._now, "")]
-        return list(filter(None, found))
+        all_series = [rules.newest_series(backups, selection, self._now) for selection in selections]
+        all_series = all_series or [judged.series for judged in rules.judge(backups, retired, self._now, "")]
+        return [series for series in all_series if series]
 
-    def _copies(self, job: JobRecord, scope: _Scope, source: RepositoryContents) -> Iterator[Evidence]:
-        """A copy is due at the job's first time after the oldest backup that the target still waits for."""
+    def _copy_evidence(
+        self, job: JobRecord, scope: _JobScope, source: RepositoryContents
+    ) -> Iterator[Evidence]:
+        """Yield, for each target, cluster and series of a copy job, when the next copy is due.
+
+        That is the job's first scheduled time after the oldest backup that the target still waits for.
+        """
         targets = [target for target in self._listings.read(scope.repositories[1:]) if not target.unread]
         for target, cluster in product(targets, scope.clusters):
             for series in self._series(cluster, source):

@@ -28,14 +28,16 @@ _LONGEST_TEXT = 2000
 #: smaller corrections of the clock do not count as setting it back
 _CORRECTION = timedelta(minutes=1)
 #: these may be gone by the next try, whatever their exit status
-_TEMPORARY = frozenset({"hook.refused", KILLED, "lock.held", "lease.held"})
+_TEMPORARY_ERRORS = frozenset({"hook.refused", KILLED, "lock.held", "lease.held"})
 
 
 @dataclass(frozen=True, slots=True)
 class JobAttempt:
-    """The last one that came to an end. `begun` is the start of its run, so that jobs which ran together are
-    due together. It is the last of `failures` in a row, the first of which was at `failing_since`.
-    `message` and `hint` are those of its error. `skipped` is why it was left to another machine.
+    """The last attempt of a job that came to an end.
+
+    `begun` is the start of the whole run, so that jobs which ran together are due together. `failures` counts
+    the failures in a row, the first of which was at `failing_since`. `message` and `hint` belong to the
+    `error`. `skipped` is why the job was left to another machine.
     """
 
     begun: datetime
@@ -57,14 +59,19 @@ def job_key(file: str, job: str, cluster: str, repository: str, *, variant: str 
 
 
 def kind_of(command: str) -> TaskKind:
-    """The operator's kind of task for a command. Those of plugins count as a verify: they exclude nothing,
-    and are retried only after an error that may be temporary.
+    """Return the operator's kind of task for a command.
+
+    A plugin's command counts as a verify: it blocks no other task, and is retried only after an error that
+    may be temporary.
     """
     return TaskKind(command) if command in set(TaskKind) else TaskKind.VERIFY
 
 
 def next_time(schedule: Schedule | None, last: JobAttempt | None, now: datetime) -> datetime | None:
-    """When it is due; None if it only runs by hand. Several missed times count as one."""
+    """Return when a job is due, by schedule or retry; None if it only runs by hand.
+
+    It is due now if it has never run, or the clock was set back. Several missed times count as one.
+    """
     if schedule is None:
         return None
     if last is None or last.begun > now + _CORRECTION:
@@ -79,11 +86,19 @@ class JobHistory:
     """
 
     def __init__(self, key: str) -> None:
-        self.file, self._mark = StateFile("jobs", key), StateFile("running", key)
+        self.file = StateFile("jobs", key)
+        self._mark = StateFile("running", key)
 
     def last(self) -> JobAttempt | None:
-        """None if it has never ended, or that is forgotten. A job whose process is gone has failed."""
-        return self._killed() or self._recorded()
+        """Return the job's last attempt, or None if none is known. A killed job counts as a failed
+        attempt.
+        """
+        return self._unrecorded_death() or self._recorded()
+
+    def has_failed(self) -> bool:
+        """Whether the job's last attempt has failed."""
+        last = self.last()
+        return bool(last and last.failures)
 
     def is_running(self) -> bool:
         """Whether a process is at work on the job now."""
@@ -116,30 +131,38 @@ class JobHistory:
         # half a command is worse than none
         hint = hint if len(hint) <= _LONGEST_TEXT else ""
         failure = JobAttempt(begun, status, error, message=message[:_LONGEST_TEXT], hint=hint)
-        self.file.write(_following(self.last(), failure, command, ended))
+        self.file.write(_with_count_and_retry(self.last(), failure, command, ended))
 
     def record_cancellation(self, command: str, run: Execution) -> None:
-        """If a person has cancelled this scheduled run, the job waits for its next time. After any other
-        interruption, such as a shutdown, it stays due.
+        """If a person has cancelled this scheduled run, record that, so that the job waits for its next time.
+
+        After any other interruption, such as a shutdown, the job stays due.
         """
         from hasteward.builtin.runs.records import Runs
 
         with suppress(DependencyError, InvalidInput):  # the run may have no record
-            if run.asked_by and (person := Runs().get(run.run.id).cancelled_by):
-                text, now = f"{person} has cancelled it", run.clock.now()
+            person = Runs().get(run.run.id).cancelled_by if run.asked_by else ""
+            if person:
+                text = f"{person} has cancelled it"
+                now = run.clock.now()
                 self.add(command, ExitCode.INTERRUPTED, _CANCELLED, begun=run.begun, ended=now, message=text)
 
     def record_death(self, now: datetime) -> None:
-        """If the job was killed, let the wait for its retry begin `now`: nobody knows how long it had run."""
-        if killed := self._killed(now):
+        """If the job was killed, record that. The retry delay begins `now`, as the time of death is
+        unknown.
+        """
+        if killed := self._unrecorded_death(now):
             with suppress(DependencyError):
                 self.file.write(killed)
 
     @contextmanager
     def running(self, command: str, begun: datetime) -> Iterator[None]:
-        """Mark the job during the block. It also runs if the mark cannot be written."""
+        """Hold a locked mark during the block, from which others see that the job runs, or was killed.
+
+        The block also runs if the mark cannot be written.
+        """
         self.record_death(begun)
-        mark = {"command": command, "begun": begun.isoformat(), "boot": _boot(), "after": self.file.read()}
+        mark = {"command": command, "begun": begun.isoformat(), "boot": _boot_id(), "after": self.file.read()}
         with ExitStack() as stack:
             with suppress(DependencyError, OSError):
                 file = stack.enter_context(self._mark.path().open("ab", buffering=0))
@@ -150,59 +173,72 @@ class JobHistory:
             yield
 
     def _recorded(self) -> JobAttempt | None:
-        found = self.file.read()
+        """Return the attempt in the history file, or None if the file is missing or damaged."""
+        stored = self.file.read()
         try:
-            times = (found[name] for name in ("failingSince", "retry", "succeeded"))
-            since, retry, succeeded = (time and datetime.fromisoformat(time) for time in times)
             return JobAttempt(
-                datetime.fromisoformat(found["begun"]),
-                int(found["status"]),
-                str(found["error"]),
-                int(found["failures"]),
-                since,
-                retry,
-                succeeded,
-                str(found.get("message", "")),
-                str(found.get("hint", "")),
-                str(found.get("skipped", "")),
+                begun=datetime.fromisoformat(stored["begun"]),
+                status=int(stored["status"]),
+                error=str(stored["error"]),
+                failures=int(stored["failures"]),
+                failing_since=_optional_time(stored["failingSince"]),
+                retry=_optional_time(stored["retry"]),
+                succeeded=_optional_time(stored["succeeded"]),
+                message=str(stored.get("message", "")),
+                hint=str(stored.get("hint", "")),
+                skipped=str(stored.get("skipped", "")),
             )
         except (KeyError, TypeError, ValueError):
             return None
 
-    def _killed(self, ended: datetime | None = None) -> JobAttempt | None:
-        """The death that is not recorded yet. A job that went down with the machine is just due again."""
+    def _unrecorded_death(self, ended: datetime | None = None) -> JobAttempt | None:
+        """Return a failed attempt if the job was killed and that is not recorded yet, otherwise None.
+
+        A killed job has left its mark without a lock. A first failure is retried at once. A job that went
+        down with the machine does not count: it is simply due again.
+        """
         if not self._mark.read():
             return None
         try:
             with self._mark.path().open("rb") as file:
                 fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
                 mark = json.load(file)
-            if mark["boot"] != _boot() or mark["after"] != self.file.read():
+            if mark["boot"] != _boot_id() or mark["after"] != self.file.read():
                 return None
-            command, begun = mark["command"], datetime.fromisoformat(mark["begun"])
+            command = mark["command"]
+            begun = datetime.fromisoformat(mark["begun"])
         except (DependencyError, OSError, KeyError, TypeError, ValueError):
             return None
         hint = "if memory ran out, the kernel says so: journalctl --dmesg --grep oom"
         death = JobAttempt(begun, ExitCode.FAILED, KILLED, message="its process was killed", hint=hint)
-        death = _following(self._recorded(), death, command, ended or begun)
+        death = _with_count_and_retry(self._recorded(), death, command, ended or begun)
         return death if death.failures > 1 else replace(death, retry=begun)
 
 
-def _following(last: JobAttempt | None, failure: JobAttempt, command: str, ended: datetime) -> JobAttempt:
-    """The failure as the next one after `last`, with the time of its retry."""
+def _optional_time(text: str | None) -> datetime | None:
+    return datetime.fromisoformat(text) if text else None
+
+
+def _with_count_and_retry(
+    last: JobAttempt | None, failure: JobAttempt, command: str, ended: datetime
+) -> JobAttempt:
+    """Return `failure` with the count of failures continued from `last`, and the time of any retry."""
     from hasteward.scheduling.queue import is_retried, retry_delay
     from hasteward.scheduling.tasks import Outcome
 
     last = last or JobAttempt(failure.begun, ExitCode.OK)
-    kind, failures = kind_of(command), last.failures + 1
-    outcome = Outcome(None if failure.error in _TEMPORARY else ExitCode(failure.status), failure.begun, ended)
+    kind = kind_of(command)
+    failures = last.failures + 1
+    outcome = Outcome(
+        None if failure.error in _TEMPORARY_ERRORS else ExitCode(failure.status), failure.begun, ended
+    )
     retried = failure.error not in {*SAVED_WITH_GAP, _CANCELLED} and is_retried(kind, outcome)
     retry = ended + retry_delay(kind, outcome, failures) if retried else None
     since = last.failing_since or failure.begun
     return replace(failure, failures=failures, failing_since=since, retry=retry, succeeded=last.succeeded)
 
 
-def _boot() -> str:
+def _boot_id() -> str:
     with suppress(OSError):
         return Path("/proc/sys/kernel/random/boot_id").read_text(encoding="ascii")
     return ""

@@ -51,42 +51,56 @@ class ScheduledJobs(Result):
     at: datetime
 
     def perform(self, run: Execution) -> ScheduledJobs:
-        """Nothing more needs to be read."""
+        """Return this object, which is both request and result: the jobs have been read already."""
         del run
         return self
 
 
 def scheduled_jobs(inputs: Inputs) -> tuple[ScheduledJob, ...]:
-    """The jobs of the configuration file; none if it has none. Raises InvalidInput if it is wrong."""
+    """Return the configured jobs with their last and next run. Raises InvalidInput for an invalid file."""
     from hasteward.builtin.hosts.jobs.history import JobHistory, next_time
     from hasteward.builtin.hosts.jobs.retention import kept_backups
     from hasteward.builtin.hosts.jobs.tables import Jobs
 
     if not inputs.settings.file.tables.get("jobs"):
         return ()
-    now, file, found = inputs.execution.clock.now(), Jobs(inputs), []
-    for one in file.planned():
-        last, schedule = JobHistory(one.key).last(), one.job.schedule
-        names = one.job.name, one.job.command, one.cluster, one.repository
-        begun, status = (last.begun, last.status) if last else (None, None)
-        text, zone = (schedule.text, schedule.zone) if schedule else (NEVER, "")
-        due, clusters = next_time(schedule, last, now), tuple(file.full_names(one))
-        keeps = kept_backups(one.settings) if one.job.command == "prune" else ""
-        skipped = last.skipped if last else ""
-        found.append(ScheduledJob(*names, text, begun, status, due, zone, clusters, keeps, skipped))
-    return tuple(found)
+    now = inputs.execution.clock.now()
+    file = Jobs(inputs)
+    jobs = []
+    for planned in file.planned():
+        last = JobHistory(planned.key).last()
+        schedule = planned.job.schedule
+        job = ScheduledJob(
+            name=planned.job.name,
+            command=planned.job.command,
+            cluster=planned.cluster,
+            repository=planned.repository,
+            schedule=schedule.text if schedule else NEVER,
+            last=last.begun if last else None,
+            exit_code=last.status if last else None,
+            next=next_time(schedule, last, now),
+            zone=schedule.zone if schedule else "",
+            clusters=tuple(file.full_names(planned)),
+            keeps=kept_backups(planned.settings) if planned.job.command == "prune" else "",
+            skipped=last.skipped if last else "",
+        )
+        jobs.append(job)
+    return tuple(jobs)
 
 
 def _text(data: ScheduledJobs, paint: Paint) -> Iterable[str]:
+    """Return the table of ``get jobs``."""
     from hasteward.cli.render.units import moment, table
 
-    def row(one: ScheduledJob) -> tuple[str, ...]:
-        ending = paint.bad(f"failed ({one.exit_code})") if one.exit_code else paint.good("done")
-        if one.skipped:
+    def row(job: ScheduledJob) -> tuple[str, ...]:
+        ending = paint.bad(f"failed ({job.exit_code})") if job.exit_code else paint.good("done")
+        if job.skipped:
             ending = paint.dim("skipped")
-        last = (moment(one.last), ending) if one.last else ("never", "")
-        upcoming = "" if one.next is None else moment(one.next) if one.next > data.at else paint.warn("due")
-        return one.name, one.cluster, one.repository, one.schedule, *last, upcoming
+        last = (moment(job.last), ending) if job.last else ("never", "")
+        upcoming = ""
+        if job.next is not None:
+            upcoming = moment(job.next) if job.next > data.at else paint.warn("due")
+        return job.name, job.cluster, job.repository, job.schedule, *last, upcoming
 
     header = ("JOB", "CLUSTER", "REPOSITORY", "SCHEDULE", "LAST", "STATUS", "NEXT")
     return table(header, list(map(row, data.jobs))) if data.jobs else ["No jobs are configured."]
@@ -95,7 +109,9 @@ def _text(data: ScheduledJobs, paint: Paint) -> Iterable[str]:
 def _work(inputs: Inputs) -> Work:
     inputs.warn_of_unread_file()
     jobs = ScheduledJobs(scheduled_jobs(inputs), inputs.execution.clock.now())
-    return Work(jobs, (lambda *_: ["The jobs cannot be read."]) if inputs.settings.file.unread else _text)
+    if inputs.settings.file.unread:
+        return Work(jobs, lambda _data, _paint: ["The jobs cannot be read."])
+    return Work(jobs, _text)
 
 
 COMMAND = Command(

@@ -15,14 +15,18 @@ class JobLocks:
     """The locks of the jobs of `file`. Runs that share this object share its locks."""
 
     def __init__(self, host: Host, file: str) -> None:
-        self._host, self._file = host, file
+        self._host = host
+        self._file = file
         self._guard = threading.Lock()
         self._users: Counter[str] = Counter()
         self._held: dict[str, ExitStack] = {}
 
     @contextmanager
     def held(self, name: str) -> Iterator[None]:
-        """Lock the job during the block. Raises Refused."""
+        """Lock the job during the block, or raise Refused if another process has locked it.
+
+        Threads of this process share the lock, and the last to leave releases it.
+        """
         job = HostRef(("hasteward", "run", self._file, name), f"the job {name} of {self._file}")
         with self._guard:
             if not self._users[name]:
@@ -38,12 +42,12 @@ class JobLocks:
                 if not self._users[name]:
                     self._held.pop(name).close()
 
-    def taken(self, name: str) -> bool:
+    def is_taken(self, name: str) -> bool:
         """Whether another process has locked the job."""
         return self.refusal(name) is not None
 
     def refusal(self, name: str) -> Refused | None:
-        """The error that `held` would raise now."""
+        """Try the job's lock, and return the error if another process holds it, otherwise None."""
         try:
             with self.held(name):
                 return None

@@ -25,28 +25,34 @@ from hasteward.scheduling.evidence import Uncovered
 def job_parts(
     inputs: Inputs, file: Jobs, jobs: Sequence[tuple[PlannedJob, JobView]], data: JobsData
 ) -> list[RunPart]:
-    """The jobs that have come to an end, then what they have found. An interrupted one is still to do."""
-    ended = [
-        parts_of(_assignment(planned, view, inputs), done.answer)
-        for (planned, view), done in zip(jobs, data.jobs, strict=True)
-        if done.answer and done.answer.exit_code != ExitCode.INTERRUPTED and not done.skipped
-    ]
-    parts = [own for own, *_ in ended] + [part for _, *found in ended for part in found]
+    """Return a run's parts for notifications: the finished jobs, their findings, and uncovered data.
+
+    Skipped jobs are left out, and so are interrupted jobs, which are still to be done.
+    """
+    parts = []
+    findings = []
+    for (planned, view), done in zip(jobs, data.jobs, strict=True):
+        if done.answer and done.answer.exit_code != ExitCode.INTERRUPTED and not done.skipped:
+            job_part, *job_findings = parts_of(_assignment(planned, view, inputs), done.answer)
+            parts.append(job_part)
+            findings += job_findings
+    parts += findings
     is_whole = not data.dry_run and data.status is not ExitCode.INTERRUPTED
     if is_whole and sends_messages(inputs.settings) and any(job.command == "backup" for job in data.jobs):
         from hasteward.builtin.hosts.jobs.status_parts import uncovered_part
 
-        uncovered = (*_without_job(inputs, file), *uncovered_data(inputs))
+        uncovered = (*_clusters_without_job(inputs, file), *uncovered_data(inputs))
         parts += (uncovered_part(inputs.settings, fact) for fact in uncovered)
     return parts
 
 
 def host_parts(inputs: Inputs, file: Jobs, *, is_idle: bool) -> list[RunPart]:
-    """Return what ``get status`` reports about this host, if anybody would hear of it.
+    """Return what ``get status`` reports about this host, if notifications or pings are configured.
 
     That reads the repositories, so an idle host does it only once an hour.
     """
-    settings, run = inputs.settings, inputs.execution
+    settings = inputs.settings
+    run = inputs.execution
     has_ping = "ping_url" in settings and settings.text("ping_url")
     if run.dry_run or not (sends_messages(settings) or has_ping):
         return []
@@ -56,7 +62,7 @@ def host_parts(inputs: Inputs, file: Jobs, *, is_idle: bool) -> list[RunPart]:
     from hasteward.builtin.hosts.jobs.watch import HostWatch
 
     try:
-        return HostWatch(inputs, file, _all(file)).parts()
+        return HostWatch(inputs, file, _all_jobs(file)).parts()
     except KeyboardInterrupt:
         if is_idle:
             raise
@@ -64,14 +70,19 @@ def host_parts(inputs: Inputs, file: Jobs, *, is_idle: bool) -> list[RunPart]:
 
 
 def remind(inputs: Inputs, file: Jobs) -> None:
-    """While nothing is due: a job that runs once a month must not be wrong for a month without a word."""
+    """Let the plugins notify of open problems while no job is due.
+
+    Otherwise a monthly job could be broken for a month without a reminder.
+    """
     if sends_messages(inputs.settings) and not inputs.execution.dry_run:
         parts = host_parts(inputs, file, is_idle=True)
         inputs.execution.plugins.collect("remind", inputs=inputs, standing=standing(file), parts=parts)
 
 
 def _assignment(planned: PlannedJob, view: JobView, inputs: Inputs) -> Assignment:
-    job, last = view.job, JobHistory(planned.key).last()
+    """Describe a job for notifications: its subject, its last success, and the command to retry it."""
+    job = view.job
+    last = JobHistory(planned.key).last()
     about_cluster = planned.job.verb.about_cluster
     work = Assignment(
         job.key,
@@ -83,26 +94,37 @@ def _assignment(planned: PlannedJob, view: JobView, inputs: Inputs) -> Assignmen
         is_job=True,
     )
     work = described(work, planned.settings, view.complete)
-    return replace(work, advice=lambda hint: [*(lines := work.advice(hint)), *key_hints(lines, view.keys)])
+
+    def advice_with_table_keys(hint: str) -> list[str]:
+        lines = work.advice(hint)
+        return [*lines, *key_hints(lines, view.keys)]
+
+    return replace(work, advice=advice_with_table_keys)
 
 
-def _all(file: Jobs) -> list[PlannedJob]:
-    """None if a job is wrong that this run has not asked for."""
+def _all_jobs(file: Jobs) -> list[PlannedJob]:
+    """Return all jobs of the file, or an empty list if one is invalid: this run may not have asked for it."""
     with suppress(HastewardError):
         return file.planned()
     return []
 
 
 def standing(file: Jobs) -> frozenset[str]:
-    """For `RunOutcome`: what a job has found does not hold any longer than it is scheduled."""
-    keys = [planned.key for planned in _all(file) if planned.job.schedule]
-    failed = (key for key in keys if (last := JobHistory(key).last()) and last.failures)
+    """Return the keys whose alarms stay open: scheduled jobs, their current failures, and the status check.
+
+    What a job has found holds only as long as the job is scheduled. See `RunOutcome`.
+    """
+    keys = [planned.key for planned in _all_jobs(file) if planned.job.schedule]
+    failed = (key for key in keys if JobHistory(key).has_failed())
     return frozenset({*keys, *map(failing, failed), watch_key(file.path)})
 
 
-def _without_job(inputs: Inputs, file: Jobs) -> Iterator[Uncovered]:
-    covered = {planned.cluster for planned in _all(file) if planned.job.command == "backup"}
-    for name in tables(inputs.settings.file, "clusters") if covered else ():
+def _clusters_without_job(inputs: Inputs, file: Jobs) -> Iterator[Uncovered]:
+    """Yield the file's clusters that no backup job includes; nothing if it has no backup job at all."""
+    covered = {planned.cluster for planned in _all_jobs(file) if planned.job.command == "backup"}
+    if not covered:
+        return
+    for name in tables(inputs.settings.file, "clusters"):
         if name not in covered:
             text = f"no backup job has [clusters.{name}] among its clusters"
             yield Uncovered(name, text, "hasteward get jobs")

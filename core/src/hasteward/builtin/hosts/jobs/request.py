@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 
 __all__ = ["Job", "JobData", "JobsData", "JobsRequest", "Shared"]
 
-_MOMENT = 0.2
+_SHORT_WAIT_SECONDS = 0.2
 
 
 @dataclass(frozen=True, slots=True)
@@ -68,25 +68,26 @@ class JobsRequest:
     def perform(self, run: Execution) -> JobsData:
         """Run each job as a run of its own, with its own id. An interruption ends all of them."""
         close_leftovers(run)
-        progress = _Progress(self, run)
+        runner = _JobRunner(self, run)
         watching = self.alarm.watching() if self.alarm else nullcontext()
-        with self._taken(run) as refused, watching, suppress(KeyboardInterrupt):
-            for name, group in groupby(enumerate(self.jobs), lambda one: one[1].name):
-                places = [place for place, job in group if job.plans or not run.dry_run]
+        with self._locked(run) as refused, watching, suppress(KeyboardInterrupt):
+            for name, group in groupby(range(len(self.jobs)), lambda index: self.jobs[index].name):
+                indexes = [index for index in group if self.jobs[index].plans or not run.dry_run]
                 if name in refused:
-                    progress.refuse(places, refused[name], remember=False)
-                elif places and not progress.interrupted:
-                    progress.do(places)
-        data = progress.data(range(len(self.jobs)))
+                    runner.refuse(indexes, refused[name], remember=False)
+                elif indexes and not runner.interrupted:
+                    runner.run_job(indexes)
+        data = runner.data(range(len(self.jobs)))
         for job, done in zip(self.jobs, data.jobs, strict=True):
             if job.key and (done.answer is None or done.answer.exit_code == ExitCode.INTERRUPTED):
                 JobHistory(job.key).record_cancellation(job.command, run)
         return data
 
     @contextmanager
-    def _taken(self, run: Execution) -> Iterator[Mapping[str, Refused]]:
-        """Lock the jobs during the block. Yields the errors of those that another run has locked, by name.
-        Raises Refused if it has locked all of them.
+    def _locked(self, run: Execution) -> Iterator[Mapping[str, Refused]]:
+        """Lock the jobs during the block, and yield by name the errors for jobs that another run has locked.
+
+        Raises Refused if other runs have locked all of them.
         """
         refused: dict[str, Refused] = {}
         names = dict.fromkeys(job.name for job in self.jobs if self.file and not run.dry_run)
@@ -98,64 +99,75 @@ class JobsRequest:
                 except Refused as error:
                     if not refused:
                         # the other run may be locking its jobs right now; wait, so that it gets all of them
-                        run.clock.sleep(_MOMENT)
+                        run.clock.sleep(_SHORT_WAIT_SECONDS)
                     refused[name] = error
             if refused and len(refused) == len(names):
                 raise next(iter(refused.values()))
             yield refused
 
 
-class _Progress:
-    """One run of the jobs. They are named by their places in the request."""
+class _JobRunner:
+    """Runs the jobs of a request and collects their answers. A job is identified by its index in the
+    request.
+    """
 
     def __init__(self, request: JobsRequest, run: Execution) -> None:
-        self._request, self._run, self._jobs = request, run, request.jobs
+        self._request = request
+        self._run = run
+        self._jobs = request.jobs
         self._answers: dict[int, Envelope] = {}
         self._stopping = request.shared.scheduler.stopping if request.shared else threading.Event()
 
     @property
     def interrupted(self) -> bool:
-        codes = [one.exit_code for one in tuple(self._answers.values())]
+        """Whether the run is being stopped, or one of its jobs was interrupted."""
+        codes = [answer.exit_code for answer in tuple(self._answers.values())]
         return self._stopping.is_set() or ExitCode.INTERRUPTED in codes
 
-    def data(self, places: Sequence[int]) -> JobsData:
+    def data(self, indexes: Sequence[int]) -> JobsData:
+        """Return the results of these jobs. A job that was not started has no answer."""
         return JobsData(
-            tuple(self._jobs[one].ended(self._answers.get(one)) for one in places), self._run.dry_run
+            tuple(self._jobs[index].ended(self._answers.get(index)) for index in indexes), self._run.dry_run
         )
 
-    def refuse(self, places: Sequence[int], error: HastewardError, *, remember: bool = True) -> None:
-        for place in places:
-            self._end(place, self._here(replace(self._jobs[place], request=error)), remember=remember)
+    def refuse(self, indexes: Sequence[int], error: HastewardError, *, remember: bool = True) -> None:
+        """Let these jobs fail with `error` instead of running. With `remember`, their history records it."""
+        for index in indexes:
+            failing_job = replace(self._jobs[index], request=error)
+            self._finish(index, self._run_in_process(failing_job), remember=remember)
 
-    def do(self, places: Sequence[int]) -> None:
+    def run_job(self, indexes: Sequence[int]) -> None:
         """Run one job for all its clusters, between its hooks."""
-        places = self._skip_where_asked(places)
-        if not places:
+        indexes = self._skip_where_asked(indexes)
+        if not indexes:
             return
-        job, outer = self._jobs[places[0]], self._run
+        job = self._jobs[indexes[0]]
+        outer = self._run
         info = RunInfo(outer.run.id, job.command, outer.clock.now(), dry_run=outer.dry_run)
         try:
             if job.hooks:
                 job.hooks.before_run(info)
         except Refused as error:
-            self.refuse(places, error)
+            self.refuse(indexes, error)
         else:
-            self._clusters(places)
+            self._run_clusters(indexes)
         finally:
-            self._after(job, info, self.data(places))
+            self._run_closing_hooks(job, info, self.data(indexes))
 
-    def _skip_where_asked(self, places: Sequence[int]) -> list[int]:
-        """End the jobs that are left to another machine, and return the rest. A skipped job gets no run of
-        its own, because its hooks and observers would take that for a success.
+    def _skip_where_asked(self, indexes: Sequence[int]) -> list[int]:
+        """Finish the jobs that are left to another machine as skipped, and return the indexes of the rest.
+
+        A skipped job gets no run of its own, because its hooks and observers would take that for a success.
         """
-        outer, remaining = self._run, []
-        for place in places:
-            job = self._jobs[place]
+        outer = self._run
+        remaining = []
+        for index in indexes:
+            job = self._jobs[index]
             # a mistake in the job must show before this machine has to take over
             is_valid = not isinstance(job.request, HastewardError)
             reason = job.reason_to_skip() if job.reason_to_skip and is_valid else None
             if not reason:
-                remaining.append(place)
+                remaining.append(index)
                 continue
             outer.recorder.emit(StepDone("job", f"{job.name} is skipped: {reason}"))
             answer = envelope(
@@ -168,13 +180,15 @@ class _Progress:
                 error=None,
                 data=SkippedJob(reason),
             )
-            self._end(place, answer)
+            self._finish(index, answer)
         return remaining
 
-    def _after(self, job: Job, info: RunInfo, data: JobsData) -> None:
+    def _run_closing_hooks(self, job: Job, info: RunInfo, data: JobsData) -> None:
+        """Run the job's error and post hooks with its outcome. A hook that fails is only a warning."""
         if job.hooks is None:
             return
-        outer, error = self._run, next(iter(data.errors_within), None)
+        outer = self._run
+        error = next(iter(data.errors_within), None)
         text = outer.recorder.clean(report(outer.interim(data), ()))
         seconds = (outer.clock.now() - info.started).total_seconds()
         try:
@@ -184,30 +198,40 @@ class _Progress:
         except RunFailed as failure:
             outer.warn("hook.failed", f"{job.name}: {failure.message}")
 
-    def _clusters(self, places: Sequence[int]) -> None:
-        request, limits = self._request, self._jobs[places[0]].limits
-        at_once = min(len(places), request.parallel, limits.parallel or request.parallel)
-        children = self._run.world.child_processes and not self._run.dry_run
-        if request.shared or (children and (at_once > 1 or limits.timeout)):
-            self._side_by_side(places, limits.parallel or len(places))
+    def _run_clusters(self, indexes: Sequence[int]) -> None:
+        """Run a job for its clusters, one by one, unless parallelism, a timeout or `serve` needs the
+        scheduler.
+        """
+        request = self._request
+        limits = self._jobs[indexes[0]].limits
+        at_once = min(len(indexes), request.parallel, limits.parallel or request.parallel)
+        can_use_children = self._run.world.child_processes and not self._run.dry_run
+        if request.shared or (can_use_children and (at_once > 1 or limits.timeout)):
+            self._run_in_parallel(indexes, limits.parallel or len(indexes))
             return
-        for place in places:
+        for index in indexes:
             if not self.interrupted:
                 self._run.recorder.reset_estimates()
-                with self._marked(self._jobs[place]):
-                    self._end(place, self._here(self._jobs[place]))
+                with self._marked_as_running(self._jobs[index]):
+                    self._finish(index, self._run_in_process(self._jobs[index]))
 
-    def _marked(self, job: Job) -> AbstractContextManager[None]:
+    def _marked_as_running(self, job: Job) -> AbstractContextManager[None]:
+        """Return a context that marks the job as running, unless it keeps no history or this is a dry run."""
         remembered = job.key and not self._run.dry_run
         return JobHistory(job.key).running(job.command, self._run.begun) if remembered else nullcontext()
 
-    def _side_by_side(self, places: Sequence[int], most: int) -> None:
+    def _run_in_parallel(self, indexes: Sequence[int], limit: int) -> None:
+        """Run these jobs through the scheduler, at most `limit` at a time, and wait for them.
+
+        Each job that ends submits the next. An interrupt stops them, and their cleanup is waited for.
+        """
         from hasteward.builtin.hosts.jobs.scheduler import Scheduler
 
         shared = self._request.shared
         scheduler = shared.scheduler if shared else Scheduler(self._request.parallel, self._run.clock)
-        waiting, over = iter(places), {place: threading.Event() for place in places}
-        transferred: dict[int, int] = dict.fromkeys(places, 0)
+        waiting = iter(indexes)
+        finished = {index: threading.Event() for index in indexes}
+        transferred: dict[int, int] = dict.fromkeys(indexes, 0)
         estimates: dict[int, int] = {}
         self._run.recorder.reset_estimates()
         submitted: list[int] = []
@@ -215,52 +239,60 @@ class _Progress:
 
         def submit() -> None:
             with guard:
-                if not self._stopping.is_set() and (place := next(waiting, None)) is not None:
-                    scheduler.submit(self._jobs[place], self._run.begun, partial(work, place))
-                    submitted.append(place)
+                index = None if self._stopping.is_set() else next(waiting, None)
+                if index is not None:
+                    scheduler.submit(self._jobs[index], self._run.begun, partial(work, index))
+                    submitted.append(index)
 
-        def work(place: int) -> None:
+        def work(index: int) -> None:
             try:
                 if not self._stopping.is_set():
-                    job = self._jobs[place]
-                    reporter = _JobReporter(self._run.recorder, job, place, transferred, estimates)
-                    with self._marked(job):
-                        self._end(place, self._apart(job, reporter))
+                    job = self._jobs[index]
+                    reporter = _JobReporter(self._run.recorder, job, index, transferred, estimates)
+                    with self._marked_as_running(job):
+                        self._finish(index, self._run_in_child(job, reporter))
             finally:
                 submit()
-                over[place].set()
+                finished[index].set()
 
         def wait() -> None:
-            for place in submitted:  # it grows meanwhile
-                while not over[place].wait(_MOMENT):
+            for index in submitted:  # it grows meanwhile
+                while not finished[index].wait(_SHORT_WAIT_SECONDS):
                     pass
 
         try:
-            for _ in range(most):
+            for _ in range(limit):
                 submit()
             wait()
         except KeyboardInterrupt:
             self._stopping.set()
             wait()
 
-    def _here(self, job: Job, reporter: _JobReporter | None = None) -> Envelope:
+    def _run_in_process(self, job: Job, reporter: _JobReporter | None = None) -> Envelope:
+        """Run the job in this process and return its answer. A caller with a `reporter` has announced it."""
         outer = self._run
         if reporter is None:
             outer.recorder.emit(PhaseStarted("job", str(job)))
         reporter = reporter or _JobReporter(outer.recorder, job)
         return job.start(outer.world, reporter, asked_by=outer.asked_by, dry_run=outer.dry_run)
 
-    def _apart(self, job: Job, reporter: _JobReporter) -> Envelope:
+    def _run_in_child(self, job: Job, reporter: _JobReporter) -> Envelope:
+        """Run the job in a child process, or in this process if that is not possible, and return its answer.
+
+        A child that times out or dies gives a failed answer.
+        """
         from hasteward.builtin.hosts.jobs.child import in_child, packed
 
-        outer, begun, began = self._run, self._run.clock.now(), self._run.clock.monotonic()
+        outer = self._run
+        begun = self._run.clock.now()
+        monotonic_start = self._run.clock.monotonic()
         outer.recorder.emit(PhaseStarted("job", str(job)))
-        possible = outer.world.child_processes and not isinstance(job.request, HastewardError)
-        order = packed(job, outer, verbose=self._request.verbose) if possible else None
+        can_use_child = outer.world.child_processes and not isinstance(job.request, HastewardError)
+        order = packed(job, outer, verbose=self._request.verbose) if can_use_child else None
         if order is None:
-            if possible:
+            if can_use_child:
                 reporter.emit(Warned("job.unlimited", "its command cannot be stopped, nor given a timeout"))
-            return self._here(job, reporter)
+            return self._run_in_process(job, reporter)
         try:
             return in_child(order, reporter, job.limits.timeout, self._stopping.is_set)
         except Exception as error:  # noqa: BLE001  the outermost frame of this thread
@@ -272,20 +304,24 @@ class _Progress:
                 run=outer.run.id,
                 exit_code=failure.exit_code,
                 begun=begun,
-                duration_ms=round((outer.clock.monotonic() - began) * 1000),
+                duration_ms=round((outer.clock.monotonic() - monotonic_start) * 1000),
                 warnings=(),
                 error=failure,
                 data=None,
             )
 
-    def _end(self, place: int, answer: Envelope, *, remember: bool = True) -> None:
-        job, outer = self._jobs[place], self._run
-        self._answers[place] = answer
+    def _finish(self, index: int, answer: Envelope, *, remember: bool = True) -> None:
+        """Store a job's answer. Unless it was interrupted, add it to its history and call `Shared.ended`."""
+        job = self._jobs[index]
+        outer = self._run
+        self._answers[index] = answer
         status = ExitCode(answer.exit_code)
-        # killed on our way out, it has not failed by itself
-        cut = status is ExitCode.INTERRUPTED or (self._stopping.is_set() and code_of(answer) == KILLED)
-        if cut:
-            self._answers[place] = replace(answer, exit_code=ExitCode.INTERRUPTED)
+        # a job that was killed while we are stopping has not failed by itself
+        was_interrupted = status is ExitCode.INTERRUPTED or (
+            self._stopping.is_set() and code_of(answer) == KILLED
+        )
+        if was_interrupted:
+            self._answers[index] = replace(answer, exit_code=ExitCode.INTERRUPTED)
         elif remember and job.key and not outer.dry_run:
             cause = next(errors_of(answer), None)
             try:
@@ -302,7 +338,7 @@ class _Progress:
             except DependencyError as error:
                 if outer.asked_by:  # a run by hand needs no memory
                     outer.warn(error.code, f"{error.message}; so jobs are due again although they have run")
-        if self._request.shared and not cut:
+        if self._request.shared and not was_interrupted:
             self._request.shared.ended(job, answer)
 
 
@@ -315,17 +351,21 @@ class _JobReporter:
 
     recorder: Recorder
     job: Job
-    place: int = 0
+    index: int = 0
     transferred: dict[int, int] | None = None
     estimates: dict[int, int] = field(default_factory=dict)
 
     def emit(self, event: Event) -> None:
+        """Forward an event to the outer run, with the job's name before a warning.
+
+        If several clusters run in parallel, texts name the cluster, and progress is summed over all of them.
+        """
         about = self.job.cluster_name or self.job.repository_name
         if self.transferred is not None and len(self.transferred) > 1:
             if isinstance(event, Progress):
-                self.transferred[self.place] = max(event.done, self.transferred[self.place])
+                self.transferred[self.index] = max(event.done, self.transferred[self.index])
                 if event.about is not None and self.job.command == "backup":
-                    self.estimates[self.place] = event.about
+                    self.estimates[self.index] = event.about
                 total = sum(self.estimates.values()) if len(self.estimates) == len(self.transferred) else None
                 event = Progress("job", sum(self.transferred.values()), total)
             elif isinstance(event, PhaseStarted | StepDone | Warned):

@@ -23,8 +23,10 @@ if TYPE_CHECKING:
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """What a job has of its own. `timeout` is in seconds, for each cluster. `parallel` limits its clusters at
-    the same time, in addition to the limit of the run.
+    """A job's own limits.
+
+    `timeout` is in seconds, for each cluster. `parallel` limits how many of its clusters run at the same
+    time, in addition to the limit of the run.
     """
 
     timeout: float | None = None
@@ -64,7 +66,7 @@ class Job:
         return getattr(self.request, "cluster", None)
 
     def start(self, world: World, reporter: Reporter, *, asked_by: str, dry_run: bool = False) -> Envelope:
-        """Carry it out as a run of its own. The user has confirmed its plan by configuring it."""
+        """Run the job as a run of its own and return its answer. Configuring a job confirms its plan."""
         agreed = Confirmation(dry_run=dry_run, agreed=True)
         return run(
             self, world=world, confirmation=agreed, reporter=reporter, part_of="run", asked_by=asked_by
@@ -77,10 +79,18 @@ class Job:
         return run.perform(self.request)
 
     def ended(self, answer: Envelope | None) -> JobData:
-        """Its result; `answer` is None if it was not started."""
-        told = self.explain(answer) if self.explain and answer and not answer.success else ()
-        names = self.name, self.command, self.cluster_name, self.repository_name
-        return JobData(*names, answer, self.key, tuple(told), skipped=why_skipped(answer))
+        """Return the job's result, explained if it failed. `answer` is None if it was not started."""
+        explanation = self.explain(answer) if self.explain and answer and not answer.success else ()
+        return JobData(
+            name=self.name,
+            command=self.command,
+            cluster=self.cluster_name,
+            repository=self.repository_name,
+            answer=answer,
+            key=self.key,
+            explanation=tuple(explanation),
+            skipped=why_skipped(answer),
+        )
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,45 +135,47 @@ class JobsData(Result):
 
     @property
     def status(self) -> ExitCode:
-        """PARTIAL if one of them did not end with 0."""
-        codes = {one.answer.exit_code for one in self.jobs if one.answer}
-        if ExitCode.INTERRUPTED in codes or not (self.dry_run or all(one.answer for one in self.jobs)):
+        """INTERRUPTED if a job was interrupted or never started, PARTIAL if a job failed, otherwise OK."""
+        codes = {job.answer.exit_code for job in self.jobs if job.answer}
+        if ExitCode.INTERRUPTED in codes or not (self.dry_run or all(job.answer for job in self.jobs)):
             return ExitCode.INTERRUPTED
         return ExitCode.PARTIAL if codes - {ExitCode.OK} else ExitCode.OK
 
     @property
     def errors_within(self) -> tuple[ErrorData, ...]:
-        """At least one for each job that did not end with 0. Each message begins with the job."""
-        return tuple(
-            replace(error, message=f"{one}: {error.message}")
-            for one in self.jobs
-            if one.answer
-            for error in errors_of(one.answer)
-        )
+        """At least one error for each job that failed. Each message begins with the job's title."""
+        errors = []
+        for job in self.jobs:
+            if job.answer:
+                errors += [
+                    replace(error, message=f"{job}: {error.message}") for error in errors_of(job.answer)
+                ]
+        return tuple(errors)
 
     @property
     def run_parts(self) -> tuple[RunPart, ...]:
-        """The jobs that have come to an end. One that was interrupted is still to be done."""
+        """A notification part for each job that ran to its end. An interrupted job is still to be done."""
         return tuple(
-            RunPart(one.key or str(one), str(one), code_of(one.answer), (str(one), *one.explanation))
-            for one in self.jobs
-            if one.answer and one.answer.exit_code != ExitCode.INTERRUPTED and not one.skipped
+            RunPart(job.key or str(job), str(job), code_of(job.answer), (str(job), *job.explanation))
+            for job in self.jobs
+            if job.answer and job.answer.exit_code != ExitCode.INTERRUPTED and not job.skipped
         )
 
 
 def errors_of(answer: Envelope) -> Iterator[ErrorData]:
-    """At least one, unless it has succeeded."""
+    """Yield the errors of a failed answer, or a generic error if it names none. A success yields nothing."""
     if not answer.success:
         unnamed = RunFailed(f"it ended with exit code {answer.exit_code}", code="job.failed")
         yield from answer.errors or (error_data(unnamed),)
 
 
 def code_of(answer: Envelope) -> str:
-    """The code of its first error; "" if it has succeeded."""
-    return next((one.code for one in errors_of(answer)), "")
+    """Return the code of the answer's first error, or "" if it is a success."""
+    return next((error.code for error in errors_of(answer)), "")
 
 
 def _title(name: str, command: str, cluster: str, repository: str) -> str:
+    """Return a job's title, such as ``nightly (backup): shop, repository main``."""
     name = name if name == command else f"{name} ({command})"
     store = f"repository {repository}" if repository else ""
     return f"{name}: {', '.join(filter(None, (cluster, store)))}"

@@ -13,7 +13,7 @@ from hasteward.domain.snapshot import SnapshotType
 
 
 def kept_backups(prune: Settings) -> str:
-    """What a job keeps, in words; "" if it removes no backups, also because its rules are invalid."""
+    """Describe a prune job's retention; "" if it removes no backups, or its rules are invalid."""
     try:
         return "" if prune.text("type") == SnapshotType.DIVERGED else policy_of(prune).text
     except InvalidInput:
@@ -21,9 +21,10 @@ def kept_backups(prune: Settings) -> str:
 
 
 def retentions(inputs: Inputs) -> Iterator[ConfiguredRetention]:
-    """Those of the jobs that prune the same repository and type as `inputs`."""
+    """Yield the retention of each job that prunes the same repository and snapshot type as `inputs`."""
     chosen = inputs.settings
-    if not (pruning := prune_jobs(chosen)):
+    pruning = prune_jobs(chosen)
+    if not pruning:
         return
     from hasteward.builtin.hosts.jobs.tables import Jobs
 
@@ -31,5 +32,6 @@ def retentions(inputs: Inputs) -> Iterator[ConfiguredRetention]:
     for job in pruning:
         if covered := jobs.covering(job, chosen.of_repository.text("backups_path")):
             settings, clusters = covered
-            if len({settings.text("type"), chosen.text("type")} - {"all"}) <= 1:
+            types = {settings.text("type"), chosen.text("type")}
+            if "all" in types or len(types) == 1:
                 yield ConfiguredRetention(f"job {job.name}", policy_of(settings), clusters)

@@ -28,32 +28,35 @@ class Scheduler:
         self.queue = Queue(limit)
         #: set to end all jobs, and start no more
         self.stopping = threading.Event()
-        self._clock, self._watch = clock, watch
+        self._clock = clock
+        self._watch = watch
         self._lock = threading.Lock()
-        self._acts: dict[Task, Callable[[], None]] = {}
+        self._actions: dict[Task, Callable[[], None]] = {}
         self._numbers = itertools.count()
 
     def submit(self, job: Job, due: datetime, act: Callable[[], None]) -> None:
-        """Call `act` when it is the job's turn."""
+        """Queue the job. `act` is called in a thread of its own when it is the job's turn."""
         cluster = job.cluster.cluster if isinstance(job.cluster, ClusterRequest) else None
         with self._lock:
             # a series of its own: two jobs may back up one cluster into one repository
             task = Task(kind_of(job.command), due, cluster, job.repository_name, f"#{next(self._numbers)}")
-            self._acts[task] = act
+            self._actions[task] = act
             self.queue.put(task)
-            self._start()
+            self._start_ready_tasks()
 
-    def _start(self) -> None:
+    def _start_ready_tasks(self) -> None:
+        """Start a thread for each task that the queue lets run now. The caller holds the lock."""
         for task in self.queue.start(self._clock.now()):
-            act = self._acts.pop(task)
-            threading.Thread(target=self._work, args=(task, act), name=task.name, daemon=True).start()
+            act = self._actions.pop(task)
+            threading.Thread(target=self._run_task, args=(task, act), name=task.name, daemon=True).start()
         self._watch(self.queue)
 
-    def _work(self, task: Task, act: Callable[[], None]) -> None:
+    def _run_task(self, task: Task, act: Callable[[], None]) -> None:
+        """Run a task, then free its place in the queue and start the tasks that waited for it."""
         try:
             act()
         finally:
             with self._lock:
                 # retries outlast this process, so they are in the job's history and not in the queue
                 self.queue.ended(task, Outcome(ExitCode.OK, task.due, self._clock.now()))
-                self._start()
+                self._start_ready_tasks()

@@ -20,7 +20,8 @@ class FormerClusters:
     """The clusters that the jobs of the configuration file at `path` last worked on."""
 
     def __init__(self, path: str, *, dry_run: bool) -> None:
-        self._path, self._dry_run = path, dry_run
+        self._path = path
+        self._dry_run = dry_run
         self._state = StateFile("job-clusters", path)
 
     def remember(self, clusters: Sequence[str]) -> None:
@@ -43,14 +44,19 @@ class FormerClusters:
         )
 
     def _from_run_records(self, repository: str) -> tuple[str, ...]:
-        """Releases before 0.2.1 have left the clusters only in the records of their runs."""
+        """Return the clusters of this file's last recorded run. Releases before 0.2.1 stored them only
+        there.
+        """
         for record in Runs().list(KEPT):
             if record.clusters and self._is_of_file(record, repository):
                 return record.clusters
         return ()
 
     def _is_of_file(self, record: RunRecord, repository: str) -> bool:
-        """A record does not name its file, but a job's history belongs to a file and has the run's time."""
+        """Whether the recorded run was a run of this configuration file.
+
+        A record does not name its file, but a job's history belongs to a file and has the run's start time.
+        """
         # a job on a whole repository has no cluster in its key
         names = ["", *(cluster.rpartition("/")[2] for cluster in record.clusters)]
         for job, cluster in product(record.jobs, names):

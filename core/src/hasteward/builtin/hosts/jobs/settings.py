@@ -40,8 +40,8 @@ TIMING = (
 )
 #: keys of a job's table; those of the same name at the top of the file are for the whole run
 OWN = {
-    one.name: one
-    for one in (
+    setting.name: setting
+    for setting in (
         Setting("schedule", Kind.TEXT, "When it is due."),
         Setting("all_clusters", Kind.BOOLEAN, "Work on the backups of all machines in the repository."),
         Setting("timeout", Kind.SECONDS, "Seconds after which it is stopped for a cluster."),

@@ -44,6 +44,7 @@ def has_taken_over(cluster: Settings, run: Execution) -> bool:
 
 
 def _ask_engine(inputs: Inputs) -> str | None:
+    """Return the engine's reason why this machine should skip the cluster's jobs, or None."""
     run = inputs.execution
     engine = run.plugins.engine(inputs.settings.text("engine"))
     if not engine.supports("skip_reason"):

@@ -29,12 +29,14 @@ class StatusParts:
     """The parts for one `status`. `settings` are those of the run, and `jobs` those of its file."""
 
     def __init__(self, status: StatusData, settings: Settings, jobs: Sequence[PlannedJob]) -> None:
-        self._status, self._settings, self._jobs = status, settings, jobs
+        self._status = status
+        self._settings = settings
+        self._jobs = jobs
         self._tables = {row.cluster: row.table for row in status.clusters}
 
     def alarm(self, reason: ReasonData) -> RunPart:
-        """Return the part for one of the status's reasons."""
-        verdict = Reason(
+        """Return the notification part for a reason, with the key that a run would give the same problem."""
+        assessment = Reason(
             reason.about,
             reason.repository,
             self._status.time,
@@ -45,7 +47,7 @@ class StatusParts:
             hint=reason.hint,
             last_good=reason.last_good,
         )
-        part = reason_part(self._subject(reason), verdict)
+        part = reason_part(self._subject(reason), assessment)
         if reason.code == FULL:
             return part
         return replace(part, key=self._key_in_runs(reason) or self._own_key(reason))
@@ -63,12 +65,16 @@ class StatusParts:
                 yield uncovered_part(self._settings, Uncovered(table, uncovered.message, uncovered.next))
 
     def _subject(self, reason: ReasonData) -> str:
-        """What is wrong with a repository is told once, and not for each cluster in it."""
+        """Return the name of the cluster or repository that a reason is reported for.
+
+        A damaged or unreadable repository is reported once, not for each cluster in it.
+        """
         if reason.cluster is None or reason.code in {DAMAGED, UNREAD}:
             return reason.repository
         return self._tables.get(reason.cluster) or reason.cluster.name
 
     def _key_in_runs(self, reason: ReasonData) -> str | None:
+        """Return the key under which a run reports the same gap, damage or failure; None if no run does."""
         if reason.gap:
             return gap_key(reason.gap)
         for planned in self._jobs:
@@ -81,6 +87,7 @@ class StatusParts:
         return None
 
     def _is_failure_of(self, planned: PlannedJob, reason: ReasonData) -> bool:
+        """Whether the reason describes the last recorded failure of this job."""
         if planned.job.promise != reason.about:
             return False
         if planned.job.verb.about_cluster and planned.cluster != self._subject(reason):
@@ -89,7 +96,10 @@ class StatusParts:
         return last is not None and last.error == reason.code
 
     def _own_key(self, reason: ReasonData) -> str:
-        """The cause is left out, because its words may differ each time. A digest keeps secrets out."""
+        """Return a stable notification key for a reason that only the status check reports.
+
+        The cause is left out, because its wording may differ each time. A checksum keeps secrets out.
+        """
         file = self._settings.file.path
         identity = (file and file.resolve(), self._subject(reason), reason.repository, reason.summary)
         return f"{reason.code} {zlib.crc32(ascii(identity).encode())}"

@@ -45,21 +45,23 @@ from hasteward.scheduling.schedule import Schedule
 _JOB_KEYS = ("command", "clusters", "repositories")
 _PATH = REPOSITORY_SETTINGS["backups_path"]
 #: settings that a job cannot have: those of clusters, repositories and single runs, and --yes, which is set
-_NOT_IN_JOBS = {one.name for one in (*CLUSTER, *BACKUP_HOOKS, *REPOSITORY, YES, CONFIRM)}
+_NOT_IN_JOBS = {setting.name for setting in (*CLUSTER, *BACKUP_HOOKS, *REPOSITORY, YES, CONFIRM)}
 _NOT_IN_JOBS |= {"schedule_name", "usual_size", "baseline", "accepted"}
 #: for commands on a repository: ignore the cluster at the top of the file, the job selects the clusters
-_ANY_CLUSTER = {one.name: Resolved(one, "", Origin.TABLE) for one in (ENGINE, NAME, NAMESPACE)}
+_ANY_CLUSTER = {setting.name: Resolved(setting, "", Origin.TABLE) for setting in (ENGINE, NAME, NAMESPACE)}
 
 
 def job_settings(verb: Command) -> dict[str, Setting]:
-    """The settings of a command that may stand in the table of a job."""
-    return {one.name: one for one in verb.settings if one.name not in _NOT_IN_JOBS}
+    """Return the settings of a command that may stand in the table of a job."""
+    return {setting.name: setting for setting in verb.settings if setting.name not in _NOT_IN_JOBS}
 
 
 @dataclass(frozen=True, slots=True)
 class _JobTable:
-    """A job of the file, with its values for the settings of its command. `scheduled` if the user has
-    given its schedule.
+    """A parsed ``[jobs.NAME]`` table.
+
+    `verb` is the declaration of its command, `options` are its values for that command's settings, and
+    `programs` are its hooks. `scheduled` says whether the user has given the schedule.
     """
 
     name: str
@@ -76,7 +78,7 @@ class _JobTable:
 
     @property
     def promise(self) -> str:
-        """What its runs count as."""
+        """The kind of task that the job's runs count as in the status: its command, or "native-verify"."""
         return "native-verify" if self.verifies_natively else self.command
 
 
@@ -98,26 +100,32 @@ class Jobs:
     """The jobs of a configuration file. Raises InvalidInput if the file is wrong."""
 
     def __init__(self, inputs: Inputs) -> None:
-        self._run, self._file = inputs.execution, inputs.settings.file
+        """Read and validate the cluster and repository tables. Jobs are parsed later, by `planned`."""
+        self._run = inputs.execution
+        self._file = inputs.settings.file
         self._run.plugins.require("jobs", "a job of the configuration file")
         self._catalog = Catalog(lambda: self._run.plugins)
         engines = engine_settings(self._run.plugins.options)
         self._clusters = cluster_tables(self._file, self._run)
-        self._repositories, self._jobs = tables(self._file, "repositories"), tables(self._file, "jobs")
-        self.path, self.names = os.path.realpath(str(self._file.path)), tuple(self._jobs)
+        self._repositories = tables(self._file, "repositories")
+        self._jobs = tables(self._file, "jobs")
+        self.path = os.path.realpath(str(self._file.path))
+        self.names = tuple(self._jobs)
         #: why the file cannot be read again, while ``serve --local`` goes on with these jobs
         self.reload_error = ""
         self._top = resolve_job((*TIMING, setting_of(HOOK_TIMEOUT)), {}, os.environ, self._file)
         #: the values of each table; tables that no job uses are checked too
-        self._set = {str(one): cluster_values(one, engines) for one in self._clusters.values()}
-        self._set |= {str(one): one.resolved(REPOSITORY_SETTINGS) for one in self._repositories.values()}
+        self._table_values = {str(table): cluster_values(table, engines) for table in self._clusters.values()}
+        self._table_values |= {
+            str(table): table.resolved(REPOSITORY_SETTINGS) for table in self._repositories.values()
+        }
         for cluster in self._clusters.values():
             self._required(cluster, ENGINE)
         for repository in self._repositories.values():
             self._required(repository, _PATH)
 
     def planned(self, only: Sequence[str] = ()) -> list[PlannedJob]:
-        """The jobs with the names `only`, or all, in the order of the file."""
+        """Return an entry for each cluster and repository of the jobs in `only`, or of all, in file order."""
         if self._file.unread:
             raise InvalidInput("the jobs cannot be read", code="config.no_jobs")
         if not self._jobs:
@@ -133,117 +141,131 @@ class Jobs:
                     hint=f"there are: {', '.join(self._jobs)}",
                     code="config.unknown_name",
                 )
-        chosen = [table for name, table in self._jobs.items() if not only or name in only]
-        return [entry for table in chosen for entry in self._entries_of(table)]
+        entries: list[PlannedJob] = []
+        for name, table in self._jobs.items():
+            if not only or name in only:
+                entries += self._entries_of(table)
+        return entries
 
     def covering(self, job: Table, location: str) -> tuple[Settings, tuple[ClusterRef, ...]] | None:
-        """The settings and the clusters (none: all) of a job on the repository at `location`; None if it
-        works on others. A job that gets its repository from another environment may work on any.
+        """Return a job's settings and clusters if it works on the repository at `location`, otherwise None.
+
+        No clusters means all clusters. A job that gets its repository from another environment may work on
+        any.
         """
-        parsed, chosen = self._read(job)
-        places = {
-            resolve_job([_PATH], self._set.get(str(repository), {}), {}, self._file).text(_PATH.name)
-            for repository in self._repositories_of(job, chosen)
+        parsed, settings = self._parse_job(job)
+        locations = {
+            resolve_job([_PATH], self._table_values.get(str(repository), {}), {}, self._file).text(_PATH.name)
+            for repository in self._repositories_of(job, settings)
         }
-        if not any(not place or canonical(place) == canonical(location) for place in places):
+        if not any(not place or canonical(place) == canonical(location) for place in locations):
             return None
         if parsed.all_clusters:
-            return chosen, ()
+            return settings, ()
         try:
-            return chosen, tuple(filter(None, map(self.ref, self._clusters_of(job))))
+            return settings, tuple(self.refs(self._clusters_of(job)))
         except InvalidInput:  # as a container that is gone, or a namespace from another kubeconfig
-            return chosen, ()
+            return settings, ()
 
     def _required(self, table: Table, setting: Setting) -> str:
-        """The value of a required setting, from the table or the top of the file. Raises InvalidInput."""
-        found = resolve_job([setting], self._set.get(str(table), {}), os.environ, self._file)
-        if not (text := found.text(setting.name)):
+        """Return a required setting from the table or the top of the file, or raise InvalidInput."""
+        resolved = resolve_job([setting], self._table_values.get(str(table), {}), os.environ, self._file)
+        text = resolved.text(setting.name)
+        if not text:
             raise table.lacks(setting.name)
         return text
 
     def _entries_of(self, table: Table) -> Iterator[PlannedJob]:
-        """One entry for each cluster and repository. A command on a repository gets all clusters in one
-        entry.
+        """Expand a job's table into one entry for each cluster and repository.
+
+        A command that works on a repository, such as a prune, gets all clusters in one entry.
         """
-        job, chosen = self._read(table)
+        job, settings = self._parse_job(table)
         verb = job.verb
         clusters = self._clusters_of(table) if NAME in verb.settings and not job.all_clusters else []
-        groups = [[one] for one in clusters] if verb.about_cluster else [clusters]
-        repositories = self._repositories_of(table, chosen) if verb.opens_repository(chosen) else [None]
+        groups = [[cluster] for cluster in clusters] if verb.about_cluster else [clusters]
+        repositories = self._repositories_of(table, settings) if verb.opens_repository(settings) else [None]
         if job.verifies_natively and (self._repositories or "repositories" in table.values):
             # logs may be replayed onto a dump, but one recovery tests them
-            repositories = self._repositories_of(table, chosen)[:1]
+            repositories = self._repositories_of(table, settings)[:1]
         for group in groups:
             for repository in repositories:
-                yield self._planned(job, group, repository)
+                yield self._plan_entry(job, group, repository)
 
-    def _read(self, table: Table) -> tuple[_JobTable, Settings]:
-        """The job, and the settings of its command without those of a cluster or repository."""
+    def _parse_job(self, table: Table) -> tuple[_JobTable, Settings]:
+        """Parse a job's table. Return the job, and its command's settings without a cluster or repository."""
         command = table.text("command", table.name)
         verb = self._catalog.find(command)
         if verb is None or not verb.job:
             self._run.plugins.require_command(command)
-            able = (name for name, one in self._catalog.commands().items() if one.job)
+            job_commands = (name for name, candidate in self._catalog.commands().items() if candidate.job)
             raise table.wrong(
                 "command",
                 f"{command!r} cannot be run as a job",
-                f"set command to one of {', '.join(able)}",
+                f"set command to one of {', '.join(job_commands)}",
                 "config.unknown_name",
             )
         referring = [key for key in _JOB_KEYS if key != "clusters" or NAME in verb.settings]
         # a plugin's command keeps an option that has the name of one of the job's own keys
         known = OWN | self._options(command, verb) | {"schedule": OWN["schedule"]}
-        job = self._job(table, command, verb, table.resolved(known, referring))
-        chosen = resolve_job(self._catalog.settings_of(command), job.options, os.environ, self._file)
-        native = command == "verify" and chosen.text("verify_method") == "native"
-        return replace(job, verifies_natively=native), chosen
+        job = self._build_job(table, command, verb, table.resolved(known, referring))
+        settings = resolve_job(self._catalog.settings_of(command), job.options, os.environ, self._file)
+        native = command == "verify" and settings.text("verify_method") == "native"
+        return replace(job, verifies_natively=native), settings
 
     def _options(self, command: str, verb: Command) -> dict[str, Setting]:
-        """The settings of the command and of its engines that a job's table may have."""
+        """Return the settings of the command and of its engines that a job's table may have."""
         engines = self._catalog.engine_options(command).values()
         in_file = {option.name: option for options in engines for option in options if option.in_file}
         return in_file | job_settings(verb)
 
-    def _job(self, table: Table, command: str, verb: Command, values: Mapping[str, Resolved]) -> _JobTable:
-        """Separate the job's own keys from the options of its command."""
-        given = {name: one for name, one in values.items() if one.setting is OWN.get(name)}
+    def _build_job(
+        self, table: Table, command: str, verb: Command, values: Mapping[str, Resolved]
+    ) -> _JobTable:
+        """Build a job from its table's values, separating its own keys from the options of its command."""
+        given = {name: value for name, value in values.items() if value.setting is OWN.get(name)}
         own = Settings(
-            (given.get(name, Resolved(one, None, Origin.DEFAULT)) for name, one in OWN.items()), self._file
+            (given.get(name, Resolved(setting, None, Origin.DEFAULT)) for name, setting in OWN.items()),
+            self._file,
         )
-        # a drill restores the whole cluster, so the space that was enough for one may not be for several
+        # a restore test restores the whole cluster, and there may not be enough space for several
         parallel = own.integer("parallel") or (1 if command == "verify" else None)
         all_clusters = "all_clusters" in given and own.flag("all_clusters")
         if all_clusters and (verb.about_cluster or "clusters" in table.values):
             why = "all_clusters is only for a job on a repository, such as a prune, that names no clusters"
             raise table.wrong("all_clusters", why, "remove the line", "setting.conflict")
+        hooks = {moment: own.items(f"{moment}_hook") for moment in Moment}
+        hook_settings = own if "hook_timeout" in given else self._top
+        sets_default_schedule = self._top.resolved("default_schedule").origin is not Origin.DEFAULT
         return _JobTable(
-            table.name,
-            command,
-            verb,
-            {name: one for name, one in values.items() if name not in given},
-            schedule_of(table, given.get("schedule"), self._top, self._run.clock.now()),
-            "schedule" in given or self._top.resolved("default_schedule").origin is not Origin.DEFAULT,
-            Limits(own.seconds("timeout") if "timeout" in given else None, parallel),
-            {moment: argv for moment in Moment if (argv := own.items(f"{moment}_hook"))},
-            (own if "hook_timeout" in given else self._top).seconds("hook_timeout"),
+            name=table.name,
+            command=command,
+            verb=verb,
+            options={name: value for name, value in values.items() if name not in given},
+            schedule=schedule_of(table, given.get("schedule"), self._top, self._run.clock.now()),
+            scheduled="schedule" in given or sets_default_schedule,
+            limits=Limits(own.seconds("timeout") if "timeout" in given else None, parallel),
+            programs={moment: argv for moment, argv in hooks.items() if argv},
+            hook_seconds=hook_settings.seconds("hook_timeout"),
             all_clusters=all_clusters,
         )
 
     def _clusters_of(self, job: Table) -> Sequence[Table]:
-        """The clusters that the job names, or all of the file, including one at its top."""
+        """Return the clusters that the job names, or all of the file, including one at its top."""
         named = job.named("clusters", self._clusters)
         if named is not None:
             return named
         return self._all_clusters()
 
     def _all_clusters(self) -> Sequence[Table]:
-        at_top = not self._clusters or NAME.name in self._file.values
-        return [*([Table(self._file, "clusters")] if at_top else []), *self._clusters.values()]
+        """Return all cluster tables. The top of the file counts if it names a cluster, or no table exists."""
+        clusters = list(self._clusters.values())
+        if not clusters or NAME.name in self._file.values:
+            clusters.insert(0, Table(self._file, "clusters"))
+        return clusters
 
-    def _repositories_of(self, job: Table, chosen: Settings) -> Sequence[Table]:
-        """The repositories that the job names, or the default one, or all of the file except the targets of a
-        copy.
-        """
+    def _repositories_of(self, job: Table, settings: Settings) -> Sequence[Table]:
+        """Return the repositories that the job names, else the default one, else all but a copy's targets."""
         named = job.named("repositories", self._repositories)
         if named is not None:
             return named
@@ -252,56 +274,64 @@ class Jobs:
             return [self._repositories[str(default)]]
         if default or not self._repositories:
             return [Table(self._file, "repositories")]
-        targets = chosen.items("to") if "to" in chosen else ()
-        return [one for name, one in self._repositories.items() if name not in targets]
+        targets = settings.items("to") if "to" in settings else ()
+        return [table for name, table in self._repositories.items() if name not in targets]
 
-    def _planned(self, job: _JobTable, clusters: Sequence[Table], repository: Table | None) -> PlannedJob:
-        place = repository and (repository.name or without_passwords(self._required(repository, _PATH)))
-        about = _ANY_CLUSTER
+    def _plan_entry(self, job: _JobTable, clusters: Sequence[Table], repository: Table | None) -> PlannedJob:
+        """Resolve a job's settings for these clusters and this repository, and derive its history key."""
+        repository_name = ""
+        if repository:
+            repository_name = repository.name or without_passwords(self._required(repository, _PATH))
+        of_cluster = _ANY_CLUSTER
         if job.verb.about_cluster:
             self._required(clusters[0], ENGINE)
             self._required(clusters[0], NAME)
-            about = self._set.get(str(clusters[0]), {})
-        of_repository = self._set.get(str(repository), {})
+            of_cluster = self._table_values.get(str(clusters[0]), {})
+        of_repository = self._table_values.get(str(repository), {})
         settings = resolve_job(
             self._catalog.settings_of(job.command),
-            without_access(of_repository) | about | job.options,
+            without_access(of_repository) | of_cluster | job.options,
             os.environ,
             self._file,
             self._catalog.engine_options(job.command),
         )
         # without the cluster's table, which may set another `context`
         settings.of_repository = resolve_job(REPOSITORY, of_repository, os.environ, self._file)
-        names = [one.name or settings.text("cluster") for one in clusters]
+        names = [table.name or settings.text("cluster") for table in clusters]
         cluster = f"{len(names)} clusters" if len(names) > 1 else "".join(names)
-        # the history of a native verify is not that of the dumps' drills
+        # a native verify does not share its history with the restore tests of dumps
         variant = job.promise if job.verifies_natively else ""
-        key = job_key(
-            self.path, job.name, cluster if job.verb.about_cluster else "", place or "", variant=variant
-        )
-        return PlannedJob(job, clusters, settings, cluster, place or "", key)
+        cluster_in_key = cluster if job.verb.about_cluster else ""
+        key = job_key(self.path, job.name, cluster_in_key, repository_name, variant=variant)
+        return PlannedJob(job, clusters, settings, cluster, repository_name, key)
 
-    def entry(self, planned: PlannedJob, inputs: Inputs, *, by_schedule: bool) -> JobView:
-        """Make the request, for the run of `inputs`."""
-        job, run = planned.job, inputs.execution
+    def make_runnable(self, planned: PlannedJob, inputs: Inputs, *, by_schedule: bool) -> JobView:
+        """Turn a planned job into a runnable job for the run of `inputs`, with its request, hooks and output.
+
+        If the request cannot be made, the error takes its place, so that only this job fails.
+        """
+        job = planned.job
+        run = inputs.execution
         # the default schedule says nothing about a run that cron starts at times of its own
         settings = _with_schedule(planned, is_kept=by_schedule or job.scheduled)
         request: Request | HastewardError
-        found: tuple[ClusterRef, ...] = ()
+        refs: tuple[ClusterRef, ...] = ()
         try:
-            if job.verb.reaches_cluster and (problem := planned.clusters[0].problem):
+            problem = planned.clusters[0].problem if job.verb.reaches_cluster else None
+            if problem:
                 raise problem
-            found = tuple(one for one in map(self.ref, planned.clusters) if one)
-            if NAME in job.verb.settings and not found and not job.all_clusters:
+            refs = tuple(self.refs(planned.clusters))
+            if NAME in job.verb.settings and not refs and not job.all_clusters:
                 former = FormerClusters(self.path, dry_run=run.dry_run)
                 former.refuse_widening(job=job.name, command=job.command, repository=planned.repository)
-            limits = () if job.verb.about_cluster else found
+            limits = () if job.verb.about_cluster else refs
             zone = self._top.text("time_zone")
             work = job.verb.work(Inputs(settings, run, limits=limits, time_zone=zone, job=job.name))
             request = self._each_series(planned, work.request) if job.command == "verify" else work.request
             text = work.text
         except HastewardError as error:
-            request, text = error, _nothing
+            request = error
+            text = _no_text
 
         def complete(command: str) -> str:
             return completed(inputs.settings, completed(settings, command))
@@ -311,9 +341,9 @@ class Jobs:
             hooks = HookPrograms(
                 job.programs, [job.command], job.hook_seconds, os.environ, run.recorder.detail, job.name
             )
-        again = complete(shlex.join(["hasteward", "run", job.name, "--failed"]))
+        retry_command = complete(shlex.join(["hasteward", "run", job.name, "--failed"]))
         keys = {setting.flag: name for name, setting in self._options(job.command, job.verb).items()}
-        made = Job(
+        runnable = Job(
             job.name,
             job.command,
             request,
@@ -323,12 +353,12 @@ class Jobs:
             key=planned.key,
             limits=job.limits,
             hooks=hooks,
-            explain=partial(explanation, text, complete, keys, again),
-            about=(found[0].engine, found[0].namespace, found[0].name) if len(found) == 1 else ("", "", ""),
+            explain=partial(explanation, text, complete, keys, retry_command),
+            about=(refs[0].engine, refs[0].namespace, refs[0].name) if len(refs) == 1 else ("", "", ""),
             verifies_natively=job.verifies_natively,
             reason_to_skip=partial(reason_to_skip, self._deciding_clusters(planned), run),
         )
-        return JobView(made, text, complete, keys)
+        return JobView(runnable, text, complete, keys)
 
     def _deciding_clusters(self, planned: PlannedJob) -> Sequence[Settings | Table]:
         """Return the clusters that decide whether the job is skipped: its own, or else all of the file."""
@@ -337,50 +367,59 @@ class Jobs:
         return planned.clusters or self._all_clusters()
 
     def selection_of(self, planned: PlannedJob) -> str:
-        """The `selection` tag of the snapshots of a backup job. No server is asked."""
+        """Return the `selection` tag of the snapshots of a backup job. No server is asked."""
         settings = planned.settings
         layout = self._run.plugins.engine(settings.text("engine")).layout(settings.options())
         return layout.tag(Inputs(settings, self._run).selection())
 
     def _each_series(self, verify: PlannedJob, request: Request) -> Request:
-        """Extend the request of a verify job to all that the backup jobs save, unless it names a snapshot."""
+        """Extend a verify job's request to every series that the backup jobs save, unless it names a
+        snapshot.
+        """
         from hasteward.builtin.verify.request import VerifyRequest
         from hasteward.builtin.verify.series import VerifyEachSeries
 
         if not isinstance(request, VerifyRequest) or (request.snapshot, request.instance) != ("latest", None):
             return request
-        backups = [backup for backup in self._backups if backup.cluster == verify.cluster]
+        backups = [backup for backup in self._backup_jobs if backup.cluster == verify.cluster]
         # a repository that none of them writes to has their copies
         backups = [backup for backup in backups if backup.repository == verify.repository] or backups
-        scheduled, only = {}, None
+        scheduled = {}
+        only = None
         for backup in backups:
             shared = backup.job.options.keys() & request.cluster.options.keys()
             with suppress(HastewardError):
                 scheduled[self.selection_of(backup)] = {key: backup.job.options[key].value for key in shared}
         with suppress(HastewardError):
-            plain = self._planned(replace(verify.job, options={}), verify.clusters, None)
-            only = own if (own := self.selection_of(verify)) != self.selection_of(plain) else None
+            plain = self._plan_entry(replace(verify.job, options={}), verify.clusters, None)
+            selection = self.selection_of(verify)
+            if selection != self.selection_of(plain):
+                only = selection  # the verify job's own options select one series
         return VerifyEachSeries(request, scheduled, only)
 
     @cached_property
-    def _backups(self) -> list[PlannedJob]:
-        """The backups into repositories. A job that is wrong fails by itself, and stops no other."""
-        found: list[PlannedJob] = []
+    def _backup_jobs(self) -> list[PlannedJob]:
+        """The backup jobs that write to a repository. An invalid job is left out: it fails by itself."""
+        backups: list[PlannedJob] = []
         for table in self._jobs.values():
             with suppress(HastewardError):
                 if table.text("command", table.name) == "backup":
-                    found += [planned for planned in self._entries_of(table) if planned.repository]
-        return found
+                    backups += [planned for planned in self._entries_of(table) if planned.repository]
+        return backups
 
     def full_names(self, planned: PlannedJob) -> Iterator[str]:
-        """ENGINE/NAMESPACE/NAME of its clusters, as far as the file tells them."""
+        """Yield ENGINE/NAMESPACE/NAME for each of the job's clusters that the file fully identifies."""
         for table in planned.clusters:
             with suppress(HastewardError):
                 if cluster := self.ref(table):
                     yield str(cluster)
 
+    def refs(self, clusters: Iterable[Table]) -> list[ClusterRef]:
+        """Return the cluster of each table, without the tables that name none."""
+        return [cluster for cluster in map(self.ref, clusters) if cluster]
+
     def ref(self, table: Table) -> ClusterRef | None:
-        """The cluster of a table; None if the file does not name one."""
+        """Return the cluster of a table; None if the file does not name one."""
         inputs = cluster_inputs(table, self._run)
         settings = inputs.settings
         if not settings.text("cluster"):
@@ -392,17 +431,25 @@ class Jobs:
 
 
 def _with_schedule(planned: PlannedJob, *, is_kept: bool) -> Settings:
-    """A backup records its job, and a schedule that `is_kept`, so that others can tell when it is late."""
-    job, settings = planned.job, planned.settings
+    """Return the job's settings with its name and schedule, which a backup records in its tags.
+
+    From them, other machines can tell when a backup is late. The schedule is left out unless it `is_kept`.
+    """
+    job = planned.job
+    settings = planned.settings
     if job.schedule is None or "schedule_name" not in settings:
         return settings
-    told = {
+    overrides = {
         "schedule": job.schedule.text if is_kept else "",
         "schedule_name": f"{job.name}/{planned.cluster}",
     }
-    values = (replace(one, value=told.get(one.setting.name, one.value)) for one in settings.all())
+    values = (
+        replace(resolved, value=overrides.get(resolved.setting.name, resolved.value))
+        for resolved in settings.all()
+    )
     return Settings(values, settings.file, settings.of_repository)
 
 
-def _nothing(_data: Any, _paint: Paint) -> Iterable[str]:
+def _no_text(_data: Any, _paint: Paint) -> Iterable[str]:
+    """Return no lines, as the text output of a job whose request could not be made."""
     return ()

@@ -35,19 +35,27 @@ class JobView:
 
 
 def jobs(entries: Sequence[JobView], *, quiet: bool = False) -> Callable[[JobsData, Paint], Iterable[str]]:
-    """The answers of jobs that have failed or have a gap, or in a dry run of all, then one line per job.
-    `quiet` leaves out the others.
+    """Return the function that formats the result of `run`: details, then a table of the jobs.
+
+    Details are shown for jobs that failed or have a gap, and for all in a dry run. With `quiet`, the table
+    leaves out the jobs that went well.
     """
 
     def text(data: JobsData, paint: Paint) -> Iterable[str]:
         for entry, done in zip(entries, data.jobs, strict=True):
             if done.answer and not done.skipped and (data.dry_run or not _is_well(done.answer)):
                 yield paint.bold(str(entry.job))
-                yield from _told(entry.text, entry.complete, entry.keys, done.answer, paint)
+                yield from _answer_lines(entry.text, entry.complete, entry.keys, done.answer, paint)
         rows = [
-            (one.name, one.command, one.cluster, one.repository, *_ending(one, paint, dry_run=data.dry_run))
-            for one in data.jobs
-            if not (quiet and one.answer and _is_well(one.answer))
+            (
+                job.name,
+                job.command,
+                job.cluster,
+                job.repository,
+                *_status_cells(job, paint, dry_run=data.dry_run),
+            )
+            for job in data.jobs
+            if not (quiet and job.answer and _is_well(job.answer))
         ]
         if rows:
             header = ("JOB", "COMMAND", "CLUSTER", "REPOSITORY", "STATUS", "TOOK")
@@ -61,41 +69,47 @@ def jobs(entries: Sequence[JobView], *, quiet: bool = False) -> Callable[[JobsDa
 
 
 def _is_well(answer: Envelope) -> bool:
+    """Whether the job has succeeded, and all its gaps are accepted."""
     return answer.success and all(gap.accepted for gap in gaps_of(answer))
 
 
 def explanation(
     text: Text, complete: Callable[[str], str], keys: Mapping[str, str], again: str, answer: Envelope
 ) -> list[str]:
-    """Why a job has failed, and the next command; if its error names none, the one to try `again`."""
-    lines = _told(text, complete, keys, answer, Paint())
+    """Return lines that explain a job's failure. If they name no next command, add the retry command
+    `again`.
+    """
+    lines = _answer_lines(text, complete, keys, answer, Paint())
     has_next = any(line.lstrip().startswith("next: ") for line in lines)
     return lines if has_next else [*lines, f"    next: {again}"]
 
 
-def _told(
+def _answer_lines(
     text: Text, complete: Callable[[str], str], keys: Mapping[str, str], answer: Envelope, paint: Paint
 ) -> list[str]:
-    """The text output of the job's command. That of a result includes the errors within it."""
-    lines = _errors(answer, paint) if answer.data is None else text(answer.data, paint)
-    told = [f"  {pasted(line, complete)}" for line in lines]
-    return told + [f"    {line}" for line in key_hints(told, keys)]
+    """Return the indented output of a job's command, or its errors if it has no data, with pasteable
+    commands.
+    """
+    lines = _error_lines(answer, paint) if answer.data is None else text(answer.data, paint)
+    indented = [f"  {pasted(line, complete)}" for line in lines]
+    return indented + [f"    {line}" for line in key_hints(indented, keys)]
 
 
 def key_hints(lines: Iterable[str], keys: Mapping[str, str]) -> list[str]:
-    """A job has no flags, so these say how to write the ones in the hints among the lines."""
+    """Return, for each flag that a hint in `lines` mentions, a hint that names its key in the job's table."""
     hints = " ".join(line for line in lines if line.lstrip().startswith("hint: "))
     flags = [flag for flag in dict.fromkeys(re.findall(r"--[\w-]+", hints)) if flag in keys]
     return [f"hint: in the job's table, {flag} is the key {keys[flag]}" for flag in flags]
 
 
-def _errors(answer: Envelope, paint: Paint) -> Iterator[str]:
+def _error_lines(answer: Envelope, paint: Paint) -> Iterator[str]:
     for error in answer.errors:
         yield f"{paint.bad('error:')} {one_line(error.message)}"
         yield from indented_hint(error.hint)
 
 
-def _ending(done: JobData, paint: Paint, *, dry_run: bool) -> tuple[str, str]:
+def _status_cells(done: JobData, paint: Paint, *, dry_run: bool) -> tuple[str, str]:
+    """Return the STATUS and TOOK cells of a job's row."""
     if done.answer is None or done.skipped:
         not_started = "would run" if dry_run else "not started"
         return paint.dim("skipped" if done.skipped else not_started), ""
@@ -114,28 +128,22 @@ def _ending(done: JobData, paint: Paint, *, dry_run: bool) -> tuple[str, str]:
 
 
 def metrics(data: JobsData) -> Iterator[str]:
-    """The exit code, start and duration of each job."""
-    named = [
-        (
-            {
-                "job": one.name,
-                "command": one.command,
-                "cluster": one.cluster,
-                "repository": one.repository,
-            },
-            one.answer,
-        )
-        for one in data.jobs
-        if one.answer and not (data.dry_run or one.skipped)
-    ]
-    yield from gauge(
-        "job_exit_code", "Exit code of the job; 0: done.", [(labels, one.exit_code) for labels, one in named]
-    )
-    yield from gauge(
-        "job_timestamp", "Time of its start.", [(labels, one.timestamp.timestamp()) for labels, one in named]
-    )
-    yield from gauge(
-        "job_duration_seconds",
-        "How long it took.",
-        [(labels, one.duration_ms / 1000) for labels, one in named],
-    )
+    """Yield Prometheus gauges with the exit status, start and duration of each job that has really run."""
+    exit_codes = []
+    starts = []
+    durations = []
+    for job in data.jobs:
+        if not job.answer or data.dry_run or job.skipped:
+            continue
+        labels = {
+            "job": job.name,
+            "command": job.command,
+            "cluster": job.cluster,
+            "repository": job.repository,
+        }
+        exit_codes.append((labels, job.answer.exit_code))
+        starts.append((labels, job.answer.timestamp.timestamp()))
+        durations.append((labels, job.answer.duration_ms / 1000))
+    yield from gauge("job_exit_code", "Exit code of the job; 0: done.", exit_codes)
+    yield from gauge("job_timestamp", "Time of its start.", starts)
+    yield from gauge("job_duration_seconds", "How long it took.", durations)

@@ -14,7 +14,7 @@ from hasteward.scheduling.schedule import UTC_ZONE, Schedule, time_zone
 
 
 def schedule_of(job: Table, own: Resolved | None, top: Settings, now: datetime) -> Schedule | None:
-    """The job's `own` schedule or the default; None for ``never``. Raises InvalidInput, with the line.
+    """Return the job's `own` schedule or the default; None for ``never``. Raises InvalidInput, with the line.
 
     ``H`` is derived from the host's name alone: hosts are spread, and equal schedules of a host coincide.
     """
@@ -32,6 +32,10 @@ def schedule_of(job: Table, own: Resolved | None, top: Settings, now: datetime) 
 
 
 def _zone(top: Settings, now: datetime) -> str:
+    """Return the time zone of schedules: the setting `time_zone`, or else this machine's zone.
+
+    The machine's zone is read from a tag such as ``+01:00[Europe/Berlin]``.
+    """
     given = top.resolved("time_zone")
     try:
         if given.value:
@@ -49,6 +53,7 @@ def _zone(top: Settings, now: datetime) -> str:
 
 
 def _place(given: Resolved, top: Settings) -> str:
+    """Return where a setting was given, for an error message: its line in the file, or else its source."""
     name = given.setting.name
     spelled = given.origin is Origin.FILE and name in top.file.text
     try:

@@ -1,6 +1,6 @@
-"""Check this host as ``get status`` does, so that no message means that all is well.
+"""Check this host as ``get status`` does, so that the absence of notifications means that all is well.
 
-The verdict is that of ``get status``. This module only decides which of its reasons are told now.
+The assessment is that of ``get status``. This module only decides which of its reasons are reported now.
 """
 
 from __future__ import annotations
@@ -41,7 +41,9 @@ class HostWatch:
     """One check for a configuration `file`, which has these `jobs`. `inputs` are those of a run."""
 
     def __init__(self, inputs: Inputs, file: Jobs, jobs: Sequence[PlannedJob]) -> None:
-        self._settings, self._path, self._jobs = inputs.settings, file.path, jobs
+        self._settings = inputs.settings
+        self._path = file.path
+        self._jobs = jobs
         self._reload_error = file.reload_error
         # a run of its own, whose warnings are not printed: cron would mail them every hour
         world = replace(inputs.execution.world, loaded=inputs.execution.plugins)
@@ -50,17 +52,21 @@ class HostWatch:
         self._clean = inputs.execution.recorder.clean
 
     def parts(self) -> list[RunPart]:
-        """Return a part for each reason to tell, and a last part that ends the alarms that are over."""
+        """Check the host. Return a part for each problem to report, and a last part that ends past alarms.
+
+        A problem that a running or due job may fix is held back for up to a day.
+        """
         before = WatchState.load(self._path)
-        was_busy = self._is_busy()
+        was_busy = self._is_job_running()
         status = _read_status(self._run, self._settings)
-        is_busy = was_busy or self._is_busy()
+        is_busy = was_busy or self._is_job_running()
         wording = StatusParts(status, self._settings, self._jobs)
-        parts, since = [], {}
+        parts = []
+        since = {}
         # the scopes in which the lack of a part does not prove that an alarm is over
         undecided = {self._scope(reason.repository) for reason in status.reasons if reason.code == UNREAD}
         for reason in self._reasons(status):
-            if self._is_told_elsewhere(reason) or self._is_unmounted(reason):
+            if self._is_reported_elsewhere(reason) or self._is_unmounted(reason):
                 undecided.add(self._scope(reason.repository))
                 continue
             part = replace(wording.alarm(reason), scope=self._scope(reason.repository))
@@ -83,15 +89,20 @@ class HostWatch:
         return [self._finished(part) for part in parts]
 
     def _reasons(self, status: StatusData) -> list[ReasonData]:
-        """Correct the status by what this process knows: it was started, and its file may be outdated."""
+        """Return the status's reasons, corrected by what this process knows.
+
+        Something has started this process, so no timer is missing. A failed reload of the file is added.
+        """
         reasons = [reason for reason in status.reasons if reason.code != "timer.missing"]
         if self._reload_error:
-            summary, command = "changes of the file are not applied", "hasteward run --dry-run"
+            summary = "changes of the file are not applied"
+            command = "hasteward run --dry-run"
             fact = Obstacle("configuration", "config.broken", summary, self._reload_error, command)
             reasons += reasons_of([Evidence("", (fact,))], self._now)
         return reasons
 
     def _scope(self, repository: str) -> str:
+        """Return the scope that groups this file's alarms about a repository, so that they can be ended."""
         return f"{watch_key(self._path)} {repository}"
 
     def _finished(self, part: RunPart) -> RunPart:
@@ -99,7 +110,7 @@ class HostWatch:
         text = tuple(self._clean(self._run.recorder.clean(line)) for line in part.text)
         return replace(part, text=text, job=watch_key(self._path))
 
-    def _is_busy(self) -> bool:
+    def _is_job_running(self) -> bool:
         return any(JobHistory(planned.key).is_running() for planned in self._jobs)
 
     def _is_about_to_run(self, reason: ReasonData) -> bool:
@@ -113,19 +124,22 @@ class HostWatch:
                     return True
         return False
 
-    def _is_told_elsewhere(self, reason: ReasonData) -> bool:
-        """Whether a message with another key has told of the reason already."""
+    def _is_reported_elsewhere(self, reason: ReasonData) -> bool:
+        """Whether a notification with another key has already reported the reason."""
         if reason.code == "timer.dead" and reason.summary in DEATHS.values():
             return True  # by the timer's alarm
         if reason.code == KILLED:
             alarm = Alarm.own()
-            return alarm is not None and alarm.watches(self._settings.file.path) and not alarm.lack()
+            return alarm is not None and alarm.watches(self._settings.file.path) and not alarm.why_silent()
         if reason.code in SAVED_WITH_GAP:
             return not reason.gap  # the job's failure was told as its gaps
         return reason.code == "hook.refused"  # a run that a hook refuses fails as a whole
 
     def _is_unmounted(self, reason: ReasonData) -> bool:
-        """Whether the repository may be there only between two hooks. If it is gone, its jobs fail."""
+        """Whether the reason is an unreadable repository that a `pre_hook` may mount only during jobs.
+
+        That needs no alarm: if the repository is really gone, its jobs fail.
+        """
         if reason.code != UNREAD:
             return False
         if self._settings.items("pre_hook"):
@@ -138,7 +152,7 @@ class HostWatch:
 
 
 def _read_status(run: Execution, of_run: Settings) -> StatusData:
-    """Never raises: a status that cannot be read is a reason itself."""
+    """Return this machine's status. Never raise: a failure to read it becomes a reason in the status."""
     try:
         settings = resolve_job((*STATUS_COMMAND.settings, *BASIC), {}, os.environ, of_run.file)
         inputs = Inputs(with_repository(settings), run)

@@ -14,7 +14,7 @@ _INTERVAL = timedelta(hours=1)
 
 
 def watch_key(file: str) -> str:
-    """The `job` of the parts that the check finds for a configuration file."""
+    """Return the key that stands for a file's status check in notifications, as `RunPart.job`."""
     return f"{STATUS_SCOPE}{file}"
 
 
@@ -40,7 +40,7 @@ class WatchState:
             return cls()
 
     def save(self, file: str) -> None:
-        """If the state cannot be written, the next check just comes earlier."""
+        """Store the state for a configuration file. If that fails, the next check just comes earlier."""
         with suppress(DependencyError):
             StateFile("status", file).write(self)
 

@@ -7,7 +7,7 @@ from hasteward.hookspecs import CommandSpec, hookimpl
 
 @hookimpl
 def commands() -> tuple[CommandSpec, ...]:
-    """Its command."""
+    """Declare ``serve --local``."""
     return (
         CommandSpec(
             "serve",

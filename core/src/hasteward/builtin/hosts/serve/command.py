@@ -19,16 +19,19 @@ LOCAL = per_run(
 
 
 def _work(inputs: Inputs) -> Work:
+    """Return the work of ``serve --local``. Without --local, the operator plugin is required."""
     from hasteward.builtin.hosts.serve.local import LocalRequest
 
-    chosen = inputs.settings
-    if not chosen.flag("local"):
+    settings = inputs.settings
+    if not settings.flag("local"):
         inputs.execution.plugins.require("operator", "serve without --local")
     # on a host, a port is opened only if it was asked for
     port = (
-        None if chosen.resolved("metrics_port").origin is Origin.DEFAULT else chosen.integer("metrics_port")
+        None
+        if settings.resolved("metrics_port").origin is Origin.DEFAULT
+        else settings.integer("metrics_port")
     )
-    return Work(LocalRequest(chosen, port), lambda _data, _paint: ())
+    return Work(LocalRequest(settings, port), lambda _data, _paint: ())
 
 
 COMMAND = Command(

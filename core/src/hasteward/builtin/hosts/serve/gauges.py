@@ -34,48 +34,57 @@ _STALL_SECONDS = 60.0
 
 
 class Gauges:
-    """`registry` provides them to Prometheus."""
+    """The metrics of ``serve --local``. `registry` provides them to Prometheus."""
 
     def __init__(self, clock: Clock) -> None:
         self._metrics = Metrics(clock)
         self.registry = self._metrics.registry
         self._subjects: set[Subject] = set()
         #: when the repositories were read and what they showed, and when they are read again; None is at once
-        self._stored: tuple[datetime, Sequence[Evidence]] = clock.now(), ()
-        self._stale: datetime | None = None
+        self._last_reading: tuple[datetime, Sequence[Evidence]] = clock.now(), ()
+        self._next_reading: datetime | None = None
         self._reader = threading.Thread()
 
     def read_repositories(self, inputs: Inputs, now: datetime) -> None:
-        """Look for gaps, damage and space, after a job and each hour. No job waits for that."""
+        """Start a background reading of the repositories if a job has ended or an hour has passed.
+
+        It looks for gaps, damage and lack of space. No job waits for it.
+        """
 
         def read() -> None:
             listings = Listings(inputs.execution, _STALL_SECONDS)
-            found = list(job_evidence(inputs, listings))
-            found += (Evidence(contents.name, tuple(contents.facts(now))) for contents in listings)
-            self._stored = now, found
+            evidence = list(job_evidence(inputs, listings))
+            evidence += (Evidence(contents.name, tuple(contents.facts(now))) for contents in listings)
+            self._last_reading = now, evidence
 
-        if now >= (self._stale or now) and not self._reader.is_alive():
-            self._stale = now + timedelta(hours=1)
+        if now >= (self._next_reading or now) and not self._reader.is_alive():
+            self._next_reading = now + timedelta(hours=1)
             self._reader = threading.Thread(target=read, name="repositories", daemon=True)
             self._reader.start()
 
     def queue(self, queue: Queue) -> None:
         """Count the waiting and running jobs."""
-        waits, runs = Counter(one.kind for one in queue.waiting), Counter(one.kind for one in queue.running)
-        self._metrics.queue(waits, runs, since=queue.oldest)
+        waiting = Counter(task.kind for task in queue.waiting)
+        running = Counter(task.kind for task in queue.running)
+        self._metrics.queue(waiting, running, since=queue.oldest)
 
     def ended(self, job: Job, answer: Envelope) -> None:
-        """Count a job that has ended for a cluster."""
+        """Record a finished job in the metrics, and have the repositories read again. A skip does not
+        count.
+        """
         if why_skipped(answer):
             return
-        kind, seconds, succeeded = kind_of(job.command), answer.duration_ms / 1000, answer.success
+        kind = kind_of(job.command)
+        seconds = answer.duration_ms / 1000
+        succeeded = answer.success
         kind = TaskKind.NATIVE_VERIFY if job.verifies_natively else kind
         at = answer.timestamp + timedelta(seconds=seconds)
         self._metrics.task_ended(kind, succeeded=succeeded)
-        self._stale = None
+        self._next_reading = None
         if not isinstance(job.cluster, ClusterRequest):
             return
-        cluster, size = job.cluster.cluster, getattr(answer.data, "size", None)
+        cluster = job.cluster.cluster
+        size = getattr(answer.data, "size", None)
         if kind is TaskKind.BACKUP and job.repository_name:
             self._metrics.backup_ended(
                 cluster, job.repository_name, succeeded=succeeded, at=at, seconds=seconds, size=size
@@ -86,47 +95,76 @@ class Gauges:
             self._metrics.verify_ended(cluster, succeeded=succeeded, at=at)
 
     def update(self, file: Jobs, planned: Sequence[PlannedJob], busy: Collection[str], now: datetime) -> None:
-        """Ask for the verdict. A job's history counts like the operator's record of a promise. `busy` are the
-        keys under way.
+        """Set the gauges of all clusters and repositories, from the jobs' history and the last reading.
+
+        A job's history counts like the operator's record of a promise. `busy` has the keys of unfinished
+        jobs.
         """
         facts: defaultdict[Subject, list[Fact]] = defaultdict(list)
-        read, stored = self._stored
-        #: whose backups the history knows better than that reading
+        read_at, stored = self._last_reading
+        # the subjects whose backups the history knows better than that reading of the repositories
         changing: set[Subject] = set()
-        for one in planned:
-            subject: Subject = one.repository
-            with suppress(HastewardError):
-                subject = (one.job.verb.about_cluster and file.ref(one.clusters[0])) or subject
-            kind, last = kind_of(one.job.promise), JobHistory(one.key).last() or JobAttempt(now, ExitCode.OK)
-            due = next_time(one.job.schedule, last, now)
-            due = due and (last.failing_since or due)
-            record = PromiseRecord(due, queued=due if one.key in busy else None, error=last.error)
-            facts[subject].append(Promised(Promise(kind, one.repository), record, "hasteward get jobs"))
+        for entry in planned:
+            subject = _subject_of(entry, file)
+            kind = kind_of(entry.job.promise)
+            last = JobHistory(entry.key).last() or JobAttempt(now, ExitCode.OK)
+            due = next_time(entry.job.schedule, last, now)
+            if due and last.failing_since:
+                due = last.failing_since
+            record = PromiseRecord(due, queued=due if entry.key in busy else None, error=last.error)
+            facts[subject].append(Promised(Promise(kind, entry.repository), record, "hasteward get jobs"))
             if last.skipped:
                 continue  # only the repository tells whether another machine has done it
-            if kind is TaskKind.BACKUP and due and (due <= now or (last.succeeded or now) >= read):
+            if kind is TaskKind.BACKUP and due and (due <= now or (last.succeeded or now) >= read_at):
                 changing.add(subject)
             if isinstance(subject, ClusterRef):
-                names = {"backup": "proven" if one.repository else "native", "verify": "verified"}
-                name = "native_verified" if one.job.verifies_natively else names.get(one.job.command)
-                self._metrics.set_times(subject, **({name: last.succeeded} if name else {}))
+                self._set_last_success(subject, entry, last.succeeded)
         for known in stored:
             facts[known.subject] += _beyond_history(known.facts, is_current=known.subject not in changing)
-        broken = {subject: verdict(own, now) for subject, own in facts.items()}
-        for subject in self._subjects | broken.keys():
-            self._metrics.judged(subject, broken.get(subject, ()))
-            if isinstance(subject, ClusterRef) and subject not in broken:
+        self._publish(facts, now)
+
+    def _set_last_success(self, cluster: ClusterRef, entry: PlannedJob, time: datetime | None) -> None:
+        """Set the gauge with the cluster's last backup or restore test, whichever the job makes."""
+        times = {}
+        if entry.job.verifies_natively:
+            times["native_verified"] = time
+        elif entry.job.command == "verify":
+            times["verified"] = time
+        elif entry.job.command == "backup":
+            times["proven" if entry.repository else "native"] = time
+        self._metrics.set_times(cluster, **times)
+
+    def _publish(self, facts: dict[Subject, list[Fact]], now: datetime) -> None:
+        """Assess each subject's facts and set its gauges. Clusters that have left the file are forgotten."""
+        reasons = {subject: verdict(own_facts, now) for subject, own_facts in facts.items()}
+        for subject in self._subjects | reasons.keys():
+            self._metrics.judged(subject, reasons.get(subject, ()))
+            if not isinstance(subject, ClusterRef):
+                continue
+            if subject in reasons:
+                unkept = filter(breaks_promise, reasons[subject])
+                late_since = (reason.since for reason in unkept if reason.about == TaskKind.BACKUP)
+                self._metrics.backup_due(subject, min(late_since, default=None))
+            else:
                 self._metrics.forget(subject)
-            elif isinstance(subject, ClusterRef):
-                unkept = filter(breaks_promise, broken[subject])
-                late = (reason.since for reason in unkept if reason.about == TaskKind.BACKUP)
-                self._metrics.backup_due(subject, min(late, default=None))
-        self._subjects = set(broken)
+        self._subjects = set(reasons)
         self._metrics.stepped()
 
 
+def _subject_of(entry: PlannedJob, file: Jobs) -> Subject:
+    """Return the job's cluster, or its repository if it is not about one known cluster."""
+    if entry.job.verb.about_cluster:
+        with suppress(HastewardError):
+            return file.ref(entry.clusters[0]) or entry.repository
+    return entry.repository
+
+
 def _beyond_history(facts: Sequence[Fact], *, is_current: bool) -> Iterator[Fact]:
-    """The history tells what has failed or is late, but not that a backup has been removed since."""
+    """Yield the facts from a reading of the repositories that the jobs' history does not supply.
+
+    The history shows what has failed or is late, but not that a backup has been removed since. So a backup's
+    due time is kept too, if the reading `is_current`.
+    """
     for fact in facts:
         is_of_backup = isinstance(fact, Scheduled) and fact.command == TaskKind.BACKUP
         if (is_of_backup and is_current) or not isinstance(fact, FailedRun | Scheduled):

@@ -13,7 +13,7 @@ from contextlib import ExitStack
 from dataclasses import dataclass, replace
 from datetime import datetime
 from functools import partial
-from typing import Any, ClassVar
+from typing import Any, ClassVar, NamedTuple
 
 from hasteward.app.execution import Execution
 from hasteward.app.observed import check_own_observers
@@ -52,7 +52,11 @@ class LocalRequest:
     port: int | None = None
 
     def perform(self, run: Execution) -> ServeData:
-        """Raises InvalidInput if the file is wrong at the start. Later, the last good one goes on."""
+        """Run the jobs when they are due, and serve metrics if there is a port, until interrupted.
+
+        Raises InvalidInput if the file is invalid at the start. If it becomes so later, the last valid one is
+        used.
+        """
         run.recorder.keep_last()
         check_own_observers(run.world, run.plugins)
         service = _Service(self.settings, run)
@@ -69,32 +73,46 @@ class LocalRequest:
         return ServeData()
 
 
+class _ActiveRun(NamedTuple):
+    """A run under way: the keys that it has still to do, and the names of its jobs that have hooks."""
+
+    unfinished_keys: set[str]
+    jobs_with_hooks: set[str]
+
+
 class _Service:
     """Reads the file, and starts a thread for each run."""
 
-    def __init__(self, own: Settings, run: Execution) -> None:
+    def __init__(self, settings: Settings, run: Execution) -> None:
         self._run = run
         self._world = replace(run.world, loaded=run.plugins)
         self._catalog = Catalog(lambda: run.plugins)
-        typed = (own.resolved(one.name) for one in BASIC if one.name in {"config", "log_format", "verbose"})
+        passed_on = (
+            settings.resolved(setting.name)
+            for setting in BASIC
+            if setting.name in {"config", "log_format", "verbose"}
+        )
         self._flags: dict[str, Any] = {
-            one.setting.name: one.value for one in typed if one.origin is Origin.FLAG
+            flag.setting.name: flag.value for flag in passed_on if flag.origin is Origin.FLAG
         }
-        self._read()
+        self._load_file()
         self.gauges = Gauges(run.clock)
         scheduler = Scheduler(1, run.clock, self.gauges.queue)
-        self._shared = Shared(scheduler, JobLocks(run.world.host(), self._file.path), self._ended)
-        #: the runs that are under way, each with the keys that it has still to do, and its jobs with hooks
-        self._runs: dict[threading.Thread, tuple[set[str], set[str]]] = {}
+        self._shared = Shared(scheduler, JobLocks(run.world.host(), self._file.path), self._job_ended)
+        self._runs: dict[threading.Thread, _ActiveRun] = {}
         self._reminder = threading.Thread()
 
     def serve(self, *, measured: bool) -> None:
+        """Start due jobs, sleep and reload the file, for ever. If `measured`, also read repositories for
+        metrics.
+        """
         self._run.recorder.emit(PhaseStarted("serve", f"the jobs of {self._file.path}"))
         while True:
             if measured:
                 self.gauges.read_repositories(Inputs(self._settings, self._run), self._run.clock.now())
-            self._run.clock.sleep(self._step(self._run.clock.now()))
-            self._read_again()
+            pause = self._step(self._run.clock.now())
+            self._run.clock.sleep(pause)
+            self._reload_file()
 
     def stop(self) -> None:
         """Interrupt the jobs, and wait until they have cleaned up."""
@@ -102,22 +120,33 @@ class _Service:
         for thread in filter(threading.Thread.is_alive, self._runs):
             thread.join()
 
-    def _read(self) -> None:
-        engines = (one for options in engine_settings(self._run.plugins.options).values() for one in options)
-        known = KnownSettings((*SHARED.values(), *engines), self._catalog.file_settings)
+    def _load_file(self) -> None:
+        """Load the settings and jobs from the configuration file. If it is invalid, raise and change
+        nothing.
+        """
+        engine_options = (
+            option for options in engine_settings(self._run.plugins.options).values() for option in options
+        )
+        known = KnownSettings((*SHARED.values(), *engine_options), self._catalog.file_settings)
         settings = resolve(
             self._catalog.settings_of("run"), self._flags | {"output": "human"}, os.environ, known
         )
         file = Jobs(Inputs(settings, self._run))
-        self._settings, self._file, self._planned = settings, file, file.planned()
+        self._planned = file.planned()  # first, because it can raise
+        self._settings = settings
+        self._file = file
 
-    def _read_again(self) -> None:
-        """A file that has become wrong is told of by a run that fails with its error, and then each week."""
+    def _reload_file(self) -> None:
+        """Reload the configuration file, and keep the old jobs if it has become invalid.
+
+        A new error is reported by a run that fails with it; after that, a reminder is sent each week.
+        """
         try:
-            self._read()
+            self._load_file()
         except HastewardError as error:
             if error.message != self._file.reload_error:
-                self._file.reload_error, failure = error.message, error
+                self._file.reload_error = error.message
+                failure = error
 
                 def fail(session: Session) -> Work:
                     session.execution.status_parts = partial(host_parts, session, self._file, is_idle=False)
@@ -127,45 +156,57 @@ class _Service:
                 self._carry_out(fail)
 
     def _step(self, now: datetime) -> float:
-        """Start what is due, and return the seconds until something may be."""
+        """Start the due jobs, or else send reminders. Return the seconds to sleep until the next step."""
         close_leftovers(self._run)
-        self._runs = {thread: rest for thread, rest in self._runs.items() if thread.is_alive()}
+        self._runs = {thread: active for thread, active in self._runs.items() if thread.is_alive()}
         self._shared.scheduler.queue.limit = self._settings.integer("parallel") or 1
-        busy = {key for keys, _ in self._runs.values() for key in tuple(keys)}
+        busy: set[str] = set()
+        for active in self._runs.values():
+            busy.update(tuple(active.unfinished_keys))  # a copy, because other threads remove keys
         self.gauges.update(self._file, self._planned, busy, now)
-        free = [one for one in self._planned if one.key not in busy]
+        free = [entry for entry in self._planned if entry.key not in busy]
         if chosen := self._startable(due(free, now, run=self._run)):
-            self._start(chosen)
+            self._start_run(chosen)
         elif not self._reminder.is_alive():
             # in a thread, because no job may wait for a repository that does not answer
-            tell = partial(remind, Inputs(self._settings, self._run), self._file)
-            self._reminder = threading.Thread(target=tell, name="remind", daemon=True)
+            send_reminders = partial(remind, Inputs(self._settings, self._run), self._file)
+            self._reminder = threading.Thread(target=send_reminders, name="remind", daemon=True)
             self._reminder.start()
-        times = (next_time(one.job.schedule, JobHistory(one.key).last(), now) for one in free)
-        return min([_PACE_SECONDS, *((one - now).total_seconds() for one in times if one and one > now)])
+        times = (next_time(entry.job.schedule, JobHistory(entry.key).last(), now) for entry in free)
+        waits = [(time - now).total_seconds() for time in times if time and time > now]
+        return min([_PACE_SECONDS, *waits])
 
     def _startable(self, planned: Sequence[PlannedJob]) -> list[PlannedJob]:
-        """Hooks come in pairs, such as mount and umount, so two runs with the same hooks do not overlap."""
-        locks = self._shared.locks
-        taken = {name for name in self._file.names if planned and locks.taken(name)}
-        hooks = (self._settings.items(name) for name in ("pre_hook", "post_hook") if name in self._settings)
-        if (self._runs or taken) and any(hooks):
-            return []
-        taken.update(*(hooked for _, hooked in self._runs.values()))
-        return [one for one in planned if one.job.name not in taken]
+        """Return the jobs that no other process has locked, and whose hooks are not in use.
 
-    def _start(self, planned: Sequence[PlannedJob]) -> None:
-        file, shared = self._file, self._shared
+        Hooks come in pairs, such as mount and umount, so two runs with the same hooks must not overlap.
+        """
+        locks = self._shared.locks
+        taken = {name for name in self._file.names if planned and locks.is_taken(name)}
+        global_hooks = (
+            self._settings.items(name) for name in ("pre_hook", "post_hook") if name in self._settings
+        )
+        if (self._runs or taken) and any(global_hooks):
+            return []
+        for active in self._runs.values():
+            taken |= active.jobs_with_hooks
+        return [entry for entry in planned if entry.job.name not in taken]
+
+    def _start_run(self, planned: Sequence[PlannedJob]) -> None:
+        """Start one run of these jobs in a new thread, and register it as active."""
+        file = self._file
+        shared = self._shared
 
         def work(session: Session) -> Work:
             return work_on(session, file, planned, by_schedule=True, shared=shared)
 
         thread = threading.Thread(target=self._carry_out, args=(work,), name="run", daemon=True)
-        hooked = {one.job.name for one in planned if one.job.programs}
-        self._runs[thread] = {one.key for one in planned}, hooked
+        jobs_with_hooks = {entry.job.name for entry in planned if entry.job.programs}
+        self._runs[thread] = _ActiveRun({entry.key for entry in planned}, jobs_with_hooks)
         thread.start()
 
     def _carry_out(self, work: Callable[[Session], Work]) -> None:
+        """Perform `work` as a scheduled ``run`` in a session of its own, and log its errors and status."""
         session = Session("run", self._settings, arguments={}, world=self._world)
         run = session.execution
         run.asked_by = SCHEDULE
@@ -180,7 +221,8 @@ class _Service:
             run.recorder.emit(Warned(error.code, error.message))
         run.recorder.emit(StepDone("run", f"{run.run.id} has ended with status {finished.status:d}"))
 
-    def _ended(self, job: Job, answer: Envelope) -> None:
+    def _job_ended(self, job: Job, answer: Envelope) -> None:
+        """Count a finished job in the metrics, and let it start again although its run continues."""
         self.gauges.ended(job, answer)
-        for keys, _ in tuple(self._runs.values()):
-            keys.discard(job.key)
+        for active in tuple(self._runs.values()):
+            active.unfinished_keys.discard(job.key)

@@ -14,7 +14,7 @@ if TYPE_CHECKING:
 
 @hookimpl
 def commands() -> tuple[CommandSpec, ...]:
-    """Its commands."""
+    """Declare ``timer install``, ``timer status`` and ``timer remove``."""
     return tuple(
         CommandSpec(f"timer {verb}", text, f"{__name__}.command:{verb.upper()}", section="Unattended")
         for verb, text in (
@@ -27,7 +27,7 @@ def commands() -> tuple[CommandSpec, ...]:
 
 @hookimpl
 def evidence(inputs: Inputs, listings: Listings) -> tuple[Evidence, ...]:
-    """A timer for this configuration file that does not start its jobs, or the lack of any."""
+    """Report that the timer for this configuration file does not start its jobs, or that there is none."""
     from hasteward.builtin.hosts.timer.health import timer_evidence
 
     return tuple(timer_evidence(inputs, listings))

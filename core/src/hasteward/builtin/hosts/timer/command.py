@@ -25,32 +25,53 @@ SCHEDULER = per_run(
     choices=("systemd", "cron"),
 )
 #: these say where programs, our restic, our state and the clusters are; none holds a secret
-_KEPT = (
+_KEPT_VARIABLES = (
     *("HOME", "PATH", "XDG_DATA_HOME", "XDG_STATE_HOME", "XDG_CACHE_HOME"),
     *("KUBECONFIG", "DOCKER_HOST", "DOCKER_CONTEXT", "CONTAINER_HOST"),
 )
-_LOST = ("HASTEWARD_", "RESTIC_", "AWS_", "B2_", "AZURE_", "GOOGLE_", "RCLONE_")
+_LOST_PREFIXES = ("HASTEWARD_", "RESTIC_", "AWS_", "B2_", "AZURE_", "GOOGLE_", "RCLONE_")
 #: a shell may have these for one task only, and they may hold a password or lead to another server
-_OF_THE_SHELL = r"TMPDIR|PG[A-Z_]+|SSL_CERT_(FILE|DIR)|(?i:(https?|all|no)_proxy)"
+_SHELL_VARIABLES = r"TMPDIR|PG[A-Z_]+|SSL_CERT_(FILE|DIR)|(?i:(https?|all|no)_proxy)"
 _DATA = "hasteward.builtin.hosts.timer.request:TimerData"
 _FOREIGN = "Also replace or remove units and cron files that hasteward has not written."
 
 
-def _call(file: Path, inputs: Inputs) -> Call:
+def _timer_call(file: Path, inputs: Inputs) -> Call:
+    """Return the command and environment with which the timer runs the due jobs of `file`."""
     from hasteward.builtin.hosts.alarm.folder import Alarm
     from hasteward.builtin.hosts.timer.units import Call
 
-    environment = {name: os.environ[name] for name in _KEPT if os.environ.get(name)}
-    folders = (one for one in os.get_exec_path() if one.startswith("/"))
+    environment = {name: os.environ[name] for name in _KEPT_VARIABLES if os.environ.get(name)}
+    folders = (folder for folder in os.get_exec_path() if folder.startswith("/"))
     environment["PATH"] = ":".join(dict.fromkeys(folders))
     # -P: no module of the current directory is imported
     program = (sys.executable, "-P", "-m", "hasteward")
-    argv, alarm = (*program, "run", "--due", "--quiet", "--config", str(file)), Alarm.own()
-    after = (unit for engine in inputs.execution.plugins.engines.values() for unit in engine.info.services)
+    argv = (*program, "run", "--due", "--quiet", "--config", str(file))
+    alarm = Alarm.own()
+    after: list[str] = []
+    for engine in inputs.execution.plugins.engines.values():
+        after += engine.info.services
     return Call(argv, environment, str(alarm.script) if alarm else "", tuple(after))
 
 
-def _install(inputs: Inputs) -> Work:
+def _warn_of_lost_variables(inputs: Inputs) -> None:
+    """Warn of this shell's variables that the jobs may need, and that the timer will not have."""
+    settings = inputs.settings
+    if lost := sorted(
+        name for name in os.environ if name.startswith(_LOST_PREFIXES) and name != "HASTEWARD_CONFIG"
+    ):
+        text = (
+            f"the timer will not have {', '.join(lost)}: what the jobs need belongs in {settings.file.path}"
+        )
+        inputs.execution.warn("timer.variables", text)
+    if lost := sorted(name for name in os.environ if re.fullmatch(_SHELL_VARIABLES, name)):
+        where = "set them with `systemctl edit hasteward.service`, or for cron in /etc/environment"
+        text = f"the timer will not have {', '.join(lost)}: if the jobs need them, {where}"
+        inputs.execution.warn("timer.variables", text)
+
+
+def _install_work(inputs: Inputs) -> Work:
+    """Check the configuration file and the environment, and return the work of ``timer install``."""
     from hasteward.adapters.restic.program import find_program
     from hasteward.builtin.hosts.jobs.alarm import update_alarm
     from hasteward.builtin.hosts.jobs.tables import Jobs
@@ -69,28 +90,21 @@ def _install(inputs: Inputs) -> Work:
             code="config.missing",
         )
     planned = Jobs(inputs).planned()  # a mistake in the file shows now, not at night
-    if lost := sorted(name for name in os.environ if name.startswith(_LOST) and name != "HASTEWARD_CONFIG"):
-        text = (
-            f"the timer will not have {', '.join(lost)}: what the jobs need belongs in {settings.file.path}"
-        )
-        inputs.execution.warn("timer.variables", text)
-    if lost := sorted(name for name in os.environ if re.fullmatch(_OF_THE_SHELL, name)):
-        where = "set them with `systemctl edit hasteward.service`, or for cron in /etc/environment"
-        text = f"the timer will not have {', '.join(lost)}: if the jobs need them, {where}"
-        inputs.execution.warn("timer.variables", text)
+    _warn_of_lost_variables(inputs)
     warn_of_notify_problems(inputs)
     file = settings.file.path.absolute()
-    call = _call(file, inputs)
-    of_run = Catalog(lambda: inputs.execution.plugins).settings_of("run")
-    update = partial(update_alarm, settings=resolve_job(of_run, {}, {}, settings.file), planned=planned)
+    call = _timer_call(file, inputs)
+    run_settings = Catalog(lambda: inputs.execution.plugins).settings_of("run")
+    update = partial(update_alarm, settings=resolve_job(run_settings, {}, {}, settings.file), planned=planned)
     places = (sys.executable, __file__, str(file), find_program().path, *call.environment["PATH"].split(":"))
-    trusted = [Path(one) for one in places if os.access(one, os.F_OK)]
-    name, force = settings.text("scheduler"), settings.flag("force")
+    trusted = [Path(place) for place in places if os.access(place, os.F_OK)]
+    name = settings.text("scheduler")
+    force = settings.flag("force")
     request = InstallTimerRequest(schedulers(inputs.environment()), name, call, trusted, force, update)
     return Work(request, installed)
 
 
-def _status(inputs: Inputs) -> Work:
+def _status_work(inputs: Inputs) -> Work:
     from hasteward.builtin.hosts.timer.request import TimerStatusRequest
     from hasteward.builtin.hosts.timer.schedulers import schedulers
     from hasteward.builtin.hosts.timer.text import status
@@ -98,7 +112,7 @@ def _status(inputs: Inputs) -> Work:
     return Work(TimerStatusRequest(schedulers(inputs.environment())), status)
 
 
-def _remove(inputs: Inputs) -> Work:
+def _remove_work(inputs: Inputs) -> Work:
     from hasteward.builtin.hosts.timer.request import RemoveTimerRequest
     from hasteward.builtin.hosts.timer.schedulers import schedulers
     from hasteward.builtin.hosts.timer.text import removed
@@ -107,7 +121,7 @@ def _remove(inputs: Inputs) -> Work:
 
 
 INSTALL = Command(
-    _install,
+    _install_work,
     "The timer starts `hasteward run --due --quiet` every five minutes, so the schedules stay in the"
     " configuration file, and what was missed during a downtime is made up for. Root gets units in"
     " /etc/systemd/system, or /etc/cron.d/hasteward; other users get user units, or a line in their crontab."
@@ -127,7 +141,7 @@ INSTALL = Command(
     examples=("hasteward timer install", "hasteward timer install --scheduler cron --dry-run"),
 )
 STATUS = Command(
-    _status,
+    _status_work,
     "`hasteward get jobs` shows when each job has run and is due next.",
     exit_codes={ExitCode.UNHEALTHY: "there is no timer, it would not start, or its last run has failed"},
     data=_DATA,
@@ -135,7 +149,7 @@ STATUS = Command(
     examples=("hasteward timer status", "hasteward timer status --output json"),
 )
 REMOVE = Command(
-    _remove,
+    _remove_work,
     "A job that is running goes on. The configuration and the backups stay.",
     settings=(DRY_RUN, FORCE),
     exit_codes={ExitCode.REFUSED: "hasteward has not written this timer"},

@@ -1,4 +1,4 @@
-"""Whether an installed timer starts the jobs, for ``timer status`` and for the verdict."""
+"""Check whether an installed timer starts the jobs, for ``timer status`` and ``get status``."""
 
 from __future__ import annotations
 
@@ -45,8 +45,9 @@ def timer_evidence(inputs: Inputs, listings: Iterable[RepositoryContents] = ()) 
                 continue
             has_timer = True
             if problem := problem_of(scheduler, call, with_jobs=False):
-                text, command = problem[0], "hasteward timer status"
-                summary = DEATHS.get(_death(call), "timer does not work")
+                text = problem[0]
+                command = "hasteward timer status"
+                summary = DEATHS.get(_recorded_failure(call), "timer does not work")
                 yield Evidence("", (Obstacle("timer", "timer.dead", summary, text, command),))
     if file.tables.get("jobs") and not has_timer:
         from hasteward.builtin.hosts.timer.unstarted import unstarted_evidence
@@ -55,7 +56,10 @@ def timer_evidence(inputs: Inputs, listings: Iterable[RepositoryContents] = ()) 
 
 
 def _warn_of_other_file(inputs: Inputs, call: Call) -> None:
-    """Whoever names no file takes the status for that of the timer's jobs."""
+    """Warn that the timer runs another configuration file than the one found by default.
+
+    A user who names no file would take the status for that of the timer's jobs.
+    """
     file = inputs.settings.file
     if not inputs.settings.text("config") and call.config != str(file.hidden):
         text = f"{file.path} is used, but the timer runs another file: {command_for('get status', call)}"
@@ -63,25 +67,30 @@ def _warn_of_other_file(inputs: Inputs, call: Call) -> None:
 
 
 def problem_of(scheduler: SystemScheduler, call: Call | None, *, with_jobs: bool) -> tuple[str, str] | None:
-    """What is wrong with an installed timer, and the remedy. `call` is None if it is not ours.
-    `with_jobs` counts a unit that has failed only because a job did.
+    """Return what is wrong with an installed timer, and the remedy; None if it works.
+
+    `call` is None if hasteward has not written the timer. With `with_jobs`, a unit that has failed only
+    because a job did counts too.
     """
     if call and not os.access(call.argv[0], os.X_OK):
         return f"the timer's program {call.argv[0]} is gone", command_for("timer install", call)
     if obstacle := scheduler.obstacle():
         return obstacle
-    if call and (death := _death(call)):
+    death = _recorded_failure(call)
+    if call and death:
         text, words = _PROBLEMS[death]
         return text, command_for(words, call)
-    if (failure := scheduler.failure()) and (with_jobs or failure.status not in _ALIVE):
+    failure = scheduler.failure()
+    if failure and (with_jobs or failure.status not in _ALIVE):
         return failure.text, failure.log
     return None
 
 
-def _death(call: Call | None) -> str:
-    return Alarm(Path(call.alarm).parent).death() if call and call.alarm else ""
+def _recorded_failure(call: Call | None) -> str:
+    """Return the failure that the timer's alarm script has recorded: a key of `DEATHS`, or ""."""
+    return Alarm(Path(call.alarm).parent).recorded_failure() if call and call.alarm else ""
 
 
 def command_for(words: str, call: Call) -> str:
-    """A command with the timer's configuration file."""
+    """Return a command with the timer's configuration file."""
     return f"hasteward {words} --config {shlex.quote(call.config)}"

@@ -64,37 +64,43 @@ class InstallTimerRequest:
     update: Callable[[Alarm], None] = lambda _: None
 
     def perform(self, run: Execution) -> TimerData:
-        """The timer of another scheduler is removed last, so that there never is none."""
-        chosen = self._chosen()
+        """Install the timer and its alarm. Another scheduler's timer is removed last, so one always
+        exists.
+        """
+        chosen = self._choose_scheduler()
         texts = chosen.texts(self.call)
-        before = _installed(self.schedulers)
+        before = _installed_files(self.schedulers)
         if not self.force:
             _require_ours(before)
-            _require_of_root(self.trusted)
+            _require_only_root_can_write(self.trusted)
         if not self._install_alarm(run, installed_call(texts.values())):
             texts = chosen.texts(replace(self.call, alarm=""))
-        files = tuple(TimerFile(chosen.name, *one) for one in texts.items())
-        others = [one for one in before if one.scheduler != chosen.name]
-        removed = tuple(one.place for one in others)
+        files = tuple(TimerFile(chosen.name, place, text) for place, text in texts.items())
+        others = [file for file in before if file.scheduler != chosen.name]
+        removed = tuple(file.place for file in others)
         if run.dry_run:
             return TimerData(files, removed, dry_run=True)
         chosen.install(texts)
         _remove(self.schedulers, others)
-        return TimerData(files, removed, *chosen.obstacle() or ("", ""))
+        problem, hint = chosen.obstacle() or ("", "")
+        return TimerData(files, removed, problem, hint)
 
     def _install_alarm(self, run: Execution, written: Call | None) -> bool:
-        """Whether the timer gets one. If not, it is installed all the same."""
+        """Install the alarm script, and return whether the timer can use it. A failure is only a warning.
+
+        `written` is the call as it stands in the timer's text, which may have left the alarm out.
+        """
         if written is None or not written.alarm:
             _warn_silent(run, "the line for cron is too long" if self.call.alarm else "HOME is not set")
             return False
         alarm = Alarm(Path(written.alarm).parent)
         try:
             if not self.force:
-                _require_of_root([folder for folder in alarm.script.parents if folder.exists()])
+                _require_only_root_can_write([folder for folder in alarm.script.parents if folder.exists()])
             if not run.dry_run:
                 alarm.install(Path(self.call.config), self.call.environment["PATH"])
                 self.update(alarm)
-                _warn_silent(run, alarm.lack())
+                _warn_silent(run, alarm.why_silent())
         except Refused as error:
             _warn_silent(run, error.message)
         except OSError as error:
@@ -103,10 +109,11 @@ class InstallTimerRequest:
             return True
         return False
 
-    def _chosen(self) -> SystemScheduler:
-        for one in self.schedulers:
-            if one.name == self.name or (not self.name and one.is_running()):
-                return one
+    def _choose_scheduler(self) -> SystemScheduler:
+        """Return the requested scheduler, or else the first that is running. Raises DependencyError."""
+        for scheduler in self.schedulers:
+            if scheduler.name == self.name or (not self.name and scheduler.is_running()):
+                return scheduler
         raise DependencyError(
             "neither systemd nor cron is running here",
             hint="install and start cron; or keep a process running: hasteward serve --local",
@@ -122,26 +129,28 @@ class TimerStatusRequest:
     schedulers: Sequence[SystemScheduler]
 
     def perform(self, run: Execution) -> TimerData:
-        """It changes nothing."""
-        files = _installed(self.schedulers)
-        used = [one for one in self.schedulers if one.name in {file.scheduler for file in files}]
+        """Return the installed timer's files and its first problem. Warn if its alarm would notify nobody."""
+        files = _installed_files(self.schedulers)
+        used = [
+            scheduler for scheduler in self.schedulers if scheduler.name in {file.scheduler for file in files}
+        ]
         if not used:
             return TimerData(
                 (), problem="no timer is installed for this user", hint="hasteward timer install"
             )
         call = installed_call(file.text for file in files)
         problems = (problem_of(scheduler, call, with_jobs=True) for scheduler in used)
-        obstacle = next(filter(None, problems), ("", ""))
+        problem, hint = next((problem for problem in problems if problem), ("", ""))
         if call and os.access(call.alarm, os.R_OK):
-            _warn_silent(run, Alarm(Path(call.alarm).parent).lack())
+            _warn_silent(run, Alarm(Path(call.alarm).parent).why_silent())
         elif call:
             text = (
                 f"this timer tells nobody if it dies; install it again: {command_for('timer install', call)}"
             )
             run.warn("timer.outdated", text)
         # a file that somebody else wrote may hold a password
-        shown = (one if MARK in one.text else TimerFile(one.scheduler, one.place, "") for one in files)
-        return TimerData(tuple(shown), (), *obstacle)
+        shown = (file if MARK in file.text else replace(file, text="") for file in files)
+        return TimerData(tuple(shown), problem=problem, hint=hint)
 
 
 @dataclass(frozen=True, slots=True)
@@ -153,35 +162,41 @@ class RemoveTimerRequest:
     force: bool
 
     def perform(self, run: Execution) -> TimerData:
-        """The configuration and the backups stay."""
-        files = _installed(self.schedulers)
+        """Remove the timer and its alarm. The configuration and the backups stay."""
+        files = _installed_files(self.schedulers)
         if not self.force:
             _require_ours(files)
         if not run.dry_run:
             _remove(self.schedulers, files)
             if alarm := Alarm.own():
                 alarm.remove()
-        return TimerData((), tuple(one.place for one in files), dry_run=run.dry_run)
+        return TimerData((), tuple(file.place for file in files), dry_run=run.dry_run)
 
 
 def _warn_silent(run: Execution, why: str) -> None:
+    """Warn that the alarm cannot notify anybody, unless `why` is empty."""
     if why:
         ping = "with ping_url in the configuration file, a monitor notices that"
         run.warn("timer.silent", f"no message is sent if hasteward cannot start or is killed: {why}; {ping}")
 
 
-def _installed(schedulers: Sequence[SystemScheduler]) -> list[TimerFile]:
-    return [TimerFile(one.name, *file) for one in schedulers for file in one.installed().items()]
+def _installed_files(schedulers: Sequence[SystemScheduler]) -> list[TimerFile]:
+    files = []
+    for scheduler in schedulers:
+        files += [TimerFile(scheduler.name, place, text) for place, text in scheduler.installed().items()]
+    return files
 
 
 def _remove(schedulers: Sequence[SystemScheduler], files: Sequence[TimerFile]) -> None:
-    for one in schedulers:
-        if any(file.scheduler == one.name for file in files):
-            one.remove()
+    """Remove the timer from each scheduler that has one of the `files`."""
+    for scheduler in schedulers:
+        if any(file.scheduler == scheduler.name for file in files):
+            scheduler.remove()
 
 
 def _require_ours(files: Sequence[TimerFile]) -> None:
-    if foreign := [one.place for one in files if MARK not in one.text]:
+    """Raise Refused if hasteward has not written one of the files: the user's settings would be lost."""
+    if foreign := [file.place for file in files if MARK not in file.text]:
         raise Refused(
             f"hasteward has not written {', '.join(foreign)}, so it may hold settings of yours",
             hint="move them into the configuration file, then add --force",
@@ -189,15 +204,21 @@ def _require_ours(files: Sequence[TimerFile]) -> None:
         )
 
 
-def _require_of_root(paths: Sequence[Path]) -> None:
-    """Whoever can change what root's timer runs is root."""
-    for path in paths if os.geteuid() == 0 else ():
-        for one in dict.fromkeys((path, *path.parents, path.resolve(), *path.resolve().parents)):
-            found = one.stat()
+def _require_only_root_can_write(paths: Sequence[Path]) -> None:
+    """As root, raise Refused if another user can change one of the paths or a folder above it.
+
+    Whoever can change what root's timer runs becomes root.
+    """
+    if os.geteuid() != 0:
+        return
+    for path in paths:
+        for place in dict.fromkeys((path, *path.parents, path.resolve(), *path.resolve().parents)):
+            status = place.stat()
             # in a sticky folder such as /tmp, nobody can replace a file of root
-            if found.st_uid != 0 or found.st_mode & (stat.S_IWOTH | stat.S_ISVTX) == stat.S_IWOTH:
+            is_open_to_all = status.st_mode & stat.S_IWOTH and not status.st_mode & stat.S_ISVTX
+            if status.st_uid != 0 or is_open_to_all:
                 raise Refused(
-                    f"another user than root can change {one}, and so what the timer runs as root",
+                    f"another user than root can change {place}, and so what the timer runs as root",
                     hint="let only root write to hasteward, its configuration and PATH, or add --force",
                     code="timer.writable",
                 )

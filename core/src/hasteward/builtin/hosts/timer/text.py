@@ -14,35 +14,37 @@ if TYPE_CHECKING:
 
 
 def installed(data: TimerData, paint: Paint) -> Iterable[str]:
-    """The new timer; in a dry run, its files."""
+    """Yield the output of ``timer install``: the new timer's status, or in a dry run its files."""
     if data.dry_run:
-        for one in data.files:
-            yield from (f"# {one.place}", *one.text.splitlines(), "")
+        for file in data.files:
+            yield from (f"# {file.place}", *file.text.splitlines(), "")
     else:
         yield from status(data, paint)
     yield from _removals(data, paint)
 
 
 def status(data: TimerData, paint: Paint) -> Iterable[str]:
-    """Where the timer is, and whether it works."""
+    """Yield lines that say whether the timer works, where it is, and what to do next."""
     if data.problem:
         state = "The timer needs attention" if data.files else "No jobs are started"
         yield f"{paint.bad(state)}: {data.problem}"
     else:
         yield f"{paint.good('The timer is on')}: {data.files[0].scheduler} starts the jobs when they are due"
-    for one in data.files:
-        yield f"  {one.place}" + ("" if one.text else "  (not written by hasteward)")
+    for file in data.files:
+        yield f"  {file.place}" + ("" if file.text else "  (not written by hasteward)")
     yield from (f"{mark}: {text}" for mark, text in hint_lines(data.hint or "hasteward get jobs"))
 
 
 def removed(data: TimerData, paint: Paint) -> Iterable[str]:
-    """What was removed."""
+    """Yield the output of ``timer remove``."""
     if not data.removed:
         yield "No timer is installed for this user."
     yield from _removals(data, paint)
 
 
 def _removals(data: TimerData, paint: Paint) -> Iterable[str]:
-    yield from (f"{'Would remove' if data.dry_run else 'Removed'} the timer in {one}" for one in data.removed)
+    yield from (
+        f"{'Would remove' if data.dry_run else 'Removed'} the timer in {place}" for place in data.removed
+    )
     if data.dry_run:
         yield from dry_run(None, paint)

@@ -51,6 +51,7 @@ class Call:
         return self.argv[-1]
 
     def __post_init__(self) -> None:
+        """Raise InvalidInput for characters that a unit or a cron line cannot hold safely."""
         for word in (*self.argv, self.alarm, *self.environment.values()):
             if _UNFIT.search(word):
                 raise InvalidInput(
@@ -61,12 +62,14 @@ class Call:
 
 
 def service(call: Call, *, system: bool) -> str:
-    """The service, of the system or of a user."""
+    """Return the text of the service unit. Only a `system` unit waits for the network and the databases."""
+    ordering = ["Wants=network-online.target", f"After={' '.join((*_AFTER, *call.after))}"] if system else []
+    alarm = [f"ExecStopPost=-{_command('/bin/sh', call.alarm)}"] if call.alarm else []
     lines = [
         MARK,
         "[Unit]",
         "Description=Jobs of hasteward that are due",
-        *(["Wants=network-online.target", f"After={' '.join((*_AFTER, *call.after))}"] if system else []),
+        *ordering,
         "",
         "[Service]",
         "Type=oneshot",
@@ -74,7 +77,7 @@ def service(call: Call, *, system: bool) -> str:
         "# just after a boot, also the databases that systemd cannot wait for need time to start",
         "ExecStartPre=-/bin/sh -c 'IFS=. read -r up _ </proc/uptime; [ $$up -ge 120 ] || sleep 120'",
         f"ExecStart={_command(*call.argv)}",
-        *([f"ExecStopPost=-{_command('/bin/sh', call.alarm)}"] if call.alarm else []),
+        *alarm,
         "# a run that was stopped is made up for",
         "SuccessExitStatus=130 SIGTERM",
         "# if the kernel kills a program that hasteward has started, only that job fails",
@@ -92,16 +95,22 @@ def service(call: Call, *, system: bool) -> str:
 
 
 def _command(program: str, *arguments: str) -> str:
-    return " ".join(map(_quoted, [program, *(word.replace("$", "$$") for word in arguments)]))
+    """Return a command line for a systemd unit. ``$`` in arguments is doubled, so it is not expanded."""
+    escaped = [word.replace("$", "$$") for word in arguments]
+    return " ".join(_quoted(word) for word in (program, *escaped))
 
 
 def _quoted(word: str) -> str:
+    """Quote a word for a systemd unit, in which ``%`` would begin a specifier."""
     escaped = word.replace("%", "%%").replace('"', '\\"')
     return escaped if re.fullmatch(r"[\w@%+=:,./-]+", word, re.ASCII) else f'"{escaped}"'
 
 
 def cron_line(call: Call, user: str = "") -> str:
-    """One line; `user` is for /etc/cron.d. The variables are part of it, so that no other line gets them."""
+    """Return the cron line that starts `call` every five minutes. `user` is needed in /etc/cron.d.
+
+    The variables are part of the line, so that no other line gets them.
+    """
     variables = (f"{name}={shlex.quote(value)}" for name, value in call.environment.items())
     alarm = [f"; /bin/sh {shlex.quote(call.alarm)} $?"] if call.alarm else []
     # shlex leaves a % without quotes, and cron takes the backslash away in either case
@@ -118,12 +127,23 @@ def cron_line(call: Call, user: str = "") -> str:
 
 
 def installed_call(texts: Iterable[str]) -> Call | None:
-    """The call in the texts of a timer, without variables; None unless they are as hasteward writes them."""
-    for text in (text for text in texts if MARK in text):
-        unit = " ".join(re.findall(r"^Exec(?:Start|StopPost)=(.*)", text, re.MULTILINE))
+    """Parse the call, without variables, from a timer's units or cron line; None if they are not ours.
+
+    The command looks like ``/usr/bin/python -P -m hasteward run --due --quiet --config FILE``.
+    """
+    for text in texts:
+        if MARK not in text:
+            continue
+        unit_commands = " ".join(re.findall(r"^Exec(?:Start|StopPost)=(.*)", text, re.MULTILINE))
+        if unit_commands:
+            unescaped = unit_commands.replace("%%", "%").replace("$$", "$")
+        else:
+            unescaped = text.replace("\\%", "%")
         with suppress(ValueError, InvalidInput):
-            words = shlex.split(unit.replace("%%", "%").replace("$$", "$") or text.replace("\\%", "%"))
+            words = shlex.split(unescaped)
             alarm = next((word for word in words if word.endswith(f"/{SCRIPT}")), "")
-            if argv := words[words.index("-P") - 1 : words.index("--config") + 2]:
+            python_index = words.index("-P") - 1
+            file_index = words.index("--config") + 1
+            if argv := words[python_index : file_index + 1]:
                 return Call(tuple(argv), {}, alarm)
     return None

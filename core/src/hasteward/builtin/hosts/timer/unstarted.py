@@ -1,4 +1,4 @@
-"""Notice jobs that nothing has ever started. No run would tell of them, so only ``get status`` can."""
+"""Notice jobs that nothing has ever started. No run would report them, so only ``get status`` can."""
 
 from __future__ import annotations
 
@@ -25,7 +25,10 @@ _SCHEDULER_FILES = ("crontab", "cron.*/*", "systemd/system/*.service")
 
 
 def unstarted_evidence(inputs: Inputs, listings: Iterable[RepositoryContents]) -> Iterator[Evidence]:
-    """For a file without our timer. Any run counts, because a user's script cannot be told from a person."""
+    """For a file without our timer, yield an obstacle if there is no sign that its scheduled jobs start.
+
+    Any past run counts as a sign, because a user's script cannot be distinguished from a person.
+    """
     try:
         file = Jobs(inputs)
         jobs = file.planned()
@@ -41,6 +44,7 @@ def unstarted_evidence(inputs: Inputs, listings: Iterable[RepositoryContents]) -
 
 
 def _has_history(jobs: Sequence[PlannedJob]) -> bool:
+    """Whether one of the jobs has ever run, or runs now, for this user on this machine."""
     histories = (JobHistory(planned.key) for planned in jobs)
     return any(history.last() or history.is_running() for history in histories)
 
@@ -48,7 +52,10 @@ def _has_history(jobs: Sequence[PlannedJob]) -> bool:
 def _has_backup_of_job(
     file: Jobs, jobs: Sequence[PlannedJob], listings: Iterable[RepositoryContents]
 ) -> bool:
-    """The history is elsewhere if the jobs run as another user, or in a container."""
+    """Whether a repository has a scheduled backup of one of the jobs' clusters.
+
+    That shows jobs which run as another user or in a container, and so have their history elsewhere.
+    """
     for contents in listings:
         for planned in jobs:
             for cluster in file.full_names(planned):
